@@ -71,6 +71,8 @@ const SERIES: Layers = Layers {
 const STORE_PARTS_OF_GATEWAY: &[&str] = &[
     "batch",
     "chunk",
+    "faults",
+    "scrub",
     "DamageCause",
     "Disk",
     "OpenError",

@@ -76,7 +76,9 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
-pub use calls::consumers::BacklogWaits;
+pub use calls::collections::reading_keys;
+pub use calls::consumers::{BacklogWaits, may_receive};
+pub use calls::faults::FlashFaults;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
@@ -302,6 +304,9 @@ impl Broker {
         }
         while let Some(step) = self.agenda.pending_qos2_steps.pop_front_if(|step| step.batch <= kept) {
             self.with_queue(now, step.queue, |queue, context| queue.step_kept(context, step.tag));
+        }
+        if std::mem::take(&mut self.ledger.has_deferred_joins) {
+            self.agenda.to_resume.extend(self.queues.sessions.values());
         }
         self.show_kept_messages(now);
         self.backlog_context(now).use_room();

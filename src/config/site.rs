@@ -94,6 +94,8 @@ later_sections! {
     bridge_batching as "bridge": ByName<Batching>;
     /// Messages whose age is not known.
     ages as "limits": Ages;
+    /// How often stored data is verified.
+    scrub as "storage": super::Scrub;
     /// How each route decodes binary payloads.
     binary as "ingest": ByName<Layout>;
     /// The protocols that are newer than `ListenerKind`.

@@ -34,7 +34,7 @@ use super::uplink::Dialer;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::BacklogRequest;
-use gatewayd_gateway::{GatewayOutput, Outputs};
+use gatewayd_gateway::{GatewayOutput, Maintenance, MaintenanceRequest, Outputs};
 
 /// The deadline by which the gateway says that it has work to do at once.
 const AT_ONCE: Mono = Mono::ZERO;
@@ -101,7 +101,8 @@ impl Rounds {
             if cfg!(target_env = "musl") {
                 purges.after_round(core.now().mono);
             }
-            let next = next.into_iter().chain(purges.deadline()).min();
+            let next =
+                next.into_iter().chain(purges.deadline()).chain(core.gateway().maintenance_deadline()).min();
             if next != armed
                 && let Some(at) = next
             {
@@ -154,6 +155,12 @@ impl Rounds {
         if !readings.is_empty() {
             core.series().request(readings);
         }
+        while let Some(request) = self.next_maintenance(now) {
+            match request {
+                MaintenanceRequest::Store(request) => core.store().maintain(request),
+                MaintenanceRequest::ScrubSeries(slice) => drop(slice),
+            }
+        }
         self.loss_log.check(core);
         self.followers.forward(core);
         events::record_denials(core, None);
@@ -168,9 +175,13 @@ impl Rounds {
         self.page_tasks.serve(core);
     }
 
-    // These three are functions so that the gateway's borrow ends before the caller's loop body begins.
+    // These are functions so that the gateway's borrow ends before the caller's loop body begins.
     fn next_backlog_request(&self, now: Now) -> Option<BacklogRequest> {
         self.core.gateway_mut().backlog_request(now)
+    }
+
+    fn next_maintenance(&self, now: Now) -> Option<MaintenanceRequest> {
+        self.core.gateway_mut().maintenance_request(now)
     }
 
     fn next_dirty(&self) -> Option<ConnectionId> {

@@ -37,6 +37,9 @@ macro_rules! problem_kinds {
 problem_kinds! {
     FlashFails: "flash_fails", "flash", Critical;
     ReadingsNotStored: "readings_not_stored", "flash", Critical;
+    FlashUnreadable: "flash_unreadable", "flash", Critical;
+    FileDamaged: "file_damaged", "flash", Warning;
+    FlashWorn: "flash_worn", "flash", Warning;
     NoRoom: "no_room", "flash", Warning;
     DiskLow: "disk_low", "flash", Warning;
     BudgetOverspent: "budget_overspent", "flash", Warning;

@@ -10,6 +10,7 @@ use gatewayd_base::time::timeline::SystemClock;
 use gatewayd_broker::RecoverySummary;
 use gatewayd_config::SiteConfig;
 use gatewayd_series::{SeriesStore, Start};
+use gatewayd_store::faults::FaultHandling;
 use gatewayd_store::{DamageCause, Disk, OpenError, Recovery, Store, StoreError, StoreOptions, last_writer};
 
 use crate::stores::recovery::recover_broker_on;
@@ -134,7 +135,8 @@ pub fn start(
         estimate_ms: (!now.wall_trusted).then(|| now.wall_ahead_ms()),
     };
     let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes };
-    let opener = SeriesOpener::new(disk, config, this_start, log, seed);
+    let opener = SeriesOpener::new(disk, config, this_start, log, seed)
+        .after_log_damage(!found.damage.is_empty() && !found.clean);
     let series = opener.open(config, now, &mut broker, notices).map_err(StartError::Series)?;
 
     let now = clock();
@@ -157,6 +159,15 @@ pub fn start(
     gateway.set_series_closed(series.standby_reason);
     apply_settings(&mut gateway, now, settings, &[]);
     notices.extend(gateway.undeclared().iter().map(|undeclared| Notice::warning(undeclared.to_string())));
+
+    // The essentials may lack the last changes before a power cut, and a restore leaves none.
+    let schedule = &mut gateway.insight.maintenance;
+    let has_essentials = store.read_essentials().and_then(|content| schedule.restore(&content)).is_some();
+    if !(found.created || has_essentials && found.clean) {
+        schedule.write_essentials_soon(now.mono);
+    }
+    schedule.set_trouble(now.mono, store.backlog_trouble());
+
     let findings = Findings {
         store: found,
         summary,

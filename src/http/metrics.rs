@@ -9,7 +9,9 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{QueueKind, StreamFacts};
 use gatewayd_documents::{Collection, Problem};
-use gatewayd_gateway::{ClassFigures, Figures, Gateway, StoreCondition, View, age_ms, fill};
+use gatewayd_gateway::{
+    ClassFigures, Figures, Gateway, Maintenance, ScrubTarget, StoreCondition, View, age_ms, fill,
+};
 use gatewayd_series::{SeriesCounters, put_label_value};
 
 /// The metric type of a family.
@@ -64,6 +66,8 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_denied_total", Counter, &["action"], "Login and ACL refusals"),
     Family("gatewayd_flash_working", Gauge, &[], "0 while writes fail"),
     Family("gatewayd_flash_failures_total", Counter, &[], "Flash outages"),
+    Family("gatewayd_scrub_read_bytes_total", Counter, &["store"], "Verified by the scrub, of messages and of readings"),
+    Family("gatewayd_scrub_completed_timestamp_seconds", Gauge, &["store"], "End of the last full pass; 0 before the first"),
     Family("gatewayd_flash_batches_total", Counter, &[], "Message store commits"),
     Family("gatewayd_flash_syncs_total", Counter, &[], "Message store syncs"),
     Family("gatewayd_flash_written_bytes_total", Counter, &[], "Message store writes"),
@@ -215,6 +219,7 @@ pub fn render(
     scrape.family(named!("gatewayd_losses_unacknowledged_messages")).one(view.unacknowledged_losses());
     scrape.family(named!("gatewayd_queues_dropping")).one(view.dropping_queues(now).len());
     flash_metrics(&mut scrape, &figures);
+    scrub_metrics(&mut scrape, gateway);
     class_metrics(&mut scrape, gateway, now);
     if per_queue {
         queue_metrics(&mut scrape, gateway, now);
@@ -290,6 +295,19 @@ fn message_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
     for action in Denied::ALL {
         denied.with(&[action.name()], figures.denials.count(action));
     }
+}
+
+fn scrub_metrics(scrape: &mut Scrape, gateway: &Gateway) {
+    let [messages, readings] =
+        [ScrubTarget::Store, ScrubTarget::Series].map(|target| gateway.scrub_figures(target));
+    scrape
+        .family(named!("gatewayd_scrub_read_bytes_total"))
+        .with(&["messages"], messages.bytes_read)
+        .with(&["readings"], readings.bytes_read);
+    scrape
+        .family(named!("gatewayd_scrub_completed_timestamp_seconds"))
+        .with(&["messages"], messages.completed_at.0 / 1000)
+        .with(&["readings"], readings.completed_at.0 / 1000);
 }
 
 fn flash_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {

@@ -21,8 +21,10 @@ use super::journal::record;
 use super::log::overlay::{DELETES_MAX, Overlay};
 use super::log::sizes::{Sizes, reserve_extension};
 use super::log::{ApplyMode, Log, Marker, PiecesFrom};
+use super::read_guard::ReadGuard;
 use super::recovery::copy::Copying;
 use super::recovery::essentials;
+use super::recovery::shadow::Shadow;
 use super::recovery::{self, DamageCause, Recovery, Running};
 use super::row::{Assembler, Piece};
 
@@ -106,11 +108,13 @@ pub struct Salvaged {
 /// The open store. One owner; every call is blocking.
 #[derive(Debug)]
 pub struct Store {
-    disk: Arc<dyn Disk>,
+    pub(super) disk: ReadGuard,
     options: StoreOptions,
     counters: Arc<Counters>,
     boot: u32,
     last: BatchNumber,
+    /// While the open files are only a view for a copy: the last batch of the real ones.
+    last_before_shadow: Option<BatchNumber>,
     pub(super) open: Option<Files>,
     damage: Vec<String>,
     damage_cause: Option<DamageCause>,
@@ -143,17 +147,27 @@ impl Store {
     /// A file from a newer version, a damaged one with [`OnCorrupt::Stop`], no room at all, or a failing
     /// disk.
     pub fn open(disk: Arc<dyn Disk>, options: StoreOptions) -> Result<(Self, Recovery), OpenError> {
+        let guard = ReadGuard::new(disk);
+        let store = guard.checked(|| Self::open_guarded(&guard, options));
+        // The start has dealt with the reads that failed in it.
+        guard.take_failed_read();
+        store
+    }
+
+    fn open_guarded(guard: &ReadGuard, options: StoreOptions) -> Result<(Self, Recovery), OpenError> {
+        let disk: Arc<dyn Disk> = Arc::new(guard.clone());
         let counters = Arc::new(Counters::default());
         super::folder::check_redb_formats(&*disk)?;
         Backlog::check_format(&disk, &counters)?;
         let (mut files, mut recovery, cause) = recovery::open(&*disk, &options, &counters, None)?;
-        let (backlog, found) = Backlog::open(&disk, &options, &counters)?;
+        let (backlog, found) = Backlog::open_guarded(guard.clone(), &options, &counters)?;
         cold::number_on(&mut files, &mut recovery, &backlog)?;
         let lacks_batches = !recovery.damage.is_empty();
         let later_cause = if lacks_batches { Some(DamageCause::Content) } else { found.cause };
         recovery.backlog_damage = found.damage;
         let store = Self {
-            disk,
+            disk: guard.clone(),
+            last_before_shadow: None,
             quota_bytes_max: Sizes::of(&options).quota_bytes(),
             options,
             counters,
@@ -204,7 +218,7 @@ impl Store {
         let number = batch.number;
         let bytes = self.counters.bytes();
         let syncs = self.counters.syncs();
-        if self.open.is_none() {
+        if self.open.is_none() || self.last_before_shadow.is_some() {
             return Err(StoreError::NotOpen);
         }
         if number > self.last.next() {
@@ -245,7 +259,7 @@ impl Store {
         if batch.number > BATCH_NUMBER_MAX {
             return Err(StoreError::NoRoom);
         }
-        let size = files.reserve_extension(&*self.disk, batch.charged())?;
+        let size = files.reserve_extension(&self.disk, batch.charged())?;
         self.quota_bytes_max = self.quota_bytes_max.min(files.log.space().quota_bytes());
 
         let before = self.counters.bytes();
@@ -311,13 +325,13 @@ impl Store {
     /// See [`StoreError`]. The store stays open: the rows are not touched.
     pub fn write_essentials(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         self.unreported_bytes += (bytes.len() as u64).next_multiple_of(PAGE);
-        Ok(essentials::write(&*self.disk, bytes, self.boot, self.last)?)
+        Ok(essentials::write(&self.disk, bytes, self.boot, self.last)?)
     }
 
     /// The content of the essentials file; `None` when there is none that verifies.
     #[must_use]
     pub fn read_essentials(&self) -> Option<Vec<u8>> {
-        essentials::read(&*self.disk).map(|essentials| essentials.bytes)
+        essentials::read(&self.disk).map(|essentials| essentials.bytes)
     }
 
     /// How much is stored and was written.
@@ -380,11 +394,37 @@ impl Store {
     pub fn reopen(&mut self) -> Result<Option<BatchNumber>, StoreError> {
         self.abandon();
         let running = Running { boot: self.boot, persisted: self.last };
-        let (files, recovery, _) = recovery::open(&*self.disk, &self.options, &self.counters, Some(running))?;
+        let (files, recovery, _) =
+            self.disk.checked(|| recovery::open(&self.disk, &self.options, &self.counters, Some(running)))?;
         self.last = files.last;
         self.open = Some(files);
         self.damage.extend(recovery.damage);
         Ok(self.damage.is_empty().then_some(self.last))
+    }
+
+    /// Recovers the journal and the row log in memory, and leaves the files as they are.
+    pub(super) fn open_on_shadow(&mut self) -> Result<(), StoreError> {
+        /// Enough to salvage a full row log of the default size.
+        const SHADOW_BYTES_MAX: usize = 80 << 20;
+        let shadow = Shadow::new(Arc::new(self.disk.clone()), SHADOW_BYTES_MAX)?;
+        let options = StoreOptions { on_corrupt: OnCorrupt::Quarantine, ..self.options.clone() };
+        let running = Running { boot: self.boot, persisted: self.last };
+        let (files, ..) =
+            self.disk.checked(|| recovery::open(&shadow, &options, &Arc::default(), Some(running)))?;
+        self.last_before_shadow = Some(std::mem::replace(&mut self.last, files.last));
+        self.open = Some(files);
+        Ok(())
+    }
+
+    /// Replaces a journal whose records are all applied.
+    pub(super) fn renew_journal(&mut self) -> Result<(), StoreError> {
+        let (disk, counters) = (self.disk.clone(), Arc::clone(&self.counters));
+        self.with_files(|files, boot| {
+            let slot =
+                Slot { boot, applied: files.last, charged: files.log.marker().charged, ..Slot::default() };
+            files.journal = Journal::create(&disk, files.journal.file_bytes(), slot, &counters)?;
+            Ok(files.journal.write_slot(slot)?)
+        })
     }
 
     /// The rows that are left after [`Store::reopen`] found damage.
@@ -422,6 +462,7 @@ impl Store {
 
     fn abandon(&mut self) {
         self.copying = None;
+        self.last = self.last_before_shadow.take().unwrap_or(self.last);
         if let Some(files) = self.open.take() {
             files.abandon();
         }

@@ -2,6 +2,7 @@
 
 mod ages;
 mod backlog;
+mod bad_flash;
 mod endurance;
 mod flash_cost;
 mod full_row_log;

@@ -35,7 +35,7 @@ impl Gauges<'_> {
         if backlog.quota == 0 {
             return None;
         }
-        let reads = (!backlog.is_reading() && backlog.has_reads_due() && !self.are_reads_paused())
+        let reads = (!backlog.is_reading() && backlog.has_reads_due() && self.may_read())
             .then_some(backlog.read_not_before);
         // The first tick merges and counts the chunks that the start found.
         let awaits_first_tick = backlog.tick_at == Mono::ZERO && !backlog.chunks.is_empty();
@@ -67,6 +67,21 @@ impl Gauges<'_> {
     /// Rows that are read back take memory, and may become new rows. So reads wait with the publishers.
     pub fn are_reads_paused(&self) -> bool {
         !self.usage.backlog.refused && self.is_window_filling()
+    }
+
+    /// While writes fail a pause would not end. So consumers still get their rows, which become no new ones.
+    pub fn may_read(&self) -> bool {
+        let backlog = self.usage.backlog;
+        !self.are_reads_paused()
+            || backlog.are_writes_failing
+                && (backlog.stream_wanted.is_some() || self.first_awaited_read().is_some())
+    }
+
+    /// The place in line of the first queue whose consumer waits for rows.
+    pub fn first_awaited_read(&self) -> Option<usize> {
+        self.usage.backlog.wanted.iter().position(|(index, _)| {
+            self.queues.get(*index).is_some_and(|queue| queue.waiting.awaited_for_delivery().next().is_some())
+        })
     }
 
     pub fn do_rows_move(&self) -> bool {

@@ -16,6 +16,7 @@ use gatewayd_store::chunk::CHUNK_BYTES;
 use super::BacklogContext;
 use super::plan::{lasting, rows_bytes};
 use crate::context::chunks::MovingChunk;
+use crate::ledger::rows::RecordKey;
 use crate::ledger::summary::{Chunk, ChunkMemory};
 use crate::terms::queue::QueueIndex;
 
@@ -97,6 +98,7 @@ impl BacklogContext<'_> {
         for index in involved {
             if let Some(queue) = self.queues.live_mut(index) {
                 queue.waiting.merge_parts(&merged_into);
+                self.context.ledger.touch_soon(self.context.now.mono, RecordKey::Cold(queue.id));
             }
         }
     }

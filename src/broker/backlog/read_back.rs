@@ -30,11 +30,14 @@ impl BacklogContext<'_> {
         let now = self.context.now;
         if self.context.backlog.is_reading()
             || self.context.backlog.read_not_before > now.mono
-            || self.gauges().are_reads_paused()
+            || !self.gauges().may_read()
         {
             return;
         }
-        while let Some((index, id)) = self.context.backlog.wanted.pop_front() {
+        let is_paused = self.gauges().are_reads_paused();
+        while let Some(at) = if is_paused { self.gauges().first_awaited_read() } else { Some(0) }
+            && let Some((index, id)) = self.context.backlog.wanted.remove(at)
+        {
             let Some(queue) = self.queues.get_mut(index).filter(|queue| queue.id == id) else { continue };
             let Some(read) = queue.begin_read(&mut self.context) else { continue };
             let bytes_max = read_bytes(queue, read, self.context.usage());

@@ -3,8 +3,9 @@
 
 mod acknowledgements;
 mod backlog;
-mod collections;
+pub(crate) mod collections;
 pub(crate) mod consumers;
+pub(crate) mod faults;
 mod insight;
 mod inventory;
 pub(crate) mod memos;

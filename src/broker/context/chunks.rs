@@ -129,6 +129,8 @@ pub(crate) struct Backlog {
     pub has_read_since_unload: bool,
     /// The store compacts the file, a step with each change.
     pub compacting: bool,
+    /// The store takes neither batches nor changes.
+    pub are_writes_failing: bool,
     /// The store had no room, or failed.
     pub refused: bool,
     /// After a refusal: when to try again for publishers that wait. `None` when they do not, as no chunk

@@ -11,7 +11,7 @@ use gatewayd_store::batch::{BatchBuilder, RowSpan};
 use gatewayd_store::stored_bytes;
 
 use super::held::{Held, RETAINED, Stage, Taker, TakerSet};
-use super::rows::{RowKind, Settled};
+use super::rows::{RecordKey, RowKind, Settled};
 use super::view::{DurableQueue, LedgerView};
 use super::{Ledger, Mention, PENDING_ROWS_MAX, rows, rows_of};
 
@@ -70,6 +70,7 @@ impl Ledger {
     }
 
     pub(super) fn write_joined(&mut self, builder: &mut BatchBuilder) {
+        self.joins = 0;
         let joined = std::mem::take(&mut self.joined);
         let written: Vec<_> = joined
             .iter()
@@ -173,6 +174,13 @@ impl Ledger {
                 self.dirty.insert(key);
                 return;
             };
+            let is_definition = matches!(
+                key,
+                RecordKey::Session(_) | RecordKey::Queue(_) | RecordKey::Exchange(_) | RecordKey::Binding(_)
+            );
+            if is_definition && self.records.contains_key(&key) != content.is_some() {
+                self.definitions_batch = self.open;
+            }
             if let Some((span, bytes)) = self.records.remove(&key) {
                 self.mark_dead(span, bytes);
             }

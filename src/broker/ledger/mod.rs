@@ -61,6 +61,8 @@ const LAZY_OTHER: Duration = Duration::from_secs(1);
 const PENDING_ROWS_MAX: usize = 40_000;
 /// Deleted retained values that a snapshot names at most. It is the default of `retained_max`.
 const DELETED_VALUES_MAX: usize = 10_000;
+/// From so many joins in one batch on, replays of retained values wait.
+const JOINS_MAX: usize = 100_000;
 /// The bytes with which a row says that a queue has joined a message, roughly.
 pub(crate) const JOIN_BYTES: u64 = 16;
 
@@ -115,6 +117,8 @@ pub(crate) struct Ledger {
     in_flight: Option<BatchNumber>,
     /// The newest batch that removes a queue, an exchange or a binding.
     removal: BatchNumber,
+    /// The newest batch that changes what the essentials are kept for.
+    pub definitions_batch: BatchNumber,
     /// No batch is closed while this is set.
     pub is_paused: bool,
     last_id: u64,
@@ -137,6 +141,10 @@ pub(crate) struct Ledger {
     /// Parts of chunks of the backlog of which something was settled.
     parts: BTreeSet<(QueueIndex, ChunkNumber)>,
     joined: Vec<(QueueId, Rc<Held>, u8)>,
+    /// The joins of the open batch, also those of messages that have no row yet.
+    joins: usize,
+    /// A replay waits for the next batch on flash.
+    pub has_deferred_joins: bool,
     window: Vec<WindowChange>,
     dirty: BTreeSet<RecordKey>,
 
@@ -190,6 +198,7 @@ impl Ledger {
             persisted: last,
             in_flight: None,
             removal: BatchNumber(0),
+            definitions_batch: BatchNumber(0),
             is_paused: false,
             last_id: 0,
             pending: Vec::new(),
@@ -204,6 +213,8 @@ impl Ledger {
             unretained: Vec::new(),
             parts: BTreeSet::new(),
             joined: Vec::new(),
+            joins: 0,
+            has_deferred_joins: false,
             window: Vec::new(),
             dirty: BTreeSet::new(),
             urgent: false,
@@ -265,10 +276,19 @@ impl Ledger {
         held.takers.borrow_mut().push(Taker { queue, flags });
     }
 
+    /// True when further joins must wait for a batch. While the flash fails, nothing else bounds them.
+    pub const fn defer_joins(&mut self) -> bool {
+        let is_full = self.joins >= JOINS_MAX;
+        self.has_deferred_joins |= is_full;
+        self.urgent |= is_full;
+        is_full
+    }
+
     /// Makes `queue` a taker of a message that may be written already, such as a retained value. True when
     /// the row's key alone no longer tells which claim is settled: the message's taker set does not name the
     /// queue, or names it for an earlier claim too.
     pub fn join_taker(&mut self, now: Mono, held: &Rc<Held>, queue: QueueId, flags: u8) -> bool {
+        self.joins += 1;
         if held.stage.get() != Stage::Written {
             // Of two claims of one queue the older one counts: it may be in flight under a tag.
             let first =
@@ -564,6 +584,7 @@ impl Ledger {
         // A salvage may have brought removed records back.
         self.removal = self.open;
         self.last_id = old.last_id;
+        self.has_deferred_joins = old.has_deferred_joins;
         self.commits = old.commits;
         self.elided = old.elided;
         self.spread = true;

@@ -26,7 +26,7 @@ use crate::ledger::summary::Chunk;
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::Queue;
 use crate::queue::entry::Entry;
-use crate::queue::waiting::{ChunkRef, read_cold_record};
+use crate::queue::waiting::{ChunkRanges, ChunkRef, read_cold_record};
 use crate::session::records::SessionRecord;
 use crate::session::shares::Shares;
 use crate::terms::counters::LossReason;
@@ -43,7 +43,9 @@ pub(crate) struct ColdRows {
     parts: BTreeMap<(QueueId, ChunkNumber), ColdPart>,
     pub adopted: Adopted,
     /// The messages that each queue should find in the backlog, according to its cold record.
-    expected: BTreeMap<QueueId, LostRun>,
+    expected: BTreeMap<QueueId, (LostRun, ChunkRanges)>,
+    /// The highest chunk that the file has held. Its pages may still have it, so no number is used again.
+    highest: ChunkNumber,
     /// Rows of chunks with messages whose exchange is under way: with the stubs of those messages.
     read: BTreeMap<ChunkNumber, BTreeMap<RowKey, ReadRow>>,
     /// Messages whose exchange is under way, by queue.
@@ -127,7 +129,7 @@ impl ColdRows {
             broker.ledger.touch_soon(now.mono, RecordKey::Backlog);
         }
         broker.backlog.adopted = self.adopted.adopted;
-        broker.backlog.last = broker.backlog.last.max(self.adopted.adopted);
+        broker.backlog.last = broker.backlog.last.max(self.adopted.adopted).max(self.highest);
         let mut unreadable = 0;
         for (number, (charge, summary)) in &self.chunks {
             broker.backlog.last = broker.backlog.last.max(*number);
@@ -251,9 +253,12 @@ impl ColdRows {
 
     /// Writes receipts for the messages that a cold record promises and the backlog lacks.
     fn count_missing(&self, broker: &mut Broker, now: Now) {
-        for (id, expected) in &self.expected {
+        for (id, (expected, ranges)) in &self.expected {
             let Some(index) = broker.queues.durable.get(id).copied() else { continue };
-            let found = broker.queue(index).map_or(0, |queue| u64::from(queue.waiting.in_backlog().0));
+            let Some(waiting) = broker.queue(index).map(|queue| &queue.waiting) else { continue };
+            let returned =
+                waiting.parts().filter(|part| self.backlog_damaged && !ranges.allow(part.chunk.number));
+            let found = u64::from(waiting.in_backlog().0 - returned.map(|part| part.messages).sum::<u32>());
             if expected.messages > found && (found == 0 || self.backlog_damaged) {
                 let messages = expected.messages - found;
                 let bytes = expected.bytes / expected.messages.max(1) * messages;
@@ -300,6 +305,7 @@ impl Recovered {
     /// taken. If the backlog is the older file, this says so, and the messages that it lacks count as lost.
     #[must_use]
     pub fn check_backlog_age(&mut self, now: Now, highest: ChunkNumber) -> Option<String> {
+        self.cold.highest = highest;
         self.cold.adopted = Adopted::read(&self.records.get(&RecordKey::Backlog)?.1)?;
         let adopted = self.cold.adopted.adopted;
         // A chunk is synced before the window adopts it, so a power cut never leaves the backlog behind.
@@ -317,7 +323,7 @@ impl Recovered {
             .collect_tree();
         let cold_records = self.records.iter().filter(|(key, _)| matches!(key, RecordKey::Cold(_)));
         let mut expected = cold_records.filter_map(|(_, (_, content))| read_cold_record(content));
-        if !has_void && expected.all(|LostRun { last: (_, time), .. }| ends.contains(&time.0)) {
+        if !has_void && expected.all(|(LostRun { last: (_, time), .. }, _)| ends.contains(&time.0)) {
             return None;
         }
         self.backlog_was_damaged();

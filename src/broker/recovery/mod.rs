@@ -255,7 +255,8 @@ impl Recovered {
             RecordKey::Binding(_) => 2,
         };
         let mut records: Vec<_> = self.records.iter().collect();
-        records.compact_sort_by_key(|(key, _)| pass(key));
+        // The essentials may have a deleted queue, which must not take the name from its successor.
+        records.compact_sort_by_key(|(key, (span, _))| (pass(key), span.pieces == 0));
         for (key, (span, content)) in records {
             let read = match key {
                 RecordKey::Exchange(number) => recover_exchange(broker, now, *number, content),
@@ -591,53 +592,6 @@ fn entry(held: &Rc<Held>, flags: u8, joined: bool) -> Entry {
 }
 
 impl Broker {
-    /// The essentials: the records of sessions, collections, named queues, exchanges and bindings, with which
-    /// a start goes on after the store's files are lost.
-    #[must_use]
-    pub fn essentials(&self) -> Vec<Vec<u8>> {
-        let mut all = Vec::new();
-        for index in self.queues.durable.values() {
-            let Some(queue) = self.queues.live(*index).filter(|queue| queue.kind() != QueueKind::Named)
-            else {
-                continue;
-            };
-            let mut content = Vec::new();
-            let mut record = SessionRecord::of(queue);
-            // Tags name rows, which are lost whenever the essentials are needed.
-            record.tagged.clear();
-            record.put(&mut content);
-            let mut row = Vec::new();
-            rows::put_record(&mut row, RecordKey::Session(queue.id), Some(&content));
-            all.push(row);
-        }
-        for key in self.topology_records() {
-            if let Some(content) = self.record(key)
-                && !matches!(key, RecordKey::Session(_))
-            {
-                let mut row = Vec::new();
-                rows::put_record(&mut row, key, Some(&content));
-                all.push(row);
-            }
-        }
-        all
-    }
-
-    /// Records of sessions, named queues, exchanges and bindings.
-    pub(super) fn topology_records(&self) -> Vec<RecordKey> {
-        let queues = self.queues.durable.iter().filter_map(|(id, index)| {
-            let named = self.queue(*index)?.kind() == QueueKind::Named;
-            Some(if named { RecordKey::Queue(*id) } else { RecordKey::Session(*id) })
-        });
-        let exchanges = self
-            .routing
-            .exchanges
-            .iter()
-            .filter(|(index, exchange)| exchange.options.durable && !Self::is_predeclared(*index));
-        let exchanges = exchanges.map(|(_, exchange)| RecordKey::Exchange(exchange.number));
-        let bindings = self.routing.recorded_bindings.keys().map(|number| RecordKey::Binding(*number));
-        queues.chain(exchanges).chain(bindings).collect()
-    }
-
     /// Gives a named queue its messages, in their order. Any of them may have been delivered.
     fn refill(&mut self, now: Now, index: QueueIndex, entries: Vec<Entry>) {
         let Some(queue) = self.queues.live_mut(index) else { return };

@@ -1,4 +1,5 @@
 //! Writing everything anew: the file was damaged while the gateway ran, and memory knows what it held.
+//! The essentials are the part of that which is kept in advance.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -10,8 +11,10 @@ use gatewayd_store::Salvaged;
 use crate::Broker;
 use crate::ledger::Urgency;
 use crate::ledger::held::{Held, RETAINED, TAKER_CONNECTED};
-use crate::ledger::rows::RecordKey;
+use crate::ledger::rows::{self, RecordKey};
 use crate::queue::entry::{Entry, Flight};
+use crate::session::records::SessionRecord;
+use crate::terms::queue::QueueKind;
 
 /// A message's claim to be written again.
 struct Claim {
@@ -91,6 +94,55 @@ impl Broker {
             self.report_damage(now, damage);
         }
         self.ledger.request_commit(now.mono, Urgency::Now);
+    }
+
+    /// The essentials: the records of sessions, collections, named queues, exchanges and bindings, with which
+    /// a start goes on after the store's files are lost.
+    #[must_use]
+    pub fn essentials(&self) -> Vec<Vec<u8>> {
+        let mut all = Vec::new();
+        for index in self.queues.durable.values() {
+            let Some(queue) = self.queues.live(*index).filter(|queue| queue.kind() != QueueKind::Named)
+            else {
+                continue;
+            };
+            let mut content = Vec::new();
+            let mut record = SessionRecord::of(queue);
+            // Tags name rows, which are lost whenever the essentials are needed.
+            record.tagged.clear();
+            // Its client may have released these since, and a new message would be taken for a repeat.
+            record.publisher_window.clear();
+            record.put(&mut content);
+            let mut row = Vec::new();
+            rows::put_record(&mut row, RecordKey::Session(queue.id), Some(&content));
+            all.push(row);
+        }
+        for key in self.topology_records() {
+            if let Some(content) = self.record(key)
+                && !matches!(key, RecordKey::Session(_))
+            {
+                let mut row = Vec::new();
+                rows::put_record(&mut row, key, Some(&content));
+                all.push(row);
+            }
+        }
+        all
+    }
+
+    /// Records of sessions, named queues, exchanges and bindings.
+    fn topology_records(&self) -> Vec<RecordKey> {
+        let queues = self.queues.durable.iter().filter_map(|(id, index)| {
+            let named = self.queue(*index)?.kind() == QueueKind::Named;
+            Some(if named { RecordKey::Queue(*id) } else { RecordKey::Session(*id) })
+        });
+        let exchanges = self
+            .routing
+            .exchanges
+            .iter()
+            .filter(|(index, exchange)| exchange.options.durable && !Self::is_predeclared(*index));
+        let exchanges = exchanges.map(|(_, exchange)| RecordKey::Exchange(exchange.number));
+        let bindings = self.routing.recorded_bindings.keys().map(|number| RecordKey::Binding(*number));
+        queues.chain(exchanges).chain(bindings).collect()
     }
 
     /// Every durable claim, in the order in which the messages came.

@@ -75,9 +75,11 @@ impl SessionContext<'_> {
     fn replay_slice(&mut self, replay: PendingReplay) {
         let Some(options) = replay.options(self.queues.get(replay.index)) else { return };
         let values_max = if self.has_too_many_replays() { CROWDED_VALUES_MAX } else { usize::MAX };
+        let would_join = options.assurance_max != Assurance::AtMostOnce
+            && self.queues.get(replay.index).is_some_and(|queue| queue.durable);
         let Some(session) = self.queues.live_session(replay.index) else { return };
         let room = values_max.saturating_sub(session.replay.len());
-        if room == 0 {
+        if room == 0 || would_join && self.context.ledger.defer_joins() {
             return session.paused_replays.push_back((replay.filter, replay.from));
         }
 

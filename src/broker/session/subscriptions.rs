@@ -26,11 +26,7 @@ impl SessionContext<'_> {
             self.charge_filter(index, filter);
         }
         self.index_filter(index, filter, options);
-        let mut gate = if changed {
-            self.queues.write_record(index, &mut self.context)
-        } else {
-            self.queues.record_gate(index)
-        };
+        let mut gate = if changed { self.write_subscriptions(index) } else { self.queues.record_gate(index) };
         if is_injected(Mutation::SubscribeBeforeKept) {
             gate = Gate::Open;
         }
@@ -60,7 +56,15 @@ impl SessionContext<'_> {
         self.unindex_filter(index, filter);
         self.refund_filter(index, filter);
         self.forget_paused_replay(index, filter);
-        (self.queues.write_record(index, &mut self.context), true)
+        (self.write_subscriptions(index), true)
+    }
+
+    fn write_subscriptions(&mut self, index: QueueIndex) -> Gate {
+        let gate = self.queues.write_record(index, &mut self.context);
+        if let Some(batch) = gate.batch() {
+            self.context.ledger.definitions_batch = batch;
+        }
+        gate
     }
 
     fn note_former_share(&mut self, index: QueueIndex, filter: &str) -> Option<()> {

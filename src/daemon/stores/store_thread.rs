@@ -22,7 +22,7 @@ use crate::process::AbortOnPanic;
 use gatewayd_broker::BacklogRequest;
 use gatewayd_gateway::{StoreAnswer, StoreRequest, StoreWorker};
 use gatewayd_host::clock::Clock;
-use gatewayd_store::copy::{CopiedPage, CopiedState};
+use gatewayd_store::copy::{CopiedPage, CopiedState, Omissions, finish_copy};
 use gatewayd_store::{Batch, Persisted, Store, StoreError};
 
 /// The core appends a lone batch itself while that takes no longer than this, because nothing else is done
@@ -44,6 +44,16 @@ enum Work {
     ReturnStore,
     /// Asks for [`Answer::Alive`], to show that the thread does not hang.
     Ping,
+}
+
+impl Work {
+    const fn is_possible_for(&self, worker: &StoreWorker) -> bool {
+        match self {
+            Self::Store(request, _) => worker.takes(request),
+            Self::Close(_) => worker.is_ready(),
+            Self::Copy(..) | Self::ReturnStore | Self::Ping => true,
+        }
+    }
 }
 
 /// How much else the core thread had to do when it closed a batch.
@@ -70,8 +80,8 @@ pub enum CopyStep {
 #[derive(Debug, Default)]
 pub struct Copied {
     pub page: CopiedPage,
-    /// The state that the copy shows. Only the last step has it.
-    pub state: Option<CopiedState>,
+    /// The state that the copy shows, and what it lacks. Only the last step has them.
+    pub state: Option<(CopiedState, Omissions)>,
 }
 
 /// The store on its way to the core.
@@ -118,7 +128,7 @@ impl StoreThread {
     /// # Errors
     /// When the system makes no thread.
     pub fn start(worker: StoreWorker, clock: Clock) -> std::io::Result<(Self, to_core::Receiver<Answer>)> {
-        // The thread reads no request while the flash fails, and the core must not block on that. The senders bound
+        // A sync may take long, and the core must not block on that. The senders bound
         // the channel: one batch, one change and one read of the backlog, and a few rare requests.
         let (requests, incoming) = mpsc::channel();
         let (answers, outgoing) = to_core::channel(16);
@@ -200,9 +210,9 @@ impl StoreThread {
         self.has_answered.take()
     }
 
-    /// Has the essentials file written.
-    pub fn write_essentials(&self, bytes: Vec<u8>) {
-        self.send(Work::Store(StoreRequest::WriteEssentials(bytes), Load::Busy));
+    /// Passes on a request for maintenance.
+    pub fn maintain(&self, request: StoreRequest) {
+        self.send(Work::Store(request, Load::Busy));
     }
 
     /// Has the files closed; the answer is [`Answer::Closed`].
@@ -241,7 +251,7 @@ impl StoreThread {
 struct StoreServer {
     /// `None` while the store is lent to the core thread.
     store: Option<Box<StoreWorker>>,
-    /// Work that came while the store was on its way to the core thread and back.
+    /// Work that came while the store was on its way to the core thread and back, or that needs a flash that works.
     waiting: VecDeque<Work>,
     received: u64,
     answers: to_core::Sender<Answer>,
@@ -253,6 +263,10 @@ impl StoreServer {
         loop {
             let request = match self.store.as_mut().and_then(|worker| time_left(worker, self.clock)) {
                 None => incoming.recv().map_err(|_| mpsc::RecvTimeoutError::Disconnected),
+                // A stream of reads must not put off the recovery.
+                Some(Duration::ZERO) if self.store.as_ref().is_some_and(|worker| !worker.is_ready()) => {
+                    Err(mpsc::RecvTimeoutError::Timeout)
+                }
                 Some(left) => incoming.recv_timeout(left),
             };
             match request {
@@ -262,10 +276,6 @@ impl StoreServer {
                     self.received += 1;
                     self.store = store.or(self.store);
                     self.waiting.push_back(work);
-                    let is_closed = self.do_waiting();
-                    if is_closed {
-                        return;
-                    }
                 }
                 Err(mpsc::RecvTimeoutError::Timeout) => {
                     if let Some(mut worker) = self.store.take() {
@@ -275,13 +285,21 @@ impl StoreServer {
                 }
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
             }
+
+            let is_closed = self.do_waiting();
+            if is_closed {
+                return;
+            }
         }
     }
 
     /// Does the waiting work for as long as the store is here. Returns true when the store was closed.
     fn do_waiting(&mut self) -> bool {
-        while let Some(mut worker) = self.store.take_if(|_| !self.waiting.is_empty()) {
-            match self.waiting.pop_front() {
+        while let Some(worker) = &self.store
+            && let Some(at) = self.waiting.iter().position(|work| work.is_possible_for(worker))
+            && let Some(mut worker) = self.store.take()
+        {
+            match self.waiting.remove(at) {
                 Some(Work::Store(request, load)) => {
                     let begun = Instant::now();
                     worker.handle(request);
@@ -295,7 +313,7 @@ impl StoreServer {
                 }
                 // The backup may have been given up.
                 Some(Work::Copy(step, reply)) => {
-                    drop(reply.send(worker.with_store(|store| copy(store, step))))
+                    drop(reply.send(worker.with_copy(|store| copy(store, step))))
                 }
                 Some(Work::Close(essentials)) => {
                     self.answer(Answer::Closed(worker.close(&essentials)));
@@ -308,20 +326,11 @@ impl StoreServer {
         false
     }
 
-    /// Passes on the worker's answers, and waits until it has recovered from a failure.
+    /// Passes on the worker's answers.
     fn finish_work(&mut self, mut worker: Box<StoreWorker>) {
-        loop {
-            notices::log(worker.take_notices());
-            while let Some(answer) = worker.poll_answer() {
-                self.answer(Answer::Store(answer, None));
-            }
-            if worker.is_ready() {
-                break;
-            }
-            if let Some(left) = time_left(&mut worker, self.clock) {
-                thread::sleep(left);
-            }
-            worker.handle_timeout();
+        notices::log(worker.take_notices());
+        while let Some(answer) = worker.poll_answer() {
+            self.answer(Answer::Store(answer, None));
         }
         self.store = Some(worker);
     }
@@ -344,8 +353,11 @@ fn copy(store: &mut Store, step: CopyStep) -> Result<Copied, StoreError> {
         CopyStep::End => store.end_copy(),
         CopyStep::Next(bytes_max) => return Ok(Copied { page: store.copy_next(bytes_max)?, state: None }),
         CopyStep::Last => {
-            let (entries, state) = store.copy_last()?;
-            return Ok(Copied { page: CopiedPage { entries, caught_up: true }, state: Some(state) });
+            let (entries, state, omissions) = finish_copy(store)?;
+            return Ok(Copied {
+                page: CopiedPage { entries, caught_up: true },
+                state: Some((state, omissions)),
+            });
         }
     }
     Ok(Copied::default())
@@ -378,7 +390,7 @@ mod tests {
             // Resetting the estimate keeps a slow disk from deciding what is tested.
             handle.append_time.set(Duration::ZERO);
             if number % 7 == 0 {
-                handle.write_essentials(number.to_le_bytes().to_vec());
+                handle.maintain(StoreRequest::WriteEssentials(number.to_le_bytes().to_vec()));
             }
             let load = if number % 5 == 0 { Load::Busy } else { Load::Light };
             if let Some(persisted) = handle.append(batch(number), load) {
@@ -388,7 +400,7 @@ mod tests {
             }
             if number % 11 == 0 {
                 // This request crosses the store on its way to the core thread.
-                handle.write_essentials(number.to_le_bytes().to_vec());
+                handle.maintain(StoreRequest::WriteEssentials(number.to_le_bytes().to_vec()));
             }
             let Some(Answer::Store(StoreAnswer::Persisted(persisted), lent)) = answers.blocking_recv() else {
                 panic!("no answer")

@@ -1,5 +1,4 @@
-//! Periodic tasks: checking the trust in the clock, writing the essentials file, feeding systemd's watchdog,
-//! and updating its status line.
+//! Periodic tasks: checking the trust in the clock, feeding systemd's watchdog, and updating its status line.
 //!
 //! A task of the core thread feeds the watchdog, and only if the store thread has answered since the last
 //! feeding. So a hang of either thread causes a restart. A store that fails and reports it has answered: it
@@ -16,23 +15,17 @@ use gatewayd_gateway::{StoreCondition, fill};
 
 /// The system's trust in the wall clock is asked for this often.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
-/// The essentials file is written at most this often while the daemon runs.
-const ESSENTIALS_INTERVAL: Duration = Duration::from_secs(3600);
 /// The series thread may spend this many of the watchdog's intervals on one request.
 const SERIES_INTERVALS_MAX: u32 = 10;
 
-/// Checks the clock, updates the status line and writes the essentials file. It never returns.
+/// Checks the clock and updates the status line. It never returns.
 pub(crate) async fn run_periodic_tasks(core: Rc<Core>) {
-    let mut written = tokio::time::Instant::now();
     loop {
         notify::status(&status_line(&core));
         tokio::time::sleep(CLOCK_INTERVAL).await;
         core.refresh_clock_trust();
-        // A failing store takes no requests, so the copies would pile up in memory.
-        if written.elapsed() >= ESSENTIALS_INTERVAL && core.gateway().is_healthy() {
-            written = tokio::time::Instant::now();
-            core.store().write_essentials(core.gateway().essentials_file());
-        }
+        // The scrub and the hourly essentials have no timer of their own.
+        core.request_round();
     }
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, FlashFaults};
 use gatewayd_config::SiteConfig;
 use gatewayd_config::rules::Template;
 use gatewayd_documents::Problem;
@@ -196,6 +196,7 @@ impl Gateway {
     #[doc(hidden)]
     pub fn review_problems(&mut self, now: Now) -> Vec<Notice> {
         self.broker.trim_queues();
+        self.insight.maintenance.note_damage_count(now, self.broker.damage_count());
         let problems = self.view().problems(now);
         let notices = self.insight.health.follow(now.mono, &problems);
         let rules = self.rules().status(now).into_iter();

@@ -30,6 +30,7 @@ use gatewayd_documents::Problem;
 
 use crate::connections::Connections;
 use crate::health::Health;
+use crate::maintenance::Schedule;
 use crate::{CollectionHealth, GatewayCounters, GatewayPolicy, Services, Undeclared};
 use activity::Activity;
 use disconnects::Disconnects;
@@ -75,6 +76,7 @@ pub(crate) struct Insight {
     pub host_problems: Vec<Problem>,
     pub collections: CollectionHealth,
     pub health: Health,
+    pub maintenance: Schedule,
     pub losses: LossWatch,
     pub samples: Samples,
     disconnects: Disconnects,
@@ -97,6 +99,7 @@ impl Insight {
             host_problems: Vec::new(),
             collections: CollectionHealth::default(),
             health: Health::new(now, broker),
+            maintenance: Schedule::new(now.mono),
             losses: LossWatch::new(broker),
             samples: Samples { load: Load::new(now.mono), activity: Activity::default() },
             disconnects: Disconnects::default(),

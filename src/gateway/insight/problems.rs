@@ -42,6 +42,7 @@ impl View<'_> {
             let what = format!("the flash fails, acknowledgements wait: {why}");
             problems.push(ProblemKind::FlashFails.of_gateway(what, CHECK_DISK));
         }
+        problems.extend(insight.maintenance.problems(now));
         let of_services = self.services.problems(now, self.broker).into_iter();
         let (critical_of_services, warnings_of_services): (Vec<_>, _) =
             of_services.partition(|one| one.critical);
@@ -221,7 +222,9 @@ const fn remedy(reason: LossReason) -> &'static str {
         LossReason::FlashQuota => "raise storage.gateway_bytes_max or storage.backlog_bytes_max",
         LossReason::MemoryBound => "raise limits.memory_max",
         LossReason::SessionExpired => "raise limits.session_expiry_max if the client stays away that long",
-        LossReason::Damage => "run gatewayd storage verify and check the flash",
+        LossReason::Damage => {
+            "run gatewayd storage verify and check the flash, and replace the card if damage comes back"
+        }
         LossReason::DeliveryLimit => "give the queue a dead-letter exchange",
         LossReason::PacketTooLarge => "raise the client's Maximum Packet Size",
         LossReason::Unrouted => {

@@ -7,6 +7,7 @@ use gatewayd_base::message::record::{Reader, put_bytes};
 use gatewayd_base::time::Now;
 use gatewayd_base::time::timeline::SystemClock;
 use gatewayd_broker::{Broker, Policy, Recovered, RecoverySummary};
+use gatewayd_store::batch::RowSpan;
 use gatewayd_store::chunk::ChunkRead;
 use gatewayd_store::{Recovery, Store, StoreError};
 
@@ -59,17 +60,26 @@ fn recover_window(
     recovered: &mut Recovered,
 ) -> Result<Vec<String>, StoreError> {
     let report = store.replay(&mut |span, kind, body| recovered.row(span, kind, body))?;
-    let mut essentials = Reader::new(found.essentials.as_deref().unwrap_or_default());
+    // A commit gives a damaged page a new checksum, so rows can be lost in a file that verifies.
+    let has_lost_rows = !report.lost.is_empty();
+    let late_essentials = if has_lost_rows { store.read_essentials() } else { None };
+    for &key in &report.lost {
+        // A row of no kind is deleted, so the next start does not report it again.
+        recovered.row(RowSpan { key, pieces: 1 }, 0, &[]);
+    }
+
+    let mut essentials =
+        Reader::new(found.essentials.as_deref().or(late_essentials.as_deref()).unwrap_or_default());
     while !essentials.is_empty()
         && let Some(row) = essentials.bytes()
     {
         recovered.essential(row);
     }
-    if !found.damage.is_empty() {
+    if !found.damage.is_empty() || has_lost_rows {
         recovered.window_was_damaged();
     }
     let mut damage = found.damage.clone();
-    if !report.lost.is_empty() {
+    if has_lost_rows {
         damage.push(format!("{} rows did not verify and are lost", report.lost.len()));
     }
     Ok(damage)
@@ -107,14 +117,15 @@ fn recover_backlog(
 }
 
 impl Gateway {
-    /// The content of the file `gateway.essentials`: the [essential rows](Self::essentials), each with its
-    /// length before it.
+    /// The content of the file `gateway.essentials`: the [essential rows](Self::essentials) and one about the
+    /// flash, each with its length before it.
     #[must_use]
     pub fn essentials_file(&self) -> Vec<u8> {
         let mut content = Vec::new();
         for row in self.essentials() {
             put_bytes(&mut content, &row);
         }
+        put_bytes(&mut content, &self.insight.maintenance.row());
         content
     }
 }

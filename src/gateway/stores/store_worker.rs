@@ -3,6 +3,8 @@
 //! After a failure it opens the files again, with growing pauses, and then appends the failed batch again. The
 //! gateway goes on meanwhile and holds back the acknowledgements. If the row log has no room for a batch, the worker
 //! extends it beyond its cap: waiting makes no room there, since the deletes that would are in later batches.
+//!
+//! While writes fail it still reads the backlog, and serves a backup.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -13,15 +15,19 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::BacklogRequest;
 use gatewayd_store::batch::{Batch, Persisted};
 use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
+use gatewayd_store::faults::{BacklogTrouble, FaultHandling, RepairStep};
+use gatewayd_store::scrub::{ScrubSlice, Scrubbed, scrub};
 use gatewayd_store::{Salvaged, Store, StoreError};
 
 use super::timer::{RetryPauses, Timer};
-use crate::{Gateway, Notice, StoreCondition};
+use crate::{Gateway, Maintenance, Notice, ScrubTarget, StoreCondition};
 
 /// The pauses before the attempts to recover.
 const PAUSES: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(5);
 /// Idle time after which the journal is put in order.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
+/// An attempt to recover would end a copy. So many are left out after each of its steps, about ten minutes.
+const SKIPS_FOR_COPY: u32 = 120;
 
 /// A piece of work for the [`StoreWorker`].
 #[derive(Debug)]
@@ -29,6 +35,9 @@ pub enum StoreRequest {
     Append(Batch),
     Backlog(BacklogRequest),
     WriteEssentials(Vec<u8>),
+    Scrub(ScrubSlice),
+    /// A step against the trouble of the backlog.
+    Repair,
 }
 
 /// What the [`StoreWorker`] reports to the gateway.
@@ -46,6 +55,11 @@ pub enum StoreAnswer {
     BacklogChanged(Option<BacklogChanged>),
     /// Rows of the backlog. `None` when they cannot be read now.
     BacklogRead(Option<ChunkRows>),
+    /// The trouble of the backlog has begun, changed or ended.
+    BacklogTrouble(Option<BacklogTrouble>),
+    Repaired(RepairStep),
+    /// A slice is verified; the text tells of damage that is mended.
+    Scrubbed(Scrubbed, Option<String>),
 }
 
 impl StoreAnswer {
@@ -61,6 +75,12 @@ impl StoreAnswer {
             }
             Self::BacklogChanged(changed) => gateway.backlog_changed(now, changed),
             Self::BacklogRead(rows) => gateway.backlog_read(now, rows),
+            Self::BacklogTrouble(trouble) => gateway.insight.maintenance.set_trouble(now.mono, trouble),
+            Self::Repaired(step) => gateway.repaired(now, step),
+            Self::Scrubbed(scrubbed, finding) => {
+                gateway.scrubbed(now, ScrubTarget::Store, scrubbed);
+                gateway.report_finding(now, finding);
+            }
         }
     }
 }
@@ -81,6 +101,10 @@ pub struct StoreWorker {
     void_through: BatchNumber,
     /// True when the store was used since the journal was last looked at.
     is_journal_due: bool,
+    /// The trouble of the backlog that the gateway knows of.
+    trouble: Option<BacklogTrouble>,
+    /// Attempts to recover that are still left out for a copy.
+    skips_left: u32,
     timer: Timer,
     pauses: RetryPauses,
     answers: VecDeque<StoreAnswer>,
@@ -89,8 +113,10 @@ pub struct StoreWorker {
 
 impl StoreWorker {
     #[must_use]
-    pub const fn new(store: Store) -> Self {
+    pub fn new(mut store: Store) -> Self {
         Self {
+            trouble: store.backlog_trouble(),
+            skips_left: 0,
             store,
             is_failing: false,
             unwritten: None,
@@ -111,7 +137,7 @@ impl StoreWorker {
         self.is_failing
     }
 
-    /// Whether the worker takes requests. Otherwise they wait, and only its deadlines bring it on.
+    /// Whether the worker takes all requests. Otherwise writes wait, and only its deadlines bring it on.
     #[must_use]
     pub const fn is_ready(&self) -> bool {
         !self.is_failing && self.unwritten.is_none()
@@ -123,15 +149,26 @@ impl StoreWorker {
         self.refusals
     }
 
-    /// Carries out a request. The worker must be [ready](Self::is_ready).
+    /// Whether the worker can carry out this request now. One that it takes may overtake those that wait.
+    #[must_use]
+    pub const fn takes(&self, request: &StoreRequest) -> bool {
+        self.is_ready()
+            || matches!(request, StoreRequest::Backlog(BacklogRequest::Read(_)) | StoreRequest::Repair)
+    }
+
+    /// Carries out a request that the worker [takes](Self::takes).
     pub fn handle(&mut self, request: StoreRequest) {
-        debug_assert!(self.is_ready(), "requests wait while the store recovers");
-        self.note_use();
+        debug_assert!(self.takes(&request), "writes wait while the store recovers");
+        if self.is_ready() && matches!(request, StoreRequest::Append(_) | StoreRequest::Backlog(_)) {
+            self.note_use();
+        }
         match request {
             // The store would take the number for that of a batch which it holds.
             StoreRequest::Append(batch) if batch.number <= self.void_through => {}
             StoreRequest::Append(batch) => self.append(batch),
             StoreRequest::Backlog(request) => self.serve_backlog(request),
+            StoreRequest::Scrub(slice) => self.scrub(slice),
+            StoreRequest::Repair => self.repair(),
             StoreRequest::WriteEssentials(bytes) => {
                 if let Err(error) = self.store.write_essentials(&bytes) {
                     self.notices.push(Notice::warning("essentials file not written").with("error", &error));
@@ -158,6 +195,23 @@ impl StoreWorker {
         result
     }
 
+    /// Lends the store for a step of a copy, also while writes fail.
+    ///
+    /// # Errors
+    /// That of the step, or the files cannot be read.
+    pub fn with_copy<T>(
+        &mut self,
+        step: impl FnOnce(&mut Store) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        if self.is_failing {
+            self.store.open_for_copy()?;
+        }
+        self.skips_left = SKIPS_FOR_COPY;
+        let result = self.with_store(step);
+        self.report_trouble();
+        result
+    }
+
     /// When [`Self::handle_timeout`] has something to do. A pause begins at the `now` of the first poll.
     pub fn poll_timeout(&mut self, now: Mono) -> Option<Mono> {
         self.timer.poll(now)
@@ -166,7 +220,10 @@ impl StoreWorker {
     /// Does the next step of a recovery, or else puts the journal in order.
     pub fn handle_timeout(&mut self) {
         self.timer = Timer::Off;
-        if self.is_failing {
+        if !self.is_ready() && self.store.is_copying() && self.skips_left > 0 {
+            self.skips_left -= 1;
+            self.timer = self.pauses.next_timer();
+        } else if self.is_failing {
             self.recover();
         } else if let Some(batch) = self.unwritten.take() {
             self.handle(StoreRequest::Append(batch));
@@ -239,21 +296,49 @@ impl StoreWorker {
             |what, error: &StoreError| self.notices.push(Notice::warning(what).with("error", error));
         let answer = match request {
             BacklogRequest::Change(change) => {
-                let changed = self.store.change_backlog(&change);
+                let changed = self.store.try_change_backlog(&change);
                 StoreAnswer::BacklogChanged(
                     changed.inspect_err(|error| warn("the backlog was not changed", error)).ok(),
                 )
             }
             BacklogRequest::Read(read) => {
-                let rows = self.store.fetch_chunk(read);
+                let rows = self.store.try_fetch_chunk(read);
                 StoreAnswer::BacklogRead(
                     rows.inspect_err(|error| warn("the backlog was not read", error)).ok(),
                 )
             }
         };
         self.answers.push_back(answer);
-        if !self.store.is_open() {
+        self.report_trouble();
+        if !self.store.is_open() && !self.is_failing {
             self.fail(&StoreError::NotOpen);
+        }
+    }
+
+    fn repair(&mut self) {
+        let step = self.store.repair_step();
+        self.report_trouble();
+        self.answers.push_back(StoreAnswer::Repaired(step));
+    }
+
+    fn scrub(&mut self, slice: ScrubSlice) {
+        let (scrubbed, finding) = scrub(&mut self.store, &slice).unwrap_or_else(|error| {
+            if self.store.is_open() {
+                self.notices.push(Notice::warning("the scrub cannot read the flash").with("error", &error));
+            } else {
+                self.fail(&error);
+            }
+            (Scrubbed { next: Some(slice.from), ..Scrubbed::default() }, None)
+        });
+        self.report_trouble();
+        self.answers.push_back(StoreAnswer::Scrubbed(scrubbed, finding));
+    }
+
+    fn report_trouble(&mut self) {
+        let trouble = self.store.backlog_trouble();
+        if trouble != self.trouble {
+            self.trouble.clone_from(&trouble);
+            self.answers.push_back(StoreAnswer::BacklogTrouble(trouble));
         }
     }
 

@@ -28,8 +28,17 @@ impl Backlog {
         change: &BacklogChange,
     ) -> Result<BacklogChanged, StoreError> {
         let written = self.counters.bytes();
-        let (added, lacking_bytes) =
-            self.commit_what_fits(add, change).map_err(|error| self.plan_salvage(error))?;
+        let committed = self.commit_what_fits(add, change);
+        // Nobody needs these any more, so a repair leaves them out even if the change has failed.
+        for number in &change.remove {
+            self.charges.remove(number);
+        }
+        let (added, lacking_bytes) = committed.map_err(|error| {
+            self.repair_after(&error);
+            self.plan_salvage(error)
+        })?;
+        self.charges.extend(added.iter().copied());
+
         let compacting = if lacking_bytes == 0 { self.compact_further(&added) } else { false };
         let bytes_written = self.counters.bytes() - written;
         Ok(BacklogChanged { added, bytes_written, lacking_bytes, compacting })

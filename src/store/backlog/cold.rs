@@ -31,6 +31,11 @@ impl Store {
     /// See [`StoreError`]. The window is not touched by a failure of the backlog; a failure to read the
     /// window is one of the window, and [`Store::is_open`] is false then.
     pub fn change_backlog(&mut self, change: &BacklogChange) -> Result<BacklogChanged, StoreError> {
+        self.backlog.repair_step();
+        self.apply_change(change)
+    }
+
+    pub(crate) fn apply_change(&mut self, change: &BacklogChange) -> Result<BacklogChanged, StoreError> {
         let mut add = Vec::with_capacity(change.add.len());
         for plan in &change.add {
             let new = match plan.sources() {
@@ -47,9 +52,13 @@ impl Store {
     /// Rows of a chunk. Holds nothing open afterwards.
     ///
     /// # Errors
-    /// When the file cannot be read now; try again later. What is damaged is no error.
+    /// When the file cannot be read now; try again later. What is damaged is no error, nor is a page that
+    /// stays unreadable on a disk that works. Either may take a search through the whole file.
     pub fn fetch_chunk(&mut self, read: ChunkRead) -> Result<ChunkRows, StoreError> {
-        self.backlog.fetch(read)
+        self.backlog.fetch(read).or_else(|_| {
+            self.backlog.search_now()?;
+            self.backlog.fetch(read)
+        })
     }
 }
 

@@ -13,6 +13,7 @@ use redb::Database;
 use super::change::MARGIN_BYTES;
 use super::tables::Value;
 use super::{BACKLOG, Backlog, CHUNKS, Marker, Opened, SUMMARIES, part_key};
+use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::folder::replacement_of;
 use crate::log::{drop_database, guarded, redb_error};
@@ -25,7 +26,8 @@ const UNUSED_BYTES_MIN: u64 = 4 << 20;
 /// The new file, and how far it is.
 #[derive(Debug)]
 pub(super) struct Compaction {
-    database: Database,
+    /// `None` once it is closed.
+    database: Option<Database>,
     next_key: u64,
     /// Chunks of which a part was copied.
     copied: BTreeSet<u64>,
@@ -43,63 +45,113 @@ impl Backlog {
             return false;
         }
         let copied = self.copy_step();
-        if copied.is_err() {
+        if let Err(error) = copied {
             // The old file is whole, and a later change begins again.
             self.cancel_compaction();
             drop(self.disk.remove(&replacement_of(BACKLOG)));
+            self.repair_after(&error);
         }
         self.compaction.is_some()
     }
 
     pub(super) fn cancel_compaction(&mut self) {
         if let Some(compaction) = self.compaction.take() {
-            drop_database(compaction.database);
-            // Where this fails the next start removes it.
-            drop(self.disk.remove(&replacement_of(BACKLOG)));
+            compaction.discard(&*self.disk);
         }
     }
 
-    /// The copy may borrow half of the reserve, since it returns several times as much.
     fn is_worth_compacting(&self) -> bool {
         let unused_min = (self.cap / 4).clamp(MARGIN_BYTES, UNUSED_BYTES_MIN).max(3 * self.charged_bytes);
-        let needed = self.charged_bytes + MARGIN_BYTES;
-        let fits = |free: u64| free - free.min(self.reserve_free) / 2 > needed;
-        self.database.is_some() && self.unused_bytes() >= unused_min && self.disk.free_bytes().is_ok_and(fits)
+        let is_well = self.database.is_some() && !self.is_read_only && self.repair.is_none();
+        is_well
+            && self.unused_bytes() >= unused_min
+            && self.has_room_for_copy(self.charged_bytes + MARGIN_BYTES)
+    }
+
+    /// A copy may borrow half of the reserve, since it returns at least as much.
+    pub(super) fn has_room_for_copy(&self, needed_bytes: u64) -> bool {
+        self.disk.free_bytes().is_ok_and(|free| free - free.min(self.reserve_free) / 2 > needed_bytes)
     }
 
     fn copy_step(&mut self) -> Result<(), StoreError> {
         let from = self.compaction.as_ref().map_or(0, |compaction| compaction.next_key);
         let (parts, next_key) = self.parts_from(from, STEP_BYTES)?;
         let summaries = if next_key.is_none() { Some(self.summaries()?) } else { None };
-        let compaction = self.compaction.take().map_or_else(|| self.begin_compaction(), Ok)?;
-        let compaction = self.compaction.insert(compaction);
-        guarded(|| compaction.write(&parts, summaries.as_deref()).map_err(redb_error))?;
-        compaction.next_key = next_key.unwrap_or(u64::MAX);
-        let Some(complete) = self.compaction.take_if(|_| next_key.is_none()) else { return Ok(()) };
-        guarded(|| complete.database.close().map_err(redb_error))?;
+        let mut compaction = self.compaction.take().map_or_else(|| self.begin_compaction(), Ok)?;
+        self.write_copy(&mut compaction, &parts, summaries.as_deref())?;
+        if let Some(next_key) = next_key {
+            compaction.next_key = next_key;
+            self.compaction = Some(compaction);
+            return Ok(());
+        }
+        compaction.close()?;
         self.close()?;
         self.disk.rename(&replacement_of(BACKLOG), BACKLOG)?;
         self.make_open()
     }
 
-    fn begin_compaction(&self) -> Result<Compaction, StoreError> {
+    pub(super) fn write_copy(
+        &self,
+        copy: &mut Compaction,
+        parts: &[Value],
+        summaries: Option<&[Value]>,
+    ) -> Result<(), StoreError> {
+        let write = |copy: &mut Compaction| guarded(|| copy.write(parts, summaries).map_err(redb_error));
+        match write(copy) {
+            // redb may have shrunk: opened anew it has the whole file. The first open repairs, and may shrink again.
+            Err(StoreError::Full(_)) => {
+                for _ in 0..2 {
+                    drop(copy.close());
+                    copy.database = Some(self.open_copy()?);
+                }
+                write(copy)
+            }
+            written => written,
+        }
+    }
+
+    pub(super) fn begin_compaction(&self) -> Result<Compaction, StoreError> {
         let fresh = replacement_of(BACKLOG);
         self.disk.remove(&fresh)?;
         self.create_as(&fresh, Marker { chunks: 0, ..self.marker })?;
+        Ok(Compaction { database: Some(self.open_copy()?), next_key: 0, copied: BTreeSet::new() })
+    }
+
+    fn open_copy(&self) -> Result<Database, StoreError> {
+        let fresh = replacement_of(BACKLOG);
         match self.try_open(&fresh)? {
-            Opened::Good(database, ..) => Ok(Compaction { database, next_key: 0, copied: BTreeSet::new() }),
+            Opened::Good(database, ..) => Ok(database),
             Opened::TooNew(_) | Opened::Damaged(..) => {
-                Err(StoreError::Corrupted(format!("{fresh} is damaged as it is made")))
+                Err(StoreError::Io(format!("{fresh} is damaged as it is made")))
             }
         }
     }
 }
 
+impl Drop for Compaction {
+    fn drop(&mut self) {
+        if let Some(database) = self.database.take() {
+            drop_database(database);
+        }
+    }
+}
+
 impl Compaction {
+    pub(super) fn close(&mut self) -> Result<(), StoreError> {
+        let database = self.database.take().ok_or(StoreError::NotOpen)?;
+        guarded(|| database.close().map_err(redb_error))
+    }
+
+    pub(super) fn discard(self, disk: &dyn Disk) {
+        drop(self);
+        // Where this fails the next start removes it.
+        drop(disk.remove(&replacement_of(BACKLOG)));
+    }
+
     /// Adds parts; with the `summaries` of the last step, also removes the chunks that went since they were
     /// copied.
     fn write(&mut self, parts: &[Value], summaries: Option<&[Value]>) -> Result<(), redb::Error> {
-        let mut transaction = self.database.begin_write()?;
+        let mut transaction = self.database.as_ref().ok_or(redb::Error::PreviousIo)?.begin_write()?;
         transaction.set_quick_repair(true);
         let mut chunks = transaction.open_table(CHUNKS)?;
         for (key, part) in parts {

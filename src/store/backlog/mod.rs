@@ -2,8 +2,8 @@
 //!
 //! Owns the file: opening it whatever state it is in, changing it in synced steps, reading rows back. `chunk`
 //! defines the form of a chunk, and `salvage` finds chunks in a damaged file. The broker decides which rows
-//! move and what a summary says. The file is made with the first chunk. It is opened without verifying it as
-//! a whole (quick-repair): every part and every summary has a checksum of its own.
+//! move and what a summary says. The file is made with the first chunk. A start verifies only the
+//! summaries (quick-repair). A part has a checksum of its own, and `repair` deals with damage that shows later.
 //!
 //! Two tables, keys u64. `chunks`: number of the chunk << 16 | index of the part -> part. `summaries`: number
 //! of the chunk -> envelope and summary; key 0 -> the marker. Little-endian:
@@ -22,16 +22,21 @@ mod change;
 pub mod chunk;
 pub(super) mod cold;
 mod compaction;
+mod fetch;
 mod merge;
 mod rebuild;
+mod repair;
 pub(super) mod salvage;
 mod tables;
+pub(super) mod walk;
 
 pub use tables::compact;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_base::ids::{ChunkNumber, RowKey};
+use gatewayd_base::sort::CollectTree;
 use redb::{Builder, Database, ReadableDatabase, TableDefinition};
 
 use super::DamageCause;
@@ -39,11 +44,12 @@ use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE};
 use super::engine::{OnCorrupt, StoreOptions};
 use super::error::{OpenError, StoreError};
-use super::fields::{u16_at, u32_at, u64_at};
+use super::fields::{u32_at, u64_at};
 use super::log::cap::Backend;
 use super::log::{drop_database, guarded, redb_error};
 use crate::folder::{finish_replacement, replacement_of};
-use chunk::{ChunkRead, ChunkRows, PartView, RowReader};
+use crate::read_guard::ReadGuard;
+use chunk::PartView;
 
 /// Name of the file.
 pub(super) const BACKLOG: &str = "backlog.redb";
@@ -73,15 +79,23 @@ pub struct StoredChunk {
 #[derive(Debug)]
 pub(super) struct Backlog {
     disk: Arc<dyn Disk>,
+    /// The same disk, as the watcher of failed reads.
+    guard: ReadGuard,
     counters: Arc<Counters>,
     /// Length of the file; 0: no chunk is taken.
     cap: u64,
     reserve_free: u64,
     database: Option<Database>,
+    /// The writes of `database` do not reach the file.
+    is_read_only: bool,
     marker: Marker,
     /// Bytes that the chunks take of the quota.
     charged_bytes: u64,
     compaction: Option<compaction::Compaction>,
+    /// The live chunks, so that a repair brings no removed one back.
+    charges: BTreeMap<ChunkNumber, u64>,
+    suspect: Option<repair::Suspect>,
+    repair: Option<repair::Repair>,
     /// No batch has been written since a salvage.
     pub(super) is_salvage_unreported: bool,
 }
@@ -118,6 +132,16 @@ impl Backlog {
         options: &StoreOptions,
         counters: &Arc<Counters>,
     ) -> Result<(Self, BacklogContents), OpenError> {
+        Self::open_guarded(ReadGuard::new(Arc::clone(disk)), options, counters)
+    }
+
+    /// [`Backlog::open`] on the guard of a store.
+    pub(super) fn open_guarded(
+        guard: ReadGuard,
+        options: &StoreOptions,
+        counters: &Arc<Counters>,
+    ) -> Result<(Self, BacklogContents), OpenError> {
+        let disk: &Arc<dyn Disk> = &(Arc::new(guard.clone()) as _);
         let mut backlog = Self {
             disk: Arc::clone(disk),
             counters: Arc::clone(counters),
@@ -127,6 +151,11 @@ impl Backlog {
             marker: Marker::default(),
             charged_bytes: 0,
             compaction: None,
+            guard,
+            is_read_only: false,
+            charges: BTreeMap::new(),
+            suspect: None,
+            repair: None,
             is_salvage_unreported: disk.open(rebuild::UNREPORTED, false)?.is_some(),
         };
         finish_replacement(&**disk, BACKLOG, |fresh| {
@@ -137,14 +166,16 @@ impl Backlog {
         let is_salvaging = disk.open(rebuild::SALVAGED, false)?.is_some();
         if backlog.is_salvage_unreported && !is_salvaging {
             found.cause = Some(DamageCause::MendingCutOff);
-            found.damage.push(format!("an earlier start salvaged {BACKLOG} and was cut off"));
+            found.damage.push(format!(
+                "an earlier start salvaged {BACKLOG} and was cut off, or a restored backup lacks some of it"
+            ));
         }
         let opened = if is_salvaging && backlog.is_salvage_unreported {
             Opened::Damaged(DamageCause::MendingCutOff, "an earlier salvage was cut off".into())
         } else if is_salvaging {
             Opened::Damaged(DamageCause::Content, "an earlier run found it so".into())
         } else if disk.open(BACKLOG, false)?.is_some() {
-            backlog.try_open(BACKLOG)?
+            backlog.open_verified()?
         } else {
             return Ok((backlog, found));
         };
@@ -204,6 +235,7 @@ impl Backlog {
     ) -> std::io::Result<()> {
         self.database = Some(database);
         self.marker = marker;
+        self.charges = chunks.iter().map(|chunk| (chunk.number, chunk.charge)).collect_tree();
         self.charged_bytes = chunks.iter().map(|chunk| chunk.charge).sum();
         self.disk.sync_folder().inspect_err(|_| self.abandon())
     }
@@ -216,51 +248,6 @@ impl Backlog {
     /// Bytes that chunks may take of the file.
     pub(super) const fn quota_bytes(&self) -> u64 {
         self.cap / 4 * 3
-    }
-
-    /// Rows of a chunk. A chunk that is not there is damaged.
-    ///
-    /// # Errors
-    /// When the file cannot be read now.
-    pub(super) fn fetch(&mut self, read: ChunkRead) -> Result<ChunkRows, StoreError> {
-        if self.database.is_none() && self.disk.open(BACKLOG, false)?.is_none() {
-            return Ok(ChunkRows { damaged: true, ..ChunkRows::default() });
-        }
-        self.make_open()?;
-        let result = guarded(|| {
-            let transaction = self.database()?.begin_read().map_err(redb_error)?;
-            let table = transaction.open_table(CHUNKS).map_err(redb_error)?;
-            let mut reader = RowReader::new(read);
-            let mut index = 0;
-            let mut parts = 1;
-            while index < parts {
-                let value = table.get(part_key(read.number, index)).map_err(redb_error)?;
-                let part = value.as_ref().and_then(|value| PartView::read(value.value()));
-                match part.filter(|part| part.number == read.number && part.index == index) {
-                    Some(part) => {
-                        parts = part.parts;
-                        let wants_more = reader.take(&part);
-                        if !wants_more {
-                            break;
-                        }
-                    }
-                    None => {
-                        reader.skip();
-                        // The first part is lost, so the envelope must tell how many parts there are.
-                        if index == 0 {
-                            parts = parts_of(&transaction, read.number)?;
-                        }
-                    }
-                }
-                index += 1;
-            }
-            Ok(reader.finish())
-        });
-        match self.abandon_on_error(result) {
-            // The tree is damaged, so these rows will never be read.
-            Err(StoreError::Corrupted(_)) => Ok(ChunkRows { damaged: true, ..ChunkRows::default() }),
-            result => result,
-        }
     }
 
     /// Blocks that the file holds.
@@ -280,6 +267,7 @@ impl Backlog {
 
     /// Drops the handle; the next call opens the file again.
     pub(super) fn abandon(&mut self) {
+        self.is_read_only = false;
         self.cancel_compaction();
         if let Some(database) = self.database.take() {
             drop_database(database);
@@ -299,13 +287,20 @@ impl Backlog {
 
     /// Opens the file again after an error, or makes it.
     fn make_open(&mut self) -> Result<(), StoreError> {
+        if self.is_read_only {
+            self.abandon();
+        }
         if self.database.is_some() {
             return Ok(());
         }
         if let Some(file) = self.disk.open(BACKLOG, false)? {
             // Only a hint: after a failed sync the cache may show what the medium does not hold.
             drop(file.drop_cache());
-            return match self.try_open(BACKLOG)? {
+            return match self.open_verified()? {
+                Opened::Good(database, marker, _) if marker.highest < self.marker.highest => {
+                    drop_database(database);
+                    Err(StoreError::Corrupted("it fell back to an older state".into()))
+                }
                 Opened::Good(database, marker, chunks) => Ok(self.take_into_use(database, marker, &chunks)?),
                 Opened::TooNew(_) => Err(StoreError::Corrupted(format!("{BACKLOG} changed its version"))),
                 Opened::Damaged(DamageCause::Unreadable, what) => Err(StoreError::Io(what)),
@@ -351,6 +346,17 @@ impl Backlog {
         Ok(file.sync_data()?)
     }
 
+    /// Opens the file, and verifies the pages of its summaries: no checksum of ours covers their keys.
+    fn open_verified(&self) -> Result<Opened, OpenError> {
+        match self.try_open(BACKLOG)? {
+            Opened::Good(database, ..) if !self.is_sound("summaries", None)? => {
+                drop_database(database);
+                Ok(Opened::Damaged(DamageCause::Content, "a page of its summaries does not verify".into()))
+            }
+            opened => Ok(opened),
+        }
+    }
+
     /// Opens a file and reads all summaries.
     fn try_open(&self, name: &str) -> Result<Opened, OpenError> {
         let file = Counted::new(disk::create(&*self.disk, name)?, &self.counters);
@@ -392,6 +398,7 @@ impl Backlog {
 
 impl Drop for Backlog {
     fn drop(&mut self) {
+        self.cancel_repair();
         self.abandon();
     }
 }
@@ -433,12 +440,6 @@ fn read_summaries(database: &Database) -> Result<Summaries, StoreError> {
         return Err(StoreError::Corrupted(what));
     }
     Ok(Ok((marker, chunks)))
-}
-
-fn parts_of(transaction: &redb::ReadTransaction, number: ChunkNumber) -> Result<u16, StoreError> {
-    let table = transaction.open_table(SUMMARIES).map_err(redb_error)?;
-    let value = table.get(number.0).map_err(redb_error)?;
-    Ok(value.and_then(|value| u16_at(value.value(), 2)).unwrap_or(1))
 }
 
 pub(super) const fn part_key(number: ChunkNumber, index: u16) -> u64 {

@@ -72,11 +72,17 @@ impl Backlog {
     /// would not find that damage by itself. Returns the error for the operator.
     pub(super) fn plan_salvage(&self, error: StoreError) -> StoreError {
         let StoreError::Corrupted(what) = &error else { return error };
-        match disk::create(&*self.disk, SALVAGED).and_then(|_| self.disk.sync_folder()) {
-            Ok(()) => StoreError::Corrupted(format!("{what}; restart gatewayd to salvage {BACKLOG}")),
+        match self.request_salvage() {
+            Ok(()) => StoreError::Corrupted(format!(
+                "{what}; if its repair finds no room, restart gatewayd to salvage {BACKLOG}"
+            )),
             // The next change tries again.
             Err(_) => error,
         }
+    }
+
+    pub(super) fn request_salvage(&self) -> std::io::Result<()> {
+        disk::create(&*self.disk, SALVAGED).and_then(|_| self.disk.sync_folder())
     }
 
     /// Drops a salvage that is planned and not begun if every page of the file verifies: a bad read may have passed.

@@ -60,13 +60,28 @@ impl Salvage {
     /// Goes through the file once.
     pub(crate) fn scan(file: &dyn File) -> io::Result<Self> {
         let mut salvage = Self::default();
+        salvage.scan_from(file, 0, u64::MAX)?;
+        Ok(salvage)
+    }
+
+    /// Goes through about `bytes_max` of the file. Returns where to go on; `None` at the end.
+    pub(super) fn scan_from(
+        &mut self,
+        file: &dyn File,
+        from: u64,
+        bytes_max: u64,
+    ) -> io::Result<Option<u64>> {
         let len = file.len()?;
-        let mut at = PAGE;
-        while at < len {
-            let end = salvage.search(file, at, len);
+        let mut at = from.max(PAGE);
+        while at < len.min(from.saturating_add(bytes_max)) {
+            let end = self.search(file, at, len);
             at = end.div_ceil(PAGE).saturating_mul(PAGE).max(at.saturating_add(PAGE));
         }
-        Ok(salvage)
+        Ok((at < len).then_some(at))
+    }
+
+    pub(super) fn place_of(&self, number: ChunkNumber, index: u16) -> Option<PartPlace> {
+        self.parts.get(&(number, index)).copied()
     }
 
     /// The chunks whose first part is in this file or in the other one.

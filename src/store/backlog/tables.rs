@@ -148,6 +148,17 @@ impl Backlog {
         if gone.is_empty() { Ok(()) } else { self.put_raw(&gone, &[]) }
     }
 
+    /// Makes the next start count what the queues have lost, as after a salvage. The caller syncs the folder.
+    pub(crate) fn mark_unreported(&self) -> Result<(), StoreError> {
+        Ok(self.disk.open(super::rebuild::UNREPORTED, true).map(drop)?)
+    }
+
+    /// Leaves a repair that cannot go on to the next start, whose salvage needs no room for a second file.
+    pub(crate) fn defer_repair(&mut self) -> Result<(), StoreError> {
+        self.cancel_repair();
+        Ok(self.request_salvage()?)
+    }
+
     /// Reads within one transaction; nothing when there is no file.
     pub(super) fn read<T: Default>(
         &mut self,
@@ -156,7 +167,7 @@ impl Backlog {
         if self.database.is_none() && self.disk.open(BACKLOG, false)?.is_none() {
             return Ok(T::default());
         }
-        self.make_open()?;
+        self.make_readable()?;
         let result = guarded(|| self.database().and_then(|it| call(&it.begin_read().map_err(redb_error)?)));
         self.abandon_on_error(result)
     }

@@ -19,7 +19,7 @@ use gatewayd_base::sort::CollectTree;
 
 use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE, PAGE_BYTES};
-use page::{RecordPage, RecordWriter, Slot, SlotPage};
+use page::{RecordPage, RecordWriter, Slot, SlotPage, UNUSED_MAGIC, has_magic};
 
 /// Name of the file.
 pub(super) const JOURNAL: &str = "gateway.journal";
@@ -66,11 +66,23 @@ pub(super) enum Slots {
 pub(super) struct Scan {
     heads: BTreeMap<u64, RecordPage>,
     complete: BTreeMap<BatchNumber, u64>,
-    unreadable: BTreeSet<u64>,
+    flaws: BTreeMap<u64, Flaw>,
+}
+
+/// What a page holds that is neither a record page nor marked as unused.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Flaw {
+    /// What a write may leave that was cut off.
+    Torn,
+    /// It begins with zeros, as unused pages did before they were marked.
+    Unmarked,
+    /// What no write of the journal leaves.
+    Foreign,
+    Unreadable,
 }
 
 impl Journal {
-    /// Makes a new, zero-filled journal in place of whatever has its name.
+    /// Makes a new journal of unused pages in place of whatever has its name.
     pub(super) fn create(
         disk: &dyn Disk,
         bytes: u64,
@@ -81,8 +93,9 @@ impl Journal {
         disk.remove(&fresh)?;
         let file = Counted::new(disk::create(disk, &fresh)?, counters);
         let pages = (bytes / PAGE).max(FIRST_PAGE + 1);
-        let slot = Slot { pages: u32::try_from(pages).unwrap_or(u32::MAX), ..slot };
-        fill_with_zeros(&file, 0, pages * PAGE)?;
+        let slot = Slot { pages: u32::try_from(pages).unwrap_or(u32::MAX), is_marked: true, ..slot };
+        file.write(0, &[0; 2 * PAGE_BYTES])?;
+        mark_unused(&file, FIRST_PAGE * PAGE, pages * PAGE)?;
         file.write((slot.sequence & 1) * PAGE, &slot.to_page())?;
         file.sync_data()?;
         disk.rename(&fresh, JOURNAL)?;
@@ -100,7 +113,7 @@ impl Journal {
         let file = Counted::new(file, counters);
         let pages = file.file().len()? / PAGE;
         let (slot, slots) = read_slots(&file, pages);
-        let scan = Scan::read(&file, pages)?;
+        let scan = Scan::read(&file, pages, if slot.is_marked { slot.pages.into() } else { 0 })?;
         let journal = Self { file, pages, position: FIRST_PAGE, slot, writer: RecordWriter::default() };
         Ok(Some(ScannedJournal { journal, slots, scan }))
     }
@@ -171,7 +184,7 @@ impl Journal {
     /// doubt.
     pub(super) fn write_slot(&mut self, slot: Slot) -> io::Result<()> {
         let pages = u32::try_from(self.pages).unwrap_or(u32::MAX);
-        let slot = Slot { sequence: self.slot.sequence + 1, pages, ..slot };
+        let slot = Slot { sequence: self.slot.sequence + 1, pages, is_marked: self.slot.is_marked, ..slot };
         self.file.write((slot.sequence & 1) * PAGE, &slot.to_page())?;
         self.file.sync_data()?;
         self.slot = slot;
@@ -183,7 +196,7 @@ impl Journal {
     pub(super) fn resize(&mut self, bytes: u64) -> io::Result<()> {
         let pages = (bytes / PAGE).max(FIRST_PAGE + 1);
         if pages > self.pages {
-            fill_with_zeros(&self.file, self.pages * PAGE, pages * PAGE)?;
+            mark_unused(&self.file, self.pages * PAGE, pages * PAGE)?;
             self.file.sync_data()?;
         }
         self.pages = pages;
@@ -222,6 +235,34 @@ impl Journal {
         Ok(RecordPage::read(&bytes).map(|(head, payload)| (head, payload.to_vec())))
     }
 
+    /// Marks the pages as unused that a later start would take for damage. The next header slot says that all are.
+    pub(super) fn mark_flawed_pages(&mut self, scan: &Scan) -> io::Result<()> {
+        let flawed = scan.flaws.iter().filter(|(_, flaw)| **flaw != Flaw::Torn);
+        let pages: Vec<u64> = flawed.map(|(page, _)| *page).collect();
+        for run in pages.chunk_by(|page, next| page + 1 == *next) {
+            mark_unused(&self.file, run[0] * PAGE, (run[0] + run.len() as u64) * PAGE)?;
+        }
+        if !pages.is_empty() {
+            self.file.sync_data()?;
+        }
+        self.slot.is_marked = true;
+        Ok(())
+    }
+
+    /// Whether a page of the open journal holds what it should. Behind the records may lie torn ones.
+    pub(super) fn is_sound(&self, page: u64) -> bool {
+        let mut bytes = [0; PAGE_BYTES];
+        if self.file.read(page * PAGE, &mut bytes).is_err() {
+            false
+        } else if page < FIRST_PAGE {
+            matches!(Slot::read(&bytes), SlotPage::Valid(_))
+        } else if page < self.position {
+            RecordPage::read(&bytes).is_some()
+        } else {
+            has_magic(&bytes)
+        }
+    }
+
     /// Forgets the cached pages, so that the next open reads the medium.
     pub(super) fn drop_cache(&self) -> io::Result<()> {
         self.file.file().drop_cache()
@@ -229,7 +270,7 @@ impl Journal {
 }
 
 impl Scan {
-    fn read(file: &Counted, pages: u64) -> io::Result<Self> {
+    fn read(file: &Counted, pages: u64, marked_pages: u64) -> io::Result<Self> {
         let mut scan = Self::default();
         let mut chunk = vec![0; CHUNK_BYTES];
         let mut first = FIRST_PAGE;
@@ -241,7 +282,7 @@ impl Scan {
                 // A page that the medium cannot read costs that page, not the start.
                 let is_read =
                     readable.is_ok() || disk::read_with_retry(file.file(), index * PAGE, page).is_ok();
-                scan.take(index, is_read.then_some(page));
+                scan.take(index, is_read.then_some(page), index < marked_pages);
             }
             first += count;
         }
@@ -294,21 +335,40 @@ impl Scan {
         self.complete.contains_key(&number)
     }
 
-    /// True when the page holds something that is neither a record page nor blank.
-    pub(super) fn is_unreadable(&self, page: u64) -> bool {
-        self.unreadable.contains(&page)
+    /// True when the page holds something that is neither a record page nor unused.
+    pub(super) fn is_flawed(&self, page: u64) -> bool {
+        self.flaws.get(&page).is_some_and(|flaw| *flaw != Flaw::Unmarked)
     }
 
-    fn take(&mut self, index: u64, page: Option<&mut [u8]>) {
-        match page.as_deref().map(|page| (RecordPage::read(page), page)) {
-            Some((Some((head, _)), _)) => {
-                self.heads.insert(index, head);
-            }
-            Some((None, page)) if page.iter().all(|&byte| byte == 0) => {}
-            _ => {
-                self.unreadable.insert(index);
-            }
+    pub(super) fn has_unreadable_pages(&self) -> bool {
+        self.flaws.values().any(|flaw| *flaw == Flaw::Unreadable)
+    }
+
+    /// True when a record after batch `last` would lie, from page `first` on, in a page that no power cut explains.
+    pub(super) fn is_end_destroyed(&self, first: u64, last: BatchNumber) -> bool {
+        let pages = match self.heads.get(&first) {
+            Some(head) if head.number > last => head.pages.into(),
+            // Damage may begin within a page.
+            _ => 1 + u64::from(self.is_flawed(first)),
+        };
+        self.flaws.range(first..first + pages).any(|(_, flaw)| *flaw == Flaw::Foreign)
+    }
+
+    fn take(&mut self, index: u64, page: Option<&[u8]>, is_marked: bool) {
+        if let Some((head, _)) = page.and_then(RecordPage::read) {
+            self.heads.insert(index, head);
+            return;
         }
+        let is_zero = |bytes: &[u8]| bytes.iter().all(|&byte| byte == 0);
+        let flaw = match page {
+            None => Flaw::Unreadable,
+            Some(page) if page.strip_prefix(&UNUSED_MAGIC).is_some_and(is_zero) => return,
+            Some(page) if has_magic(page) => Flaw::Torn,
+            // A failed write may have left the first bytes of a magic.
+            Some(page) if !is_marked && is_zero(&page[2..8]) => Flaw::Unmarked,
+            Some(_) => Flaw::Foreign,
+        };
+        self.flaws.insert(index, flaw);
     }
 
     fn find_complete(&mut self) {
@@ -341,7 +401,8 @@ fn read_slots(file: &Counted, pages: u64) -> (Slot, Slots) {
             (if a.sequence > b.sequence { a } else { b }, Slots::Sure)
         }
         (SlotPage::Valid(slot), SlotPage::Blank) | (SlotPage::Blank, SlotPage::Valid(slot)) => {
-            (slot, Slots::Sure)
+            // Only a new journal has a blank slot.
+            (slot, if slot.sequence == 0 { Slots::Sure } else { Slots::OneDamaged })
         }
         (SlotPage::Valid(slot), SlotPage::Damaged) | (SlotPage::Damaged, SlotPage::Valid(slot)) => {
             (slot, Slots::OneDamaged)
@@ -350,12 +411,15 @@ fn read_slots(file: &Counted, pages: u64) -> (Slot, Slots) {
     }
 }
 
-fn fill_with_zeros(file: &Counted, from: u64, to: u64) -> io::Result<()> {
-    let zeros = vec![0; CHUNK_BYTES];
+fn mark_unused(file: &Counted, from: u64, to: u64) -> io::Result<()> {
+    let mut unused = vec![0; CHUNK_BYTES];
+    for page in unused.chunks_exact_mut(PAGE_BYTES) {
+        page[..UNUSED_MAGIC.len()].copy_from_slice(&UNUSED_MAGIC);
+    }
     let mut at = from;
     while at < to {
         let len = (to - at).min(CHUNK_BYTES as u64);
-        file.write(at, zeros.get(..usize::try_from(len).unwrap_or(0)).unwrap_or_default())?;
+        file.write(at, unused.get(..usize::try_from(len).unwrap_or(0)).unwrap_or_default())?;
         at += len;
     }
     Ok(())

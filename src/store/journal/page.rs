@@ -4,6 +4,9 @@
 //! run of record pages. Every record page starts with a header of its own, so that no byte that a peer sent
 //! ever stands where a header is looked for, and has a checksum of its own, so that damage costs one page.
 //!
+//! A page that no record has used yet is *marked*: it has `GWJB` and zeros. So every page begins with `GWJ` whatever a
+//! power cut has torn, and one that does not is damaged.
+//!
 //! A record page, little-endian:
 //!
 //! | offset | bytes | field |
@@ -28,7 +31,8 @@
 //! | 0 | 4 | magic `GWJH` |
 //! | 4 | 1 | format version, 3 |
 //! | 5 | 1 | 1 after a clean stop, else 0 |
-//! | 6 | 2 | zero |
+//! | 6 | 1 | 1 when unused pages are marked, else 0 |
+//! | 7 | 1 | zero |
 //! | 8 | 8 | sequence; the valid slot with the higher one counts |
 //! | 16 | 4 | boot count |
 //! | 20 | 4 | pages of the file |
@@ -62,6 +66,14 @@ pub(crate) const PAGE_PAYLOAD_BYTES: usize = PAGE_BYTES - RECORD_HEADER_BYTES;
 const RECORD_MAGIC: [u8; 4] = *b"GWJP";
 const SLOT_MAGIC: [u8; 4] = *b"GWJH";
 const SLOT_BYTES: usize = 64;
+
+/// Begins a page that no record has used.
+pub(crate) const UNUSED_MAGIC: [u8; 4] = *b"GWJB";
+
+/// Whether a page begins as all pages do that the journal has written, whole or torn.
+pub(crate) fn has_magic(page: &[u8]) -> bool {
+    page.starts_with(b"GWJ")
+}
 
 /// The header of a record page.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -191,6 +203,8 @@ pub(crate) const fn pages_of(payload_len: usize) -> u64 {
 pub(crate) struct Slot {
     pub(crate) sequence: u64,
     pub(crate) clean: bool,
+    /// Unused pages are marked. Up to 0.5.0 they were zeros.
+    pub(crate) is_marked: bool,
     pub(crate) boot: u32,
     pub(crate) pages: u32,
     pub(crate) applied: BatchNumber,
@@ -248,6 +262,7 @@ impl Slot {
         Some(SlotPage::Valid(Self {
             sequence,
             clean: *bytes.get(5)? == 1,
+            is_marked: *bytes.get(6)? == 1,
             boot: u32_at(bytes, 16)?,
             pages: u32_at(bytes, 20)?,
             applied: batch_number_at(bytes, 24)?,
@@ -259,7 +274,7 @@ impl Slot {
     pub(crate) fn to_page(self) -> Vec<u8> {
         let mut page = Vec::with_capacity(PAGE_BYTES);
         page.extend_from_slice(&SLOT_MAGIC);
-        page.extend_from_slice(&[JOURNAL_VERSION, u8::from(self.clean), 0, 0]);
+        page.extend_from_slice(&[JOURNAL_VERSION, u8::from(self.clean), u8::from(self.is_marked), 0]);
         page.extend_from_slice(&self.sequence.to_le_bytes());
         page.extend_from_slice(&self.boot.to_le_bytes());
         page.extend_from_slice(&self.pages.to_le_bytes());
@@ -310,8 +325,15 @@ mod tests {
 
     #[test]
     fn a_flipped_byte_of_a_slot_or_a_page_is_noticed() {
-        let slot =
-            Slot { sequence: 5, clean: true, boot: 3, pages: 1024, applied: BatchNumber(77), charged: 4096 };
+        let slot = Slot {
+            sequence: 5,
+            clean: true,
+            is_marked: true,
+            boot: 3,
+            pages: 1024,
+            applied: BatchNumber(77),
+            charged: 4096,
+        };
         let page = slot.to_page();
         assert_eq!(Slot::read(&page), SlotPage::Valid(slot));
         assert_eq!(Slot::read(&[0; PAGE_BYTES]), SlotPage::Blank);

@@ -4,9 +4,10 @@
 //! last. It always ends with two good files, or with an error that leaves the found ones as they are.
 //!
 //! The order of creation is journal, then row log; the journal's boot count is above zero once both exist. So
-//! a missing row log beside a journal that never booted is an unfinished first start, and anything else is
-//! damage.
+//! a missing row log beside a journal that never booted is an unfinished first start, unless there are
+//! essentials. Anything else is damage.
 
+mod boots;
 pub mod copy;
 pub(super) mod essentials;
 pub mod restore;
@@ -31,6 +32,7 @@ use super::log::space::Space;
 use super::log::{ApplyMode, LOG, LOG_VERSION, Log, LogError, Marker};
 use super::row::Piece;
 use crate::folder::{finish_replacement, replacement_of, set_aside};
+use boots::EarlierBoots;
 use essentials::ESSENTIALS;
 use salvage::Salvage;
 
@@ -74,9 +76,6 @@ pub enum DamageCause {
 
 /// Numbers skipped after damage, so that the keys of rows that were lost are never given out again.
 const NUMBERS_SKIPPED: u64 = 1 << 16;
-
-/// Boots skipped when the boot count was lost: more than can have passed since the last copy of it.
-const BOOTS_SKIPPED: u32 = 1 << 16;
 
 /// Free space with which redb can repair a file.
 const REPAIR_BYTES: u64 = 1 << 20;
@@ -124,27 +123,6 @@ pub(super) fn open(
     Ok((files, opening.recovery, cause))
 }
 
-/// The numbers that earlier boots left in the journal's header and the essentials.
-#[derive(Debug)]
-struct EarlierBoots {
-    slot: Slot,
-    slots: Slots,
-    essentials_boot: u32,
-    essentials_last: BatchNumber,
-}
-
-impl EarlierBoots {
-    fn of(disk: &dyn Disk, journal: &ScannedJournal) -> Self {
-        let essentials = essentials::read(disk);
-        Self {
-            slot: journal.journal.slot(),
-            slots: journal.slots,
-            essentials_boot: essentials.as_ref().map_or(0, |found| found.boot),
-            essentials_last: essentials.map_or(BatchNumber(0), |found| found.last),
-        }
-    }
-}
-
 /// One run of recovery, with its findings so far.
 struct Opening<'a> {
     disk: &'a dyn Disk,
@@ -182,8 +160,8 @@ impl Opening<'_> {
             self.judge_journal(&found)?;
             return Ok(found);
         }
-        let log_exists = self.disk.open(LOG, false)?.is_some();
-        if log_exists {
+        let was_used = self.disk.open(LOG, false)?.is_some() || essentials::read(self.disk).is_some();
+        if was_used {
             self.damaged(JOURNAL, "it is missing; batches after the last apply are lost")?;
             self.lost_numbers = true;
         } else {
@@ -197,7 +175,7 @@ impl Opening<'_> {
             }
         }
         let journal = Journal::create(self.disk, self.sizes.journal, Slot::default(), self.counters)?;
-        let slots = if log_exists { Slots::BothDamaged } else { Slots::Sure };
+        let slots = if was_used { Slots::BothDamaged } else { Slots::Sure };
         Ok(ScannedJournal { journal, slots, scan: Scan::default() })
     }
 
@@ -228,7 +206,7 @@ impl Opening<'_> {
     /// is not what the last apply left.
     fn log(&mut self, journal: &ScannedJournal, known: &EarlierBoots) -> Result<(Log, bool), OpenError> {
         let Some(file) = self.disk.open(LOG, false)? else {
-            if known.slot.boot > 0 || known.slots == Slots::BothDamaged {
+            if known.slot.boot > 0 || known.essentials_boot > 0 || known.slots == Slots::BothDamaged {
                 self.damaged(LOG, "it is missing; all rows in it are lost")?;
                 self.lost_numbers = true;
                 let marker = Marker { rebuilt: true, ..Marker::default() };
@@ -251,8 +229,9 @@ impl Opening<'_> {
             Ok(mut log) if log.marker().applied >= expected => {
                 log.release().map_err(open_error)?;
                 if log.marker().rebuilt {
-                    let told_before =
-                        format!("an earlier start met damage in {LOG} or {JOURNAL} and was cut off");
+                    let told_before = format!(
+                        "an earlier start met damage in {LOG} or {JOURNAL} and was cut off, or a restored backup did"
+                    );
                     self.note_cause(DamageCause::MendingCutOff);
                     self.recovery.damage.push(told_before);
                     self.lost_numbers = true;
@@ -409,7 +388,7 @@ impl Opening<'_> {
 
     /// Puts the journal's rows over the row log.
     fn join(&mut self, found: ScannedJournal, log: Log, salvaged: bool) -> Result<Files, OpenError> {
-        let ScannedJournal { mut journal, scan, .. } = found;
+        let ScannedJournal { mut journal, scan, slots } = found;
         let applied = log.marker().applied;
         let mut overlay = Overlay::default();
         let mut last = applied;
@@ -447,6 +426,7 @@ impl Opening<'_> {
             self.lost_numbers = true;
         }
         self.note_unfinished(&journal, &scan, last);
+        self.judge_flaws(&mut journal, &scan, slots, last)?;
         Ok(Files { journal, log, overlay, last, is_rewriting: false })
     }
 
@@ -479,9 +459,35 @@ impl Opening<'_> {
         Ok(())
     }
 
+    /// Deals with the pages that no later record proves to be damaged.
+    fn judge_flaws(
+        &mut self,
+        journal: &mut Journal,
+        scan: &Scan,
+        slots: Slots,
+        last: BatchNumber,
+    ) -> Result<(), OpenError> {
+        if self.journal_damaged {
+            return Ok(());
+        }
+        // A reopen knows the last batch, and a clean stop leaves no record.
+        let is_end_known = !self.is_start || journal.slot().clean && slots == Slots::Sure;
+        if scan.has_unreadable_pages() {
+            self.note_cause(DamageCause::Unreadable);
+            self.damaged(JOURNAL, "some of its pages cannot be read")?;
+        } else if !is_end_known && scan.is_end_destroyed(journal.position(), last) {
+            self.damaged(JOURNAL, &format!("its end is destroyed; any batches after {last} are lost"))?;
+        } else {
+            return Ok(journal.mark_flawed_pages(scan)?);
+        }
+        self.journal_damaged = true;
+        self.lost_numbers = true;
+        Ok(())
+    }
+
     fn note_unfinished(&mut self, journal: &Journal, scan: &Scan, last: BatchNumber) {
         let begun = scan.incomplete_above(last).first().copied();
-        let torn = scan.is_unreadable(journal.position()).then(|| last.next());
+        let torn = scan.is_flawed(journal.position()).then(|| last.next());
         self.recovery.unfinished = begun.or(torn);
     }
 
@@ -587,23 +593,6 @@ impl Opening<'_> {
         }
         self.recovery.damage.push(format!("{file} is damaged: {what}"));
         Ok(())
-    }
-}
-
-impl EarlierBoots {
-    /// True when the essentials were written after a batch that the store lacks. They only ever name batches
-    /// on flash, so no power cut does that. Essentials of an earlier boot may be those of a deleted store.
-    fn are_essentials_ahead_of(&self, last: BatchNumber) -> bool {
-        self.essentials_last > last && (1..=self.essentials_boot).contains(&self.slot.boot)
-    }
-
-    fn next_boot(&self, marker_boot: u32) -> u32 {
-        let known = self.slot.boot.max(marker_boot).max(self.essentials_boot);
-        match self.slots {
-            Slots::Sure => known.saturating_add(1),
-            Slots::OneDamaged => known.saturating_add(2),
-            Slots::BothDamaged | Slots::TooNew(_) => known.saturating_add(BOOTS_SKIPPED),
-        }
     }
 }
 

@@ -83,6 +83,26 @@ fn a_failing_flash_acknowledges_nothing_until_it_works_again() {
 }
 
 #[test]
+fn the_backlog_is_delivered_while_the_flash_fails() {
+    let mut board = board("flash-delivers", &[]);
+    let bodies: Vec<_> = (0..20).map(|number| format!("{number:02}").repeat(50_000)).collect();
+    for body in &bodies {
+        mqtt::publish(&board.daemon, "log/a", body);
+    }
+    for file in ["state/backlog.redb", "state/gateway.essentials"] {
+        board.wait_until(file, |board| board.daemon.folder().join(file).exists());
+    }
+    board.cut_power(0);
+
+    board.set("fails");
+    let mut waiting = begin_publish(&board);
+    board.wait_until("the store fails", |board| get(&board.daemon, "/readyz").status == 503);
+    assert!(resume(&board.daemon, "keeper", 20) == bodies);
+    board.clear("fails");
+    waiting.wait_acknowledged();
+}
+
+#[test]
 fn a_hanging_flash_starves_the_watchdog_while_live_messages_flow() {
     let board = board("flash-hangs", &[]);
     // Takes the lazy record of the session along.

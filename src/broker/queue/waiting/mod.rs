@@ -18,6 +18,7 @@
 //! [`Queue::resume`]: super::Queue::resume
 
 mod bodies;
+mod chunk_ranges;
 mod cold;
 mod moves;
 mod parts;
@@ -41,6 +42,7 @@ use crate::terms::queue::{NEVER, QueueIndex};
 use cold::Cold;
 use region::Region;
 
+pub(crate) use chunk_ranges::ChunkRanges;
 pub(crate) use moves::Movable;
 pub(crate) use parts::read_cold_record;
 pub(crate) use reads::{expiry_at, wall_expiry_us};

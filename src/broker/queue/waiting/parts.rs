@@ -9,7 +9,7 @@ use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::time::{Mono, Wall};
 
 use super::region::Region;
-use super::{ChunkRef, Waiting};
+use super::{ChunkRanges, ChunkRef, Waiting};
 use crate::context::QueueContext;
 use crate::context::chunks::Unread;
 use crate::context::receipt::LostRun;
@@ -114,7 +114,7 @@ impl Waiting {
     }
 
     /// Encodes the queue's totals in the backlog: messages, bytes, and the times of the first and the last message
-    /// (integers). `None` when it has nothing there.
+    /// (integers), then its [`ChunkRanges`]. `None` when it has nothing there.
     pub fn cold_record(&self) -> Option<Vec<u8>> {
         let first = self.chunks().map(|chunk| chunk.first_received_at.0).min()?;
         let last = self.chunks().map(|chunk| chunk.last_received_at.0).max()?;
@@ -123,6 +123,7 @@ impl Waiting {
         for value in [messages.into(), bytes, first, last] {
             put_integer(&mut out, value);
         }
+        ChunkRanges::put(&mut out, self.chunks().map(|chunk| chunk.number.0).collect());
         Some(out)
     }
 
@@ -196,11 +197,12 @@ impl Queue {
 }
 
 /// Reads a cold record: the messages that a queue should find in the backlog, as far as the window knows.
-pub(crate) fn read_cold_record(content: &[u8]) -> Option<LostRun> {
+pub(crate) fn read_cold_record(content: &[u8]) -> Option<(LostRun, ChunkRanges)> {
     let mut reader = Reader::new(content);
     let messages = reader.integer()?;
     let bytes = reader.integer()?;
     let first = Wall(reader.integer()?);
     let last = Wall(reader.integer()?);
-    Some(LostRun { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last) })
+    let run = LostRun { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last) };
+    Some((run, ChunkRanges::read(&mut reader)?))
 }

@@ -1,0 +1,259 @@
+//! Background work on the flash: the essentials, the scrub, and the steps of the backlog's repair.
+//!
+//! The gateway paces all of it, and the workers do it one bounded request at a time. What must outlive a power cut
+//! is a last row of the essentials, which are written hourly anyway, and which no backup carries to another card.
+
+mod essentials;
+mod scrub;
+mod wear;
+
+use std::time::Duration;
+
+use gatewayd_base::ids::BatchNumber;
+use gatewayd_base::message::record::Reader;
+use gatewayd_base::time::{Mono, Now, earliest};
+use gatewayd_base::units::HOUR;
+use gatewayd_broker::FlashFaults;
+use gatewayd_documents::Problem;
+use gatewayd_store::faults::{BacklogTrouble, RepairStep};
+use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
+
+use crate::{Gateway, ProblemKind, StoreRequest};
+use essentials::EssentialsPacer;
+pub use scrub::ScrubFigures;
+use scrub::ScrubPacer;
+use wear::DamageHistory;
+
+/// Begins this module's row of the essentials. No record has this kind, so the broker passes over the row.
+const ROW_KIND: u8 = 255;
+/// The pauses before a failed read is tried again, and a step of a repair that has failed.
+const READ_RETRY: Duration = Duration::from_secs(1);
+const REPAIR_RETRY: Duration = Duration::from_secs(10);
+
+/// Work for one of the two workers.
+#[derive(Debug)]
+pub enum MaintenanceRequest {
+    Store(StoreRequest),
+    ScrubSeries(ScrubSlice),
+}
+
+/// The worker whose files are scrubbed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ScrubTarget {
+    Store,
+    Series,
+}
+
+/// The driver's calls. It is a trait because the frozen library offers [`Gateway`].
+pub trait Maintenance {
+    /// The next request that is due. The driver calls this in every round.
+    fn maintenance_request(&mut self, now: Now) -> Option<MaintenanceRequest>;
+
+    /// When a round is needed. The scrub and the hourly essentials wait for one that runs anyway.
+    fn maintenance_deadline(&self) -> Option<Mono>;
+
+    /// Takes the answer to a slice.
+    fn scrubbed(&mut self, now: Now, target: ScrubTarget, scrubbed: Scrubbed);
+
+    fn scrub_figures(&self, target: ScrubTarget) -> ScrubFigures;
+}
+
+/// What is due when.
+#[derive(Debug)]
+pub(crate) struct Schedule {
+    /// No request is due before this, which spares the rounds any further look.
+    idle_until: Mono,
+    essentials: EssentialsPacer,
+    /// The broker's figures at the last look.
+    definitions_batch: BatchNumber,
+    damage_count: u64,
+    history: DamageHistory,
+    scrub_interval: Option<Duration>,
+    /// By [`ScrubTarget`].
+    scrubs: [ScrubPacer; 2],
+    trouble: Option<BacklogTrouble>,
+    repair_at: Option<Mono>,
+    is_repair_awaited: bool,
+}
+
+impl Schedule {
+    pub fn new(now: Mono) -> Self {
+        Self {
+            idle_until: now,
+            essentials: EssentialsPacer::new(now),
+            definitions_batch: BatchNumber(0),
+            damage_count: 0,
+            history: DamageHistory::default(),
+            scrub_interval: None,
+            scrubs: [now; 2].map(ScrubPacer::new),
+            trouble: None,
+            repair_at: None,
+            is_repair_awaited: false,
+        }
+    }
+
+    /// Has the next round look at what is due.
+    pub const fn wake(&mut self) {
+        self.idle_until = Mono::ZERO;
+    }
+
+    pub const fn set_scrub_interval(&mut self, interval: Option<Duration>) {
+        self.scrub_interval = interval;
+        self.wake();
+    }
+
+    pub fn write_essentials_soon(&mut self, now: Mono) {
+        self.essentials.note_change(now);
+        self.wake();
+    }
+
+    /// Takes the sum of the receipts for damage since the start.
+    pub fn note_damage_count(&mut self, now: Now, count: u64) {
+        if std::mem::replace(&mut self.damage_count, count) < count {
+            self.history.note_damage(now.wall);
+            self.write_essentials_soon(now.mono);
+        }
+    }
+
+    pub fn set_trouble(&mut self, now: Mono, trouble: Option<BacklogTrouble>) {
+        self.trouble = trouble;
+        self.plan_repair(now);
+    }
+
+    fn plan_repair(&mut self, now: Mono) {
+        self.repair_at =
+            self.trouble.as_ref().filter(|_| !self.is_repair_awaited).map(|trouble| match trouble {
+                BacklogTrouble::Unreadable => now + READ_RETRY,
+                BacklogTrouble::Repairing => now,
+                BacklogTrouble::RepairWaits(_) => now + REPAIR_RETRY,
+            });
+        self.wake();
+    }
+
+    pub fn problems(&self, now: Now) -> impl Iterator<Item = Problem> {
+        const FILE: &str = "backlog.redb";
+        let of_backlog = self.trouble.as_ref().map(|trouble| match trouble {
+            BacklogTrouble::Unreadable => ProblemKind::FlashUnreadable.about(
+                FILE,
+                format!("reads of {FILE} fail, so messages wait"),
+                "check the kernel log; a page that stays unreadable is given up, with a receipt",
+            ),
+            BacklogTrouble::Repairing => ProblemKind::FileDamaged.about(
+                FILE,
+                format!("{FILE} is damaged"),
+                "the gateway is repairing it",
+            ),
+            BacklogTrouble::RepairWaits(why) => ProblemKind::FileDamaged.about(
+                FILE,
+                format!("{FILE} is damaged, and its repair waits: {why}"),
+                "check the free space and the kernel log; whole messages are still delivered",
+            ),
+        });
+        of_backlog.into_iter().chain(self.history.problem(now.wall))
+    }
+
+    /// The row for the essentials.
+    pub fn row(&self) -> Vec<u8> {
+        let mut row = vec![ROW_KIND];
+        self.history.save(&mut row);
+        self.scrubs.iter().for_each(|scrub| scrub.save(&mut row));
+        row
+    }
+
+    /// Goes on from the essentials of the last run. `None` when they have no row of this module.
+    pub fn restore(&mut self, essentials: &[u8]) -> Option<()> {
+        let mut rows = Reader::new(essentials);
+        let mut row = Reader::new(std::iter::from_fn(|| rows.bytes()).last()?.strip_prefix(&[ROW_KIND])?);
+        self.history = DamageHistory::read(&mut row)?;
+        self.scrubs.iter_mut().try_for_each(|scrub| scrub.restore(&mut row))
+    }
+
+    fn next_slice(&mut self, now: Mono, target: ScrubTarget) -> Option<ScrubSlice> {
+        self.scrubs[target as usize].next_slice(now, self.scrub_interval?)
+    }
+}
+
+impl Maintenance for Gateway {
+    #[inline]
+    fn maintenance_request(&mut self, now: Now) -> Option<MaintenanceRequest> {
+        let schedule = &self.insight.maintenance;
+        let is_idle =
+            now.mono < schedule.idle_until && schedule.definitions_batch == self.broker.definitions_batch();
+        if is_idle { None } else { self.find_maintenance(now) }
+    }
+
+    #[inline]
+    fn maintenance_deadline(&self) -> Option<Mono> {
+        let schedule = &self.insight.maintenance;
+        earliest(&[schedule.repair_at, schedule.essentials.deadline().filter(|_| self.is_healthy())])
+    }
+
+    fn scrubbed(&mut self, now: Now, target: ScrubTarget, scrubbed: Scrubbed) {
+        let schedule = &mut self.insight.maintenance;
+        schedule.scrubs[target as usize].take(now, schedule.scrub_interval, scrubbed);
+        schedule.wake();
+    }
+
+    fn scrub_figures(&self, target: ScrubTarget) -> ScrubFigures {
+        self.insight.maintenance.scrubs[target as usize].figures
+    }
+}
+
+impl Gateway {
+    #[cold]
+    fn find_maintenance(&mut self, now: Now) -> Option<MaintenanceRequest> {
+        let can_write = self.is_healthy();
+        let schedule = &mut self.insight.maintenance;
+        if schedule.definitions_batch != self.broker.definitions_batch() {
+            schedule.definitions_batch = self.broker.definitions_batch();
+            schedule.write_essentials_soon(now.mono);
+        }
+        if schedule.repair_at.take_if(|at| *at <= now.mono).is_some() {
+            schedule.is_repair_awaited = true;
+            return Some(MaintenanceRequest::Store(StoreRequest::Repair));
+        }
+
+        // A failing store leaves the other requests waiting, so copies of the essentials would pile up.
+        if !can_write {
+            schedule.idle_until = schedule.repair_at.unwrap_or(now.mono + HOUR);
+            return None;
+        }
+        if schedule.essentials.due_at() <= now.mono {
+            let content = self.essentials_file();
+            let budget = self.insight.facts.flash_bytes_per_day;
+            self.insight.maintenance.essentials.note_write(now.mono, content.len() as u64, budget);
+            return Some(MaintenanceRequest::Store(StoreRequest::WriteEssentials(content)));
+        }
+        if let Some(slice) = schedule.next_slice(now.mono, ScrubTarget::Store) {
+            return Some(MaintenanceRequest::Store(StoreRequest::Scrub(slice)));
+        }
+        if let Some(slice) = schedule.next_slice(now.mono, ScrubTarget::Series) {
+            return Some(MaintenanceRequest::ScrubSeries(slice));
+        }
+
+        let scrubs = schedule.scrubs.iter().filter_map(|scrub| scrub.due_at(schedule.scrub_interval?));
+        schedule.idle_until = scrubs.chain(schedule.repair_at).fold(schedule.essentials.due_at(), Mono::min);
+        None
+    }
+
+    /// Takes the outcome of a step of the backlog's repair.
+    pub(crate) fn repaired(&mut self, now: Now, step: RepairStep) {
+        self.flash_written(now, step.bytes_written);
+        for number in step.lost_chunks {
+            self.broker.lose_chunk(now, number);
+        }
+        self.report_finding(now, step.finding);
+        self.insight.maintenance.is_repair_awaited = false;
+        self.insight.maintenance.plan_repair(now.mono);
+        self.drain(now);
+        self.resume_congested(now);
+    }
+
+    /// Writes a receipt for damage to a file. That also has the essentials written, which may be the file.
+    pub(crate) fn report_finding(&mut self, now: Now, finding: Option<String>) {
+        if let Some(what) = finding {
+            self.broker.report_damage(now, &what);
+            self.insight.maintenance.note_damage_count(now, self.broker.damage_count());
+        }
+    }
+}

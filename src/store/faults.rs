@@ -1,0 +1,80 @@
+//! What the store does on a failing disk: reads that do not wait, the steps of a repair, and a copy without writes.
+
+use gatewayd_base::ids::ChunkNumber;
+
+use crate::backlog::chunk::{BacklogChange, BacklogChanged, ChunkRead, ChunkRows};
+use crate::engine::Store;
+use crate::error::StoreError;
+
+/// Why the backlog needs calls of [`FaultHandling::repair_step`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BacklogTrouble {
+    /// A read has failed. Each step tries it again, so the pauses between them decide when it is given up.
+    Unreadable,
+    Repairing,
+    /// The last step of the repair has failed, for this reason.
+    RepairWaits(String),
+}
+
+/// The outcome of a step.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RepairStep {
+    pub bytes_written: u64,
+    /// A sentence about the damage, when the repair has ended.
+    pub finding: Option<String>,
+    /// The chunks of which it has found nothing.
+    pub lost_chunks: Vec<ChunkNumber>,
+}
+
+/// The calls of an owner that paces repairs itself. It is a trait because the frozen library offers [`Store`].
+pub trait FaultHandling {
+    /// [`Store::fetch_chunk`] that leaves tries and searches to [`Self::repair_step`].
+    ///
+    /// # Errors
+    /// The rows cannot be read now.
+    fn try_fetch_chunk(&mut self, read: ChunkRead) -> Result<ChunkRows, StoreError>;
+
+    /// [`Store::change_backlog`] that takes no step of a repair.
+    ///
+    /// # Errors
+    /// As that.
+    fn try_change_backlog(&mut self, change: &BacklogChange) -> Result<BacklogChanged, StoreError>;
+
+    fn backlog_trouble(&mut self) -> Option<BacklogTrouble>;
+
+    fn repair_step(&mut self) -> RepairStep;
+
+    /// Opens a store that a failure has closed, for a copy only. Nothing may be appended before [`Store::reopen`].
+    ///
+    /// # Errors
+    /// The files cannot be read.
+    fn open_for_copy(&mut self) -> Result<(), StoreError>;
+
+    fn is_copying(&self) -> bool;
+}
+
+impl FaultHandling for Store {
+    fn try_fetch_chunk(&mut self, read: ChunkRead) -> Result<ChunkRows, StoreError> {
+        self.backlog.fetch(read)
+    }
+
+    fn try_change_backlog(&mut self, change: &BacklogChange) -> Result<BacklogChanged, StoreError> {
+        self.apply_change(change)
+    }
+
+    fn backlog_trouble(&mut self) -> Option<BacklogTrouble> {
+        self.backlog.trouble()
+    }
+
+    fn repair_step(&mut self) -> RepairStep {
+        self.backlog.repair_step()
+    }
+
+    fn open_for_copy(&mut self) -> Result<(), StoreError> {
+        if self.is_open() { Ok(()) } else { self.open_on_shadow() }
+    }
+
+    fn is_copying(&self) -> bool {
+        self.copying.is_some()
+    }
+}

@@ -1,0 +1,84 @@
+//! The scrub finds damage that no client has met, and repeated damage asks for a new card.
+
+use gatewayd_gateway::{Maintenance, ScrubTarget};
+use gatewayd_test_support::disk::PAGE;
+use gatewayd_test_support::live_pages::{journal_records, redb_pages};
+
+use super::*;
+
+/// Time passes, with a round every ten minutes.
+fn idle_hours(world: &mut World, hours: u64) {
+    (0..6 * hours).for_each(|_| pass_s(world, 600));
+}
+
+#[test]
+fn damage_in_any_file_is_found_once_and_mended() {
+    let whole = with_backlog();
+    for name in [BACKLOG, LOG, JOURNAL, ESSENTIALS] {
+        for damage in [Damage::Ones, Damage::Dead] {
+            let mut world = fork(&whole);
+            world.setup.config.scrub.interval = Some(Duration::from_secs(3600));
+            world.stop();
+            world.send("p", "CONNECT client=p keep_alive=0");
+            world.send("p", "PUBLISH topic=kept qos=1 id=1 retain=1 payload=7");
+            let offset = match name {
+                BACKLOG => world.disk.find(BACKLOG, b"t/00100")[0],
+                LOG => redb_pages(&world.disk, LOG).leaves[0] * PAGE,
+                JOURNAL => journal_records(&world.disk)[0][0] * PAGE,
+                _ => 0,
+            };
+            world.disk.damage(name, offset, damage);
+            idle_hours(&mut world, 1);
+            assert_eq!(problems(&world), ["loss"], "{damage:?} in {name}");
+
+            let reported = world.gateway.view().unacknowledged_losses();
+            idle_hours(&mut world, 1);
+            assert_eq!(world.gateway.view().unacknowledged_losses(), reported, "{damage:?} in {name}");
+            world.cut_power();
+            let expected = if name == BACKLOG { CHUNK_MESSAGES } else { 0 };
+            let found = (lost(&world), world.recovery.queued as u64, world.recovery.retained);
+            assert_eq!(found, (expected, MESSAGES - expected, 1), "{damage:?} in {name}");
+        }
+    }
+}
+
+#[test]
+fn a_pass_goes_on_after_power_cuts() {
+    let mut world = with_backlog();
+    let mut runs = 0;
+    while world.gateway.scrub_figures(ScrubTarget::Store).completed_at.0 == 0 {
+        (0..7).for_each(|_| pass_s(&mut world, 601));
+        world.cut_power();
+        runs += 1;
+        assert!(runs < 5);
+    }
+    assert!(runs > 1 && problems(&world).is_empty());
+}
+
+#[test]
+fn the_scrub_adds_no_write_and_no_deadline_and_can_be_turned_off() {
+    let whole = with_backlog();
+    let [on, off] = [whole.setup.config.scrub.interval, None].map(|interval| {
+        let mut world = fork(&whole);
+        world.setup.config.scrub.interval = interval;
+        world.reload(world.setup.config.clone());
+        idle_hours(&mut world, 5);
+        assert_eq!(world.gateway.maintenance_deadline(), None);
+        (world.disk.operations(), world.gateway.scrub_figures(ScrubTarget::Store).bytes_read > 0)
+    });
+    assert_eq!((on, off.1), ((off.0, true), false));
+}
+
+#[test]
+fn damage_on_a_second_day_asks_for_a_new_card() {
+    let mut world = with_backlog();
+    for (number, expected) in [(50, &["loss"][..]), (150, &["loss", "flash_worn"])] {
+        damage_message(&world, number, Damage::Bit);
+        idle_hours(&mut world, 4);
+        world.step_wall(2 * 86_400_000);
+        world.cut_power();
+        assert_eq!(problems(&world), expected);
+    }
+    world.step_wall(90 * 86_400_000);
+    assert_eq!(problems(&world), ["loss"]);
+}
