@@ -182,6 +182,9 @@ def judge_failure(suite: Suite, program: str, test: str, entry: Difference | Non
     log = suite.log(test)
     for _ in range(RETRIES):
         if suite.run(program, log, test, exact=True).get(test):
+            # A kill falls at another moment in each run, so a later pass does not excuse a loss.
+            if suite.name == "crash":
+                break
             return Verdict.STALE if entry else Verdict.RETRIED
         if entry and entry.output in log.read_text(errors="replace"):
             return Verdict.LISTED
@@ -193,6 +196,8 @@ def judge_failure(suite: Suite, program: str, test: str, entry: Difference | Non
 def compare(suite: Suite, program: str, pattern: str, differences: list[Difference]) -> Counter[Verdict]:
     print(f"{suite.name}: running, with the output in {suite.log('all')}", flush=True)
     results = suite.run(program, suite.log("all"), pattern, exact=False)
+    if not results and not pattern:
+        raise CannotRun(f"{suite.name} ran no test: see {suite.log('all')}")
     entries = {entry.test: entry for entry in differences if entry.suite == suite.name}
     verdicts: Counter[Verdict] = Counter()
     for test in sorted(results.keys() | {name for name in entries if pattern in name}):
@@ -204,7 +209,7 @@ def compare(suite: Suite, program: str, pattern: str, differences: list[Differen
         if verdict != Verdict.PASSED:
             print(f"{suite.name}: {verdict}: {test}", flush=True)
         if verdict in (Verdict.DIFFERENT, Verdict.BROKEN):
-            print(f"    see {suite.log(test)}", flush=True)
+            print(f"    see {suite.log(test)} and {suite.log('all').name}", flush=True)
     counts = ", ".join(f"{verdicts[verdict]} {verdict}" for verdict in Verdict if verdicts[verdict])
     print(f"{suite.name}: {counts or 'no tests'}", flush=True)
     return verdicts

@@ -25,6 +25,7 @@ RELEASE = {
 assert "UNLOADABLE" not in os.environ
 @pytest.mark.parametrize("case", ["a.b - c"])
 def test_answer(case, subtests):
+    if "SKIPPED" in os.environ: pytest.skip()
     output = subprocess.getoutput(os.environ["GATEWAYD_PROGRAM"])
     with subtests.test():
         assert output == "old", "got " + output
@@ -90,12 +91,14 @@ def test_an_entry_is_stale_if_its_test_passes_or_never_runs(previous):
 
 
 def test_a_failure_is_retried_and_compared_with_the_release(previous, tmp_path):
-    assert "passed on a retry: answer" in previous(0, f"mkdir {tmp_path}/once || printf old")
+    assert "passed on a retry" in previous(0, f"mkdir {tmp_path}/once 2>/dev/null || printf old", "--suite interop")
+    assert "DIFFERENT: answer" in previous(1, f"mkdir {tmp_path}/lost || printf old", "--suite crash")
     assert "BOTH PROGRAMS: answer" in previous(1, "printf new", RELEASED="broken")
 
 
 def test_a_run_that_proves_nothing_fails(previous):
     assert "no test has" in previous(2, "printf old", "--suite crash --filter nothing")
+    assert "ran no test" in previous(2, "printf old", "--suite interop", SKIPPED="1")
     assert "lacks the commit" in previous(2, "printf old", "0000000")
     assert "broke off" in previous(2, "kill $PPID")
     assert "all.log" in previous(2, "printf old", "--suite interop", UNLOADABLE="1")
