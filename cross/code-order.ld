@@ -142,8 +142,8 @@ SECTIONS {
     .text.*6Shadow*4open* .text.*6Shared*8schedule* .text.*6Source*11get_raw_str* .text.*6Stderr*9write_all* .text.*6String*10write_char* .text.*6String*14slice_contains*
     .text.*6String*17equal_same_length* .text.*6String*2eq* .text.*6String*2ne* .text.*6String*3fmt* .text.*6String*4push* .text.*6String*5clone* .text.*6String*9write_str* .text.*6Thread*3new*
     .text.*6Values*4next* .text.*6VecMap*6insert* .text.*6accept*7handler* .text.*6access*5check* .text.*6advice*11parse_typed* .text.*6advice*5doubt* .text.*6binary*5check*
-    .text.*6checks*13check_on_call* .text.*6checks*23add_summary_collections* .text.*6checks*5check* .text.*6concat* .text.*6daemon*10run_daemon* .text.*6daemon*12bind_control*
-    .text.*6daemon*14accept_control* .text.*6daemon*7recover* .text.*6doctor*13file_problems* .text.*6doctor*4disk* .text.*6doctor*5modes* .text.*6doctor*8settings* .text.*6enable*3run*
+    .text.*6checks*13check_on_call* .text.*6checks*23add_summary_collections* .text.*6checks*5check* .text.*6concat* .text.*9lifecycle*10run_daemon* .text.*9lifecycle*12bind_control*
+    .text.*9lifecycle*14accept_control* .text.*9lifecycle*7recover* .text.*6doctor*13file_problems* .text.*6doctor*4disk* .text.*6doctor*5modes* .text.*6doctor*8settings* .text.*6enable*3run*
     .text.*6fields*10put_varint* .text.*6format*12format_inner* .text.*6health*5check* .text.*6health*6review* .text.*6ingest*15show_durability* .text.*6ingest*21settle_unnamed_limits*
     .text.*6ingest*4ZONE* .text.*6ingest*5check* .text.*6ingest*6FILTER* .text.*6losses*8alarming* .text.*6memchr*12memchr_naive* .text.*6memchr*14memchr_aligned* .text.*6memchr*7memrchr*
     .text.*6modbus*5check* .text.*6notify*13notify_locked* .text.*6notify*4tell* .text.*6notify*6status* .text.*6parser*10subcommand* .text.*6parser*13without_verbs* .text.*6parser*14parse_document*
