@@ -158,7 +158,7 @@ impl Rounds {
         while let Some(request) = self.next_maintenance(now) {
             match request {
                 MaintenanceRequest::Store(request) => core.store().maintain(request),
-                MaintenanceRequest::ScrubSeries(slice) => drop(slice),
+                MaintenanceRequest::ScrubSeries(slice) => core.series().scrub(slice),
             }
         }
         self.loss_log.check(core);

@@ -28,6 +28,7 @@ pub use output::gauges::{gauges, put_label_value};
 pub use output::lines::{KnownType, LinePoint, LineStyle, LineType, LineWriter, line_name};
 pub use query::aggregate::{Aggregate, Function};
 pub use query::condition::{Condition, ConditionError, FieldRef};
+pub use query::gaps::{GapCause, Gaps, SeriesGap, WatchedSource};
 pub use query::last_fields::LastFields;
 pub use query::memory::{Account, Charge};
 pub use query::permission::Allowed;
@@ -37,13 +38,16 @@ pub use query::window::Alignment;
 pub use query::{Bucket, Query, QueryError, Report, Scan, Sink, Source, condition, run, wants};
 pub use storage::clock::{EstimatedBy, Start};
 pub use storage::copy;
+pub use storage::gaps::{Gap, ReadingsLost};
 pub use storage::limits::DefaultLimits;
 pub use storage::outlook::{Limit, Outlook};
 pub use storage::registry::{Extent, Series, SeriesId};
+pub use storage::repair::repair;
 pub use storage::repeats::{NEW_SINCE_START, Twins};
 pub use storage::retention::{Cause, Removal};
 pub use storage::store::{
-    FlushTo, OpenReport, Rules, SeriesCounters, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,
+    FlushTo, OpenReport, Rules, Salvaging, SeriesCounters, SeriesOptions, SeriesStore, StartFacts,
+    UNCONFIGURED_MAX,
 };
 pub use storage::tail::{ESTIMATED_ELSEWHERE, Reading};
 pub use terms::captions;

@@ -33,6 +33,13 @@ use crate::terms::subscription::SubscribeOptions;
 /// one of its own only after this time.
 const TRANSACTION_NOTED_WITHIN: Duration = Duration::from_secs(3600);
 
+/// The row keys of the readings that wait in a collection, from [`Broker::oldest_reading`] on.
+#[must_use]
+pub fn reading_keys(broker: &Broker, index: QueueIndex) -> Vec<RowKey> {
+    let Some(queue) = broker.queues.live(index) else { return Vec::new() };
+    queue.waiting.readings().iter().map(|entry| entry.held.key()).collect()
+}
+
 impl Broker {
     /// Makes the collections those of the configuration. One that is no longer wanted takes no more, and goes
     /// when the readings that it holds are settled.

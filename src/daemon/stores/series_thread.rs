@@ -19,12 +19,13 @@ use gatewayd_host::clock::Clock;
 use gatewayd_http::metrics::SeriesFigures;
 use gatewayd_ingest::last_values::Latest;
 use gatewayd_ingest::overview;
-use gatewayd_series::copy::CopyPage;
+use gatewayd_series::copy::{CopyPage, last_page};
 use gatewayd_series::{
     ExactPage, Margins, Query, QueryError, Reading, SeriesStore, Snapshot, StreamPage, StreamStart, put_json,
     wants,
 };
 use gatewayd_store::StoreError;
+use gatewayd_store::scrub::ScrubSlice;
 
 /// The time within which a query must get its snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -62,6 +63,8 @@ enum Request {
     Delete(Box<Query>, Margins, oneshot::Sender<Result<u64, RequestError>>),
     Copy(SeriesStep, oneshot::Sender<Result<CopyPage, RequestError>>),
     Retry(oneshot::Sender<()>),
+    Scrub(ScrubSlice),
+    CheckDamage,
     Close,
 }
 
@@ -71,8 +74,9 @@ pub(crate) enum SeriesStep {
     Begin,
     /// Copies a page of about this many bytes.
     Next(usize),
-    /// Copies the rest. The thread then pauses until the channel gets a message or is closed.
-    Last(mpsc::Receiver<()>),
+    /// Copies the rest. The thread then pauses until the channel gets a message or is closed. The sender
+    /// gets sentences about the readings that the copy lacks.
+    Last(mpsc::Receiver<()>, mpsc::Sender<Vec<String>>),
     /// Ends the copy, whether it is complete or not.
     End,
 }
@@ -224,6 +228,16 @@ impl SeriesThread {
         answer.await.ok()
     }
 
+    /// Has a slice of the file verified.
+    pub fn scrub(&self, slice: ScrubSlice) {
+        self.send(Request::Scrub(slice));
+    }
+
+    /// Wakes the thread, so that it repairs the damage which a query has met.
+    pub(super) fn check_damage(&self) {
+        self.send(Request::CheckDamage);
+    }
+
     /// Has the file closed. The channel of the answers then ends.
     pub fn close(&self) {
         self.send(Request::Close);
@@ -307,7 +321,7 @@ impl SeriesServer {
                 drop(reply.send(worker.read_exact_stream(&query, start)))
             }
             Request::Snapshot(query, reply) => {
-                let store = worker.store().ok_or(QueryError::Store(StoreError::NotOpen));
+                let store = worker.readable_store().ok_or(QueryError::Store(StoreError::NotOpen));
                 drop(reply.send(store.and_then(|store| store.snapshot(&query))));
             }
             Request::Reconfigure(settings, reply) => {
@@ -333,15 +347,15 @@ impl SeriesServer {
                 }
             }
             Request::Overview(name, reply) => {
-                let Some(store) = worker.store() else { return };
+                let Some(store) = worker.readable_store() else { return };
                 drop(reply.send(overview::collection(store, worker.collector(), &name)));
             }
             Request::Latest(latest, reply) => {
-                let Some(store) = worker.store() else { return };
+                let Some(store) = worker.readable_store() else { return };
                 drop(reply.send(latest.page(store)));
             }
             Request::Figures(reply) => {
-                let Some(store) = worker.store() else { return };
+                let Some(store) = worker.readable_store() else { return };
                 let collections = overview::collections(store, worker.collector());
                 let health = worker.health(&collections);
                 drop(reply.send(((collections, store.counters()), health)));
@@ -351,6 +365,9 @@ impl SeriesServer {
                 self.pass_on_answers();
                 let _gone = reply.send(());
             }
+            Request::Scrub(slice) => worker.scrub(slice),
+            // The worker looks for damage whenever it is asked for its deadline.
+            Request::CheckDamage => {}
             Request::Close => debug_assert!(false, "the loop ends at this request"),
         }
     }
@@ -408,11 +425,14 @@ fn copy(store: &mut SeriesStore, step: SeriesStep, reply: oneshot::Sender<Result
             Ok(CopyPage::default())
         }
         SeriesStep::Next(bytes_max) => store.copy_next(bytes_max),
-        SeriesStep::Last(_) => store.copy_next(usize::MAX),
+        SeriesStep::Last(_, ref skipped) => last_page(store).map(|(page, sentences)| {
+            drop(skipped.send(sentences));
+            page
+        }),
     };
     let is_copied = page.is_ok();
     drop(reply.send(page.map_err(RequestError::Store)));
-    if let SeriesStep::Last(hold) = step {
+    if let SeriesStep::Last(hold, _) = step {
         store.end_copy();
         if is_copied && hold.recv_timeout(HOLD_MAX).is_err() {
             tracing::warn!("a backup was given up: the row log was not copied in time");

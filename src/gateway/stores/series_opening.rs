@@ -4,16 +4,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use gatewayd_base::ids::RowKey;
 use gatewayd_base::time::Now;
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, reading_keys};
 use gatewayd_config::{Config, SiteConfig};
-use gatewayd_series::{DefaultLimits, OpenReport, SeriesOptions, SeriesStore, Start};
+use gatewayd_series::{DefaultLimits, OpenReport, Salvaging, SeriesOptions, SeriesStore, Start, StartFacts};
+use gatewayd_store::shadow::Shadow;
 use gatewayd_store::{Disk, StoreError};
 
 use super::series_worker::{SeriesState, SeriesWorker, Standby};
 use crate::{LogState, Notice, default_limits, reconcile_series, reconcile_series_age, series_options};
 
 const FILE: &str = "series.redb";
+/// The memory for a repair that the disk does not take. It is enough for new branches over 2 GB.
+const SHADOW_BYTES_MAX: usize = 40 << 20;
 
 /// The series store as a start has left it.
 pub(crate) struct OpenedSeries {
@@ -34,6 +38,14 @@ pub(crate) struct SeriesOpener {
     pub defaults: DefaultLimits,
     /// The row log as the start found it.
     log: LogState,
+    facts: StartFacts,
+    /// `options` have changed since the start.
+    pub is_reconfigured: bool,
+    /// The store whose repair the next attempt goes on with.
+    repairing: Option<SeriesStore>,
+    stand_in: Option<SeriesStore>,
+    /// If the start could not read the watermarks: each collection's first sequence, and the row keys from there on.
+    replayed: BTreeMap<Box<str>, (u64, Vec<RowKey>)>,
 }
 
 pub(super) fn damage_notice(what: &str) -> Notice {
@@ -42,7 +54,23 @@ pub(super) fn damage_notice(what: &str) -> Notice {
 
 impl SeriesOpener {
     pub fn new(disk: Arc<dyn Disk>, config: &Config, start: Start, log: LogState, seed: u64) -> Self {
-        Self { disk, options: series_options(config, start, seed), defaults: default_limits(config), log }
+        Self {
+            disk,
+            options: series_options(config, start, seed),
+            defaults: default_limits(config),
+            log,
+            facts: StartFacts::default(),
+            is_reconfigured: false,
+            repairing: None,
+            stand_in: None,
+            replayed: BTreeMap::new(),
+        }
+    }
+
+    /// Tells whether the row log may have lost readings that waited for a flush.
+    pub const fn after_log_damage(mut self, was_damaged: bool) -> Self {
+        self.facts.may_lack_unflushed = was_damaged;
+        self
     }
 
     /// Opens the series store if it can, and reconciles it with the row log that was recovered.
@@ -50,19 +78,19 @@ impl SeriesOpener {
     /// # Errors
     /// The file is damaged and `on_corrupt` says to stop, or going on without it could lose readings.
     pub fn open(
-        self,
+        mut self,
         config: &SiteConfig,
         now: Now,
         broker: &mut Broker,
         notices: &mut Vec<Notice>,
     ) -> Result<OpenedSeries, StoreError> {
         let log = self.log;
-        let older = match SeriesStore::peek_last_transaction(&self.disk) {
-            Ok(transaction) => reconcile_series_age(now, broker, Some(transaction)),
-            Err(StoreError::Corrupted(_)) => reconcile_series_age(now, broker, None),
-            Err(_) => None,
-        };
-        let (store, mut found) = self.attempt();
+        let older = self.check_age(now, broker);
+        let (mut store, mut found) = self.attempt();
+        // Beside a new row log, watermarks that cannot be read yet have to go before the first message comes.
+        while store.is_err() && log.created && self.is_repair_advancing() {
+            (store, found) = self.attempt();
+        }
         let standby_reason = store.as_ref().err().map(ToString::to_string);
         let state = match store {
             Ok(store) => SeriesState::Serving(Box::new(store)),
@@ -73,6 +101,12 @@ impl SeriesOpener {
                 // readings for stored ones.
                 if watermarks.as_ref().map_or(log.created, |watermarks| log.are_foreign(watermarks)) {
                     return Err(error);
+                }
+                if watermarks.is_err() {
+                    for (index, name) in broker.collections() {
+                        self.replayed
+                            .insert(name.into(), (broker.oldest_reading(index), reading_keys(broker, index)));
+                    }
                 }
                 found.watermarks = watermarks.unwrap_or_default();
                 let notice = Notice::error("the collections do not open; readings wait in the row log");
@@ -98,39 +132,94 @@ impl SeriesOpener {
         Ok(OpenedSeries { worker, standby_reason, damage, ahead })
     }
 
-    /// Opens the store and removes foreign watermarks. The report names the damage also if that fails.
-    pub fn attempt(&self) -> (Result<SeriesStore, StoreError>, OpenReport) {
-        let known = self.damaged_files();
-        let was_empty = self.is_empty();
-        let mut found = OpenReport::default();
-        let opened = SeriesStore::open(Arc::clone(&self.disk), self.options.clone());
-        if opened.is_err() {
-            let is_new = |name: &String| known.as_ref().is_some_and(|known| !known.contains(name));
-            let set_aside = self.damaged_files().into_iter().flatten().filter(is_new);
-            found
-                .damage
-                .extend(set_aside.map(|name| format!("{FILE} is damaged; it was set aside as {name}")));
-            if was_empty || !found.damage.is_empty() {
-                // The file is this attempt's and holds no reading. Half made, it would be taken for damage.
-                drop(self.disk.remove(FILE));
-            }
+    /// Says so if the file is older than the row log.
+    fn check_age(&mut self, now: Now, broker: &mut Broker) -> Option<String> {
+        let noted = broker.series_transaction();
+        let found = SeriesStore::peek_last_transaction(&self.disk).ok();
+        let older = found.and_then(|found| reconcile_series_age(now, broker, Some(found)));
+        // A repair raises the file's number to the row log's. A file that was taken away is not repaired.
+        if self.options.quarantine && !matches!(self.disk.open(FILE, false), Ok(None)) {
+            broker.note_series_transaction(now, noted);
         }
-        let store = opened.and_then(|(mut store, report)| {
-            found = report;
-            store.set_default_limits(self.defaults.clone());
-            if self.log.are_foreign(&found.watermarks) {
-                store.forget_watermarks()?;
+        self.facts.transaction = broker.series_transaction();
+        self.facts.now_ms = i64::try_from(now.wall.0).ok();
+        older
+    }
+
+    /// Opens the store and removes foreign watermarks. The report names the damage also if that fails.
+    pub fn attempt(&mut self) -> (Result<SeriesStore, StoreError>, OpenReport) {
+        let was_empty = self.is_empty();
+        let mut store = self.repairing.take().unwrap_or_else(|| self.unopened(Arc::clone(&self.disk)));
+        let found = match store.try_open() {
+            Ok(found) => found,
+            Err(error) => {
+                let damage = store.take_damage();
+                let is_new = was_empty || store.has_replaced_file();
+                self.repairing = store.is_damaged().then_some(store);
+                if is_new && !self.is_repair_advancing() {
+                    // The file is this attempt's and holds no reading. Half made, it would be taken for damage.
+                    drop(self.disk.remove(FILE));
+                }
+                self.advance_stand_in();
+                return (Err(error), OpenReport { damage, ..OpenReport::default() });
             }
-            Ok(store)
-        });
-        (store, found)
+        };
+        store.set_default_limits(self.defaults.clone());
+        if self.is_reconfigured {
+            store.change_rules(self.options.collections.clone());
+        }
+        let forgotten =
+            if self.log.are_foreign(&found.watermarks) { store.forget_watermarks() } else { Ok(()) };
+        (forgotten.map(|()| store), found)
+    }
+
+    fn unopened(&self, disk: Arc<dyn Disk>) -> SeriesStore {
+        SeriesStore::unopened(disk, self.options.clone(), self.facts)
+    }
+
+    /// While the disk does not let the file be repaired, it is repaired in memory, so that it can be read.
+    fn advance_stand_in(&mut self) {
+        let is_stuck = self.repairing.as_ref().is_some_and(|store| !store.is_repair_advancing());
+        if !is_stuck || !self.options.quarantine {
+            self.stand_in = None;
+            return;
+        }
+        if self.stand_in.is_none()
+            && let Ok(shadow) = Shadow::new(Arc::clone(&self.disk), SHADOW_BYTES_MAX)
+        {
+            self.stand_in = Some(self.unopened(Arc::new(shadow)));
+        }
+        if let Some(store) = self.stand_in.as_mut().filter(|store| !store.is_open()) {
+            // The real file's error is the one to report.
+            drop(store.try_open());
+        }
+    }
+
+    /// A store that can answer queries while the real one does not open.
+    pub fn stand_in(&self) -> Option<&SeriesStore> {
+        self.stand_in.as_ref().filter(|store| store.is_open())
+    }
+
+    pub const fn is_damaged(&self) -> bool {
+        self.repairing.is_some()
+    }
+
+    pub fn is_repair_advancing(&self) -> bool {
+        self.repairing.iter().chain(&self.stand_in).any(Salvaging::is_repair_advancing)
+    }
+
+    /// The sequence before which a collection's replayed readings are in the file, as only its repair has shown.
+    pub fn stored_end(&self, collection: &str, found: &OpenReport) -> u64 {
+        let watermark = found.watermarks.get(collection).filter(|_| !self.log.are_foreign(&found.watermarks));
+        let Some(((first, keys), watermark)) = self.replayed.get(collection).zip(watermark) else { return 0 };
+        first + keys.iter().take_while(|key| *key <= watermark).count() as u64
     }
 
     /// Whether the gateway may run until this error has passed.
-    const fn may_wait_for(&self, error: &StoreError) -> bool {
+    fn may_wait_for(&self, error: &StoreError) -> bool {
         match error {
             StoreError::TooNew { .. } => false,
-            StoreError::Corrupted(_) => self.options.quarantine,
+            StoreError::Corrupted(_) => self.options.quarantine || self.is_repair_advancing(),
             _ => true,
         }
     }
@@ -139,12 +228,5 @@ impl SeriesOpener {
     fn is_empty(&self) -> bool {
         let file = self.disk.open(FILE, false);
         file.is_ok_and(|file| file.is_none_or(|file| file.len().is_ok_and(|len| len == 0)))
-    }
-
-    /// The names of the files that were set aside. `None` when the folder cannot be listed.
-    fn damaged_files(&self) -> Option<Vec<String>> {
-        let mut names = self.disk.list().ok()?;
-        names.retain(|name| name.strip_prefix(FILE).is_some_and(|rest| rest.starts_with(".damaged-")));
-        Some(names)
     }
 }

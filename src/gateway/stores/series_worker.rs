@@ -16,17 +16,20 @@ use gatewayd_base::units::DAY;
 use gatewayd_config::SiteConfig;
 use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken};
 use gatewayd_series::{
-    DefaultLimits, ExactPage, FlushTo, Margins, Origin, Query, QueryError, Reading, Removal, Rules,
-    SeriesStore, StreamPage, StreamStart,
+    DefaultLimits, ExactPage, FlushTo, Margins, Origin, Query, QueryError, Reading, ReadingsLost, Removal,
+    Rules, Salvaging, SeriesStore, StreamPage, StreamStart,
 };
 use gatewayd_store::StoreError;
+use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
 
 use super::series_opening::{SeriesOpener, damage_notice};
 use super::timer::{RetryPauses, Timer};
-use crate::{Gateway, Notice, SeriesRequest, collection_rules, default_limits};
+use crate::{Gateway, Maintenance, Notice, ScrubTarget, SeriesRequest, collection_rules, default_limits};
 
 /// The pauses before retries.
 const PAUSES: RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
+/// The pause between two steps of a repair, in which requests are served.
+const REPAIR_PAUSE: Duration = Duration::from_millis(20);
 
 /// What the [`SeriesWorker`] reports to the gateway.
 #[derive(Debug)]
@@ -39,6 +42,11 @@ pub enum SeriesAnswer {
     Flushed(u64),
     Failing(String),
     Damaged(Vec<String>),
+    /// Readings that damage has cost, as of the transaction with this number.
+    Lost(Vec<ReadingsLost>, u64),
+    /// Whether the file has damage that is not repaired yet.
+    Unrepaired(bool),
+    Scrubbed(Scrubbed),
     Removed(Vec<Removal>),
     /// Bytes that went to the flash since the last such answer.
     Written(u64),
@@ -53,6 +61,9 @@ impl SeriesAnswer {
             Self::Flushed(transaction) => gateway.series_flushed_in(now, transaction),
             Self::Failing(why) => gateway.series_failing(now, why),
             Self::Damaged(damage) => gateway.report_damage(now, &damage),
+            Self::Lost(losses, transaction) => gateway.report_lost_readings(now, &losses, transaction),
+            Self::Unrepaired(is_damaged) => gateway.set_series_damaged(is_damaged),
+            Self::Scrubbed(scrubbed) => gateway.scrubbed(now, ScrubTarget::Series, scrubbed),
             Self::Written(bytes) => gateway.flash_written(now, bytes),
             Self::Removed(removals) => gateway.report_removals(now, &removals),
         }
@@ -111,6 +122,8 @@ pub struct SeriesWorker {
     collector: Collector,
     /// How many of the written bytes have been reported to the flash budget.
     reported_bytes: u64,
+    /// The gateway was told that the file awaits a repair.
+    is_reported_damaged: bool,
     /// The offset of a correction of estimated times that has not succeeded yet.
     pending_correction_ms: Option<i64>,
     /// The next retry, however many requests come before.
@@ -127,6 +140,7 @@ impl SeriesWorker {
             state,
             collector,
             reported_bytes: 0,
+            is_reported_damaged: false,
             pending_correction_ms,
             timer: Timer::Off,
             pauses: RetryPauses::new(PAUSES),
@@ -134,6 +148,7 @@ impl SeriesWorker {
             notices: Vec::new(),
         };
         worker.correct_times();
+        worker.report_losses();
         worker
     }
 
@@ -143,6 +158,15 @@ impl SeriesWorker {
         match &self.state {
             SeriesState::Serving(store) => Some(store),
             SeriesState::Standby(_) => None,
+        }
+    }
+
+    /// As [`Self::store`], for queries. These also work while a full or read-only disk holds up a repair.
+    #[must_use]
+    pub fn readable_store(&self) -> Option<&SeriesStore> {
+        match &self.state {
+            SeriesState::Serving(store) => Some(store),
+            SeriesState::Standby(standby) => standby.opener.stand_in(),
         }
     }
 
@@ -214,6 +238,7 @@ impl SeriesWorker {
             SeriesState::Standby(standby) => {
                 standby.opener.options.collections = settings.rules;
                 standby.opener.defaults = settings.defaults;
+                standby.opener.is_reconfigured = true;
                 Vec::new()
             }
             SeriesState::Serving(store) => {
@@ -245,9 +270,19 @@ impl SeriesWorker {
 
     fn read_page<P>(
         &mut self,
-        read: impl FnOnce(&mut SeriesStore) -> Result<P, QueryError>,
+        mut read: impl FnMut(&mut SeriesStore) -> Result<P, QueryError>,
     ) -> Result<P, QueryError> {
-        let page = read(self.store_mut().ok_or(QueryError::Store(StoreError::NotOpen))?);
+        let store = self.store_mut().ok_or(QueryError::Store(StoreError::NotOpen))?;
+        let mut page = read(store);
+        // A reader does not come back, so it must not pass readings that the repair may save.
+        if store.repair_if_damaged() {
+            page = read(store);
+            self.report();
+            self.retry_if_needed();
+        }
+        if self.is_repair_advancing() {
+            return Err(QueryError::Store(StoreError::NotOpen));
+        }
         if let Err(QueryError::Store(error)) = &page {
             self.recover("a stream was not read", error);
         }
@@ -285,33 +320,54 @@ impl SeriesWorker {
     pub fn delete_exactly(&mut self, query: &Query, margins: Margins) -> Result<u64, StoreError> {
         let wanted = |origin: &Origin| query.takes_all_of(origin);
         let span = margins.cut(query.since, query.until);
-        let deleted =
-            self.store_mut().ok_or(StoreError::NotOpen)?.delete_flushed(&query.collection, &wanted, &span);
+        let store = self.store_mut().ok_or(StoreError::NotOpen)?;
+        let mut deleted = store.delete_flushed(&query.collection, &wanted, &span);
+        if deleted.is_err() && store.is_damaged() && store.reopen().is_ok() {
+            deleted = store.delete_flushed(&query.collection, &wanted, &span);
+            self.report();
+        }
         deleted.inspect_err(|error| self.recover("readings were not deleted", error))
+    }
+
+    /// Verifies a slice of the file, and answers with [`SeriesAnswer::Scrubbed`].
+    pub fn scrub(&mut self, slice: ScrubSlice) {
+        let scrubbed = match self.store_mut() {
+            Some(store) => store.scrub(&slice),
+            None => Scrubbed { next: Some(slice.from), ..Scrubbed::default() },
+        };
+        self.answers.push_back(SeriesAnswer::Scrubbed(scrubbed));
     }
 
     /// When [`Self::handle_timeout`] has something to do. A pause begins at the `now` of the first poll.
     pub fn poll_timeout(&mut self, now: Mono) -> Option<Mono> {
+        // Queries meet damage on threads of their own.
+        if self.timer == Timer::Off && self.is_damaged() && !self.is_reported_damaged {
+            self.timer = Timer::At(now);
+        }
         self.timer.poll(now)
     }
 
-    /// Tries again what has failed.
+    /// Tries again what has failed, or goes on with a repair.
     pub fn handle_timeout(&mut self) {
         self.timer = Timer::Off;
         let Some(store) = self.store_mut() else {
             self.leave_standby();
             return;
         };
-        if !store.is_open()
+        if !store.repair_if_damaged()
+            && !store.is_open()
             && let Err(error) = store.reopen()
+            && !store.is_repair_advancing()
         {
             self.notices
                 .push(Notice::error("the file of the collections does not open").with("error", &error));
-            self.retry_if_needed();
-            return;
         }
         self.report();
-        self.correct_times();
+        if self.store().is_some_and(SeriesStore::is_open) {
+            self.correct_times();
+        } else {
+            self.retry_if_needed();
+        }
     }
 
     /// The next answer for the gateway.
@@ -341,7 +397,11 @@ impl SeriesWorker {
         let (store, found) = standby.opener.attempt();
         let readings = match store {
             Ok(store) => {
-                let readings = std::mem::take(&mut standby.readings);
+                let mut readings = std::mem::take(&mut standby.readings);
+                for (collection, waiting) in &mut readings {
+                    let stored_end = standby.opener.stored_end(collection, &found);
+                    waiting.retain(|taken| taken.sequence >= stored_end);
+                }
                 self.state = SeriesState::Serving(Box::new(store));
                 self.pauses.reset();
                 self.notices.push(Notice::info("the collections are open"));
@@ -355,6 +415,7 @@ impl SeriesWorker {
             }
         };
         self.report_damage(found.damage);
+        self.report_losses();
         self.correct_times();
         for taken in readings.into_values().flatten() {
             self.handle(SeriesRequest::Take(taken), &mut |_| {});
@@ -414,8 +475,29 @@ impl SeriesWorker {
         self.retry_if_needed();
     }
 
+    fn is_damaged(&self) -> bool {
+        match &self.state {
+            SeriesState::Serving(store) => store.is_damaged(),
+            SeriesState::Standby(standby) => standby.opener.is_damaged(),
+        }
+    }
+
+    fn is_repair_advancing(&self) -> bool {
+        match &self.state {
+            SeriesState::Serving(store) => store.is_repair_advancing(),
+            SeriesState::Standby(standby) => standby.opener.is_repair_advancing(),
+        }
+    }
+
     fn retry_if_needed(&mut self) {
-        if self.store().is_some_and(SeriesStore::is_open) && self.pending_correction_ms.is_none() {
+        if self.is_repair_advancing() {
+            // Requests in between must not put the next step off.
+            if self.timer == Timer::Off {
+                self.timer = Timer::After(REPAIR_PAUSE);
+            }
+        } else if self.store().is_some_and(|store| store.is_open() && !store.is_damaged())
+            && self.pending_correction_ms.is_none()
+        {
             self.timer = Timer::Off;
             self.pauses.reset();
         } else if self.timer == Timer::Off {
@@ -438,6 +520,23 @@ impl SeriesWorker {
         }
         let damage = store.take_damage();
         self.report_damage(damage);
+        self.report_losses();
+    }
+
+    /// Reports the readings that damage has cost, and whether a repair is outstanding.
+    fn report_losses(&mut self) {
+        if let SeriesState::Serving(store) = &mut self.state {
+            let losses = store.take_losses();
+            if !losses.is_empty() {
+                self.notices
+                    .extend(losses.iter().flat_map(|lost| &lost.sentences).map(|what| damage_notice(what)));
+                self.answers.push_back(SeriesAnswer::Lost(losses, store.last_transaction()));
+            }
+        }
+        let is_damaged = self.is_damaged();
+        if std::mem::replace(&mut self.is_reported_damaged, is_damaged) != is_damaged {
+            self.answers.push_back(SeriesAnswer::Unrepaired(is_damaged));
+        }
     }
 
     fn report_damage(&mut self, damage: Vec<String>) {

@@ -14,6 +14,7 @@ use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::Row;
 use crate::query::condition::TagFilter;
+use crate::query::gaps::{GapBounds, GapCause, Gaps};
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::database::{ReadView, SeriesFile};
 use crate::storage::registry::{Registered, Series, SeriesId};
@@ -45,11 +46,27 @@ pub(crate) struct FileState {
     /// The store's count of corrections of times, and its value then.
     corrections: Arc<AtomicU32>,
     corrections_before: u32,
+    /// Those who are told of the gaps that reads meet.
+    pub watchers: Vec<Gaps>,
 }
 
 impl FileState {
+    /// The gaps of a series as they are known now, with the damage that reads have just met.
+    pub fn gaps_of(&self, id: SeriesId, series: &Series) -> Box<[GapBounds]> {
+        let damaged = self.file.gaps_of(id, series).into_iter();
+        let cause = GapCause::Damage;
+        damaged
+            .map(|gap| GapBounds { times: (gap.first_ms, gap.last_ms), offsets: gap.offsets, cause })
+            .collect()
+    }
+
+    /// Makes a gap of a chunk that does not decode.
+    pub fn note_damaged_chunk(&self, key: &[u8]) {
+        self.file.note_damaged_chunk(key);
+    }
+
     /// Reads the file as it is now, within one transaction.
-    pub fn read(&self, call: impl FnOnce(&ReadView) -> Result<(), StoreError>) -> Result<(), StoreError> {
+    pub fn read(&self, call: impl FnOnce(&ReadView<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
         self.file.read(call)?;
         if self.corrections.load(Ordering::SeqCst) != self.corrections_before {
             return Err(StoreError::Io(TIMES_MOVED.to_owned()));
@@ -65,6 +82,8 @@ pub struct Member {
     pub(crate) series: Arc<Series>,
     /// The store shares it until a reading joins or leaves.
     pub(crate) tail: Option<Arc<Vec<Pending>>>,
+    /// The gaps that were known when the snapshot was taken.
+    pub(crate) gaps: Box<[GapBounds]>,
 }
 
 impl Snapshot {
@@ -88,6 +107,7 @@ impl Snapshot {
             size_of::<Member>()
                 + member.origin().map_or(0, Origin::bytes)
                 + member.tail().len() * tail_row_bytes
+                + 3 * size_of_val(&*member.gaps)
         };
         self.members.iter().map(bytes).sum()
     }
@@ -109,7 +129,7 @@ impl Member {
     #[must_use]
     pub fn derived(origin: Origin) -> Self {
         let series = Arc::new(Series::new(Box::default(), Some(origin)));
-        Self { id: SeriesId(0), series, tail: None }
+        Self { id: SeriesId(0), series, tail: None, gaps: Box::default() }
     }
 
     /// Adds a reading whose offset no other has. Returns the memory that it takes.
@@ -189,7 +209,7 @@ impl SeriesStore {
     pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
         let tail = self.tail(id).iter().max_by_key(|pending| pending.row.moment());
         let tail = tail.map(|newest| Arc::new(vec![newest.clone()]));
-        let member = Member { id, series: self.registry().shared(id)?, tail };
+        let member = Member { id, series: self.registry().shared(id)?, tail, gaps: Box::default() };
         let snapshot =
             Snapshot { file: self.file_state()?, members: Vec::new(), collections: BTreeSet::new() };
         let query = Query { newest_first: true, ..Query::default() };
@@ -209,6 +229,7 @@ impl SeriesStore {
             transaction: self.last_transaction(),
             corrections,
             corrections_before,
+            watchers: Vec::new(),
         })
     }
 
@@ -224,10 +245,10 @@ impl SeriesStore {
             (name, retention_ms)
         };
         let collections = collections.into_iter().map(with_retention).collect_tree();
-        Ok(Some(Snapshot { file, members: self.members_from(query, offset), collections }))
+        Ok(Some(Snapshot { members: self.members_from(&file, query, offset), file, collections }))
     }
 
-    fn members_from(&self, query: &Query, offset: u64) -> Vec<Member> {
+    fn members_from(&self, file: &FileState, query: &Query, offset: u64) -> Vec<Member> {
         let filter = TagFilter::of(query.condition.as_ref());
         let wants_examples = query.condition.as_ref().is_some_and(|condition| condition.wants_examples);
         let mut examples = Examples::default();
@@ -247,11 +268,14 @@ impl SeriesStore {
                 continue;
             }
             let tail = self.shared_tail(id, offset);
-            if tail.is_none() && series.extent.offset_bound() <= offset && series.staged.offsets.1 < offset {
+            let gaps = file.gaps_of(id, series);
+            let is_past =
+                tail.is_none() && series.extent.offset_bound() <= offset && series.staged.offsets.1 < offset;
+            if is_past && gaps.iter().all(|gap| gap.offsets.1 < offset) {
                 continue;
             }
             let origin = series.origin.as_ref();
-            let member = Member { id, series: Arc::clone(series), tail };
+            let member = Member { id, series: Arc::clone(series), tail, gaps };
             let is_allowed =
                 || query.allowed.as_ref().zip(origin).is_none_or(|(allowed, of)| allowed.takes(&of.topic));
             let is_example = may_be_example

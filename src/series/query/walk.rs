@@ -2,7 +2,8 @@
 //!
 //! Chunks are copied out of short read transactions, a few at a time, and decoded when the walk reaches them.
 //! They may overlap each other and the readings in memory; a run ends where another piece has the next reading.
-//! Of a reading that was revised, only the last version is shown.
+//! Of a reading that was revised, only the last version is shown. A gap takes the place of its first missing
+//! reading, and ends a run too.
 //!
 //! Between two transactions the store may join, split and remove chunks. So a walk remembers only the key that it
 //! has reached, and what it knows of the places of chunks holds for one state of the file.
@@ -14,12 +15,13 @@ use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, Row};
 use crate::encoding::slots::{Needed, Slots};
+use crate::query::gaps::{GapBounds, SeriesGap};
 use crate::query::order::{END, Key, OFFSET_MAX, Order, successor};
 use crate::query::snapshot::{FileState, Member};
 use crate::query::{QueryError, Report, Source};
 use crate::storage::database::{Marker, ReadView};
 use crate::storage::keys;
-use crate::storage::registry::SeriesState;
+use crate::storage::registry::{SeriesId, SeriesState};
 
 /// Bytes of chunks that one read transaction copies at most, beyond those that hold the next reading.
 const FETCH_BYTES_MAX: usize = 32 << 10;
@@ -36,12 +38,32 @@ pub(crate) struct Context<'c> {
     file: &'c FileState,
     pub source: &'c mut dyn Source,
     pub report: Report,
-    damaged: BTreeSet<Vec<u8>>,
+    /// The gaps that the report has counted.
+    damaged: BTreeSet<(SeriesId, (i64, i64))>,
+    /// Set while readings outside the query's span are read only to judge those within it.
+    pub ignores_gaps: bool,
+    /// The key of the first gap that was passed since this was last taken.
+    pub first_gap: Option<Key>,
 }
 
 impl<'c> Context<'c> {
     pub fn new(file: &'c FileState, source: &'c mut dyn Source) -> Self {
-        Self { file, source, report: Report::default(), damaged: BTreeSet::new() }
+        Self {
+            file,
+            source,
+            report: Report::default(),
+            damaged: BTreeSet::new(),
+            ignores_gaps: false,
+            first_gap: None,
+        }
+    }
+
+    /// Runs `read`, whose gaps are not reported.
+    pub fn ignoring_gaps<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
+        let before = std::mem::replace(&mut self.ignores_gaps, true);
+        let result = read(self);
+        self.ignores_gaps = before;
+        result
     }
 }
 
@@ -110,6 +132,10 @@ pub(crate) struct Walk<'m> {
     tail_done: usize,
     /// By the offset of a reading's first version, that of its last, if this is a revision in memory.
     revised: BTreeMap<u64, u64>,
+    /// The gaps within the walk, each with its key, or with [`END`] once it is passed.
+    gaps: Vec<(Key, GapBounds)>,
+    /// The lowest of those keys.
+    next_gap: Key,
 }
 
 impl<'m> Walk<'m> {
@@ -149,7 +175,10 @@ impl<'m> Walk<'m> {
             tail,
             tail_done: 0,
             revised,
+            gaps: Vec::new(),
+            next_gap: END,
         };
+        walk.add_gaps(&member.gaps, keys.start);
         walk.restart(keys.start);
         walk
     }
@@ -187,7 +216,7 @@ impl<'m> Walk<'m> {
     }
 
     /// The next readings, as rows of a chunk. They stay the next until [`Walk::advance`]. All calls of one walk
-    /// must need the same slots.
+    /// must need the same slots. `None` at the end, and at a gap until [`Walk::pass_gap`].
     pub fn peek(
         &mut self,
         context: &mut Context<'_>,
@@ -196,7 +225,7 @@ impl<'m> Walk<'m> {
         let order = self.order;
         loop {
             let position = self.position();
-            if position == END {
+            if position == END || position == self.next_gap {
                 return Ok(None);
             } else if position < self.unopened() {
                 break;
@@ -210,7 +239,11 @@ impl<'m> Walk<'m> {
                 self.open_chunk(fetched, context, needed);
             } else {
                 let file = context.file;
-                file.read(|view| self.fetch(view, file.transaction))?;
+                file.read(|view| {
+                    self.fetch(view, file.transaction)?;
+                    self.add_new_gaps(file, position);
+                    Ok(())
+                })?;
             }
             if self.is_overfull() {
                 return Err(QueryError::TooMuchMemory(OVERLAPPING_BYTES_MAX));
@@ -222,6 +255,50 @@ impl<'m> Walk<'m> {
         let rows = &open.rows[open.done..];
         let count = rows.partition_point(|row| order.in_chunk(&open.chunk, *row) < rival).max(1);
         Ok(Some((&open.chunk, &rows[..count])))
+    }
+
+    /// Steps over the gap that is next, and reports it. False if no gap is next.
+    #[inline]
+    pub fn pass_gap(&mut self, context: &mut Context<'_>) -> bool {
+        let is_next = self.next_gap < END && self.next_gap == self.position();
+        if is_next {
+            self.report_next_gap(context);
+        }
+        is_next
+    }
+
+    #[cold]
+    fn report_next_gap(&mut self, context: &mut Context<'_>) {
+        context.first_gap.get_or_insert(self.next_gap);
+        for (key, gap) in self.gaps.iter_mut().filter(|(key, _)| *key == self.next_gap) {
+            *key = END;
+            if context.ignores_gaps {
+                continue;
+            }
+            context.report.damaged += u64::from(context.damaged.insert((self.member.id, gap.times)));
+            for watcher in &context.file.watchers {
+                watcher.add(SeriesGap::of(self.member, gap.times, gap.cause));
+            }
+        }
+        self.next_gap = self.gaps.iter().map(|(key, _)| *key).fold(END, Key::min);
+    }
+
+    /// Takes the gaps that were found after the snapshot, by this walk or by any other read.
+    fn add_new_gaps(&mut self, file: &FileState, from: Key) {
+        self.add_gaps(&file.gaps_of(self.member.id, &self.member.series), from);
+    }
+
+    /// Takes those of `gaps` that are new and reach into the rest of the walk, which begins at `from`.
+    fn add_gaps(&mut self, gaps: &[GapBounds], from: Key) {
+        for gap in gaps {
+            let offsets = (gap.offsets.0.min(OFFSET_MAX), gap.offsets.1.min(OFFSET_MAX));
+            let (lowest, highest) = self.order.bounds(gap.times, offsets);
+            let key = lowest.max(from);
+            if key <= highest && key < self.end && self.gaps.iter().all(|(_, known)| known != gap) {
+                self.gaps.push((key, *gap));
+                self.next_gap = self.next_gap.min(key);
+            }
+        }
     }
 
     /// Steps over the first `count` readings of the last [`Walk::peek`].
@@ -241,7 +318,7 @@ impl<'m> Walk<'m> {
     /// No reading outside the open pieces is before this key.
     fn unopened(&self) -> Key {
         let stored = self.fetched.last().map_or(self.covered.end, |next| next.lowest.max(self.covered.start));
-        stored.min(self.next_staged).min(self.next_in_tail()).min(self.end)
+        stored.min(self.next_staged).min(self.next_in_tail()).min(self.next_gap).min(self.end)
     }
 
     fn open_tail(&mut self, needed: Needed<'_>) {
@@ -287,7 +364,8 @@ impl<'m> Walk<'m> {
         context.report.chunks += 1;
         self.fetched_bytes -= fetched.bytes.len();
         let Some(chunk) = Chunk::read_slots(fetched.start, &fetched.bytes, needed) else {
-            context.report.damaged += u64::from(context.damaged.insert(fetched.key));
+            context.file.note_damaged_chunk(&fetched.key);
+            self.add_new_gaps(context.file, fetched.lowest.max(self.covered.start));
             return;
         };
         let mut rows: Vec<usize> = (0..chunk.len()).collect();
@@ -315,7 +393,7 @@ impl<'m> Walk<'m> {
     }
 
     /// The layout in the state that `view` shows. `snapshot` is the transaction that the member's extent is from.
-    fn layout_in(&self, view: &ReadView, snapshot: u64) -> Result<Layout, StoreError> {
+    fn layout_in(&self, view: &ReadView<'_>, snapshot: u64) -> Result<Layout, StoreError> {
         let transaction = match view.marker()? {
             Marker::Flush(number) | Marker::Old(number) => number,
             Marker::Missing => 0,
@@ -333,7 +411,7 @@ impl<'m> Walk<'m> {
     }
 
     /// Copies the chunks that come next.
-    fn fetch(&mut self, view: &ReadView, snapshot: u64) -> Result<(), StoreError> {
+    fn fetch(&mut self, view: &ReadView<'_>, snapshot: u64) -> Result<(), StoreError> {
         let id = self.member.id;
         let mut layout = self.layout_in(view, snapshot)?;
         let from = self.covered.end;
@@ -372,7 +450,7 @@ impl<'m> Walk<'m> {
         start > self.member.series.extent.last
     }
 
-    fn fetch_by_offset(&mut self, view: &ReadView, from: u64) -> Result<(), StoreError> {
+    fn fetch_by_offset(&mut self, view: &ReadView<'_>, from: u64) -> Result<(), StoreError> {
         let id = self.member.id;
         let first = keys::index(id, from.saturating_sub(self.member.series.extent.offset_span_max));
         view.range(&first, &keys::index(id, u64::MAX), |key, value| {
@@ -383,6 +461,17 @@ impl<'m> Walk<'m> {
                 self.offer(&key, &bytes);
             }
             Ok(offsets.start.cast_signed() < self.covered.end.0)
+        })?;
+        if !view.has_skipped() {
+            return Ok(());
+        }
+
+        // The damage may be in the index, which loses no reading. Until it is rebuilt, all chunks are looked at.
+        self.fetched.clear();
+        self.fetched_bytes = 0;
+        view.range(&keys::chunk(id, i64::MIN, 0), &keys::chunk(id, i64::MAX, u16::MAX), |key, bytes| {
+            self.offer(key, bytes);
+            Ok(!self.is_overfull())
         })
     }
 

@@ -6,8 +6,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use gatewayd_store::disk::{Disk, File, PAGE_BYTES};
-use gatewayd_store::read_for_redb;
+use gatewayd_store::disk::{Disk, PAGE_BYTES};
+use gatewayd_store::pages::CheckedFile;
 use redb::{BackendError, StorageBackend};
 
 /// Counters and flags that the backend shares with the store that owns the database.
@@ -23,10 +23,22 @@ pub(crate) struct Counters {
     pub opening: AtomicBool,
 }
 
+impl Counters {
+    pub fn count_write(&self, offset: u64, len: usize) {
+        let page = PAGE_BYTES as u64;
+        let pages = offset.saturating_add(len as u64).div_ceil(page).saturating_sub(offset / page);
+        self.written.fetch_add(pages * page, Ordering::Relaxed);
+    }
+
+    pub fn count_sync(&self) {
+        self.syncs.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Backend {
     pub disk: Arc<dyn Disk>,
-    pub file: Arc<dyn File>,
+    pub pages: Arc<CheckedFile>,
     pub bytes_max: u64,
     pub reserve_free: u64,
     pub counters: Arc<Counters>,
@@ -34,15 +46,15 @@ pub(crate) struct Backend {
 
 impl StorageBackend for Backend {
     fn len(&self) -> io::Result<u64> {
-        self.file.len()
+        self.pages.file().len()
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        read_for_redb(&|offset, out| self.file.read(offset, out), self.file.len()?, offset, out)
+        self.pages.read_for_redb(offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let now = self.file.len()?;
+        let now = self.pages.file().len()?;
         if len > now && !self.counters.opening.load(Ordering::Relaxed) {
             // redb doubles its file, but the pages that it has not written take no room on the disk.
             let reserved = self.disk.free_bytes().unwrap_or(u64::MAX) <= self.reserve_free;
@@ -51,29 +63,26 @@ impl StorageBackend for Backend {
                 return Err(io::Error::new(io::ErrorKind::StorageFull, "series.redb may not grow"));
             }
         }
-        self.file.set_len(len)
+        self.pages.file().set_len(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.counters.syncs.fetch_add(1, Ordering::Relaxed);
-        self.file.sync_data()
+        self.counters.count_sync();
+        self.pages.sync_for_redb()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let page = PAGE_BYTES as u64;
-        let end = offset.saturating_add(data.len() as u64);
-        let pages = end.div_ceil(page).saturating_sub(offset / page);
-        self.counters.written.fetch_add(pages * page, Ordering::Relaxed);
-        self.file.write(offset, data)
+        self.counters.count_write(offset, data.len());
+        self.pages.write_for_redb(offset, data)
     }
 
     fn close(&self) -> io::Result<()> {
-        self.file.unlock()
+        self.pages.file().unlock()
     }
 
     fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
         if is_whole(start, end) {
-            self.file.try_lock().map_err(BackendError::Io)
+            self.pages.file().try_lock().map_err(BackendError::Io)
         } else {
             Err(BackendError::Unsupported)
         }
@@ -81,7 +90,7 @@ impl StorageBackend for Backend {
 
     fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
         if is_whole(start, end) {
-            self.file.unlock().map_err(BackendError::Io)
+            self.pages.file().unlock().map_err(BackendError::Io)
         } else {
             Err(BackendError::Unsupported)
         }

@@ -66,6 +66,11 @@ impl<'s> Change<'s> {
     ) -> Result<(), StoreError> {
         let cutoffs = self.limits.cutoffs(now_ms);
         let registry = self.registry;
+        for id in self.gaps.keys() {
+            if let Some(cutoff) = registry.get(*id).and_then(|series| cutoffs.of(&series.collection)) {
+                self.end_gaps_before(*id, cutoff);
+            }
+        }
         let changed = self.outcome.extents.keys().filter_map(|id| Some((*id, registry.get(*id)?)));
         let unchanged = cutoffs.series(registry).filter(|(_, series)| cutoffs.may_have_chunk_before(series));
         let all: BTreeMap<SeriesId, i64> = changed
@@ -170,6 +175,7 @@ impl<'s> Change<'s> {
             let last_ms = start_of(&key).saturating_add(summary.span);
             let evicted_ms = self.outcome.evicted_ms.entry(id).or_insert(last_ms);
             *evicted_ms = last_ms.max(*evicted_ms);
+            self.end_gaps_before(id, last_ms);
         }
         self.note_removal(id, cause, start_of(&key), bytes.len(), summary);
         if let Some((key, _)) = first_entry(rows, &from, &to)? {

@@ -11,8 +11,10 @@ use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, Packed, Row, Summary};
 use crate::storage::database::{Rows, first_entry, get, last_entry, put, remove};
+use crate::storage::gaps::{self, Gap, GapTable};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
+use crate::storage::names::{Deletion, NameRecords};
 use crate::storage::offsets::{Marks, Offsets};
 use crate::storage::registry::{Extent, Registry, SeriesId, SeriesState, put_name};
 use crate::storage::retention::{Cause, Removal};
@@ -39,6 +41,9 @@ pub(crate) struct Outcome {
     pub removals: Vec<Removal>,
     /// Series whose records were removed because they hold nothing.
     pub removed: BTreeSet<SeriesId>,
+    /// All gaps of each series whose gaps have changed.
+    pub gaps: GapTable,
+    pub names: NameRecords,
     pub log: LogChange,
     pub counters: SeriesCounters,
 }
@@ -53,6 +58,7 @@ pub(crate) struct Change<'s> {
     pub usable_bytes: u64,
     pub offsets: &'s BTreeMap<Box<str>, Offsets>,
     pub log: &'s StagingLog,
+    pub gaps: &'s GapTable,
     /// Index entries of removed chunks. A chunk that has only grown finds its entry unchanged, which spares a
     /// page.
     pub unindexed: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -101,6 +107,7 @@ impl Change<'_> {
             if series.staged.overlaps(span.start.ms, span.end.ceiling_ms().saturating_sub(1)) {
                 self.pack(rows, id, &[])?;
             }
+            let deleted_before = deleted;
             let mut from =
                 keys::chunk(id, span.start.ms.saturating_sub(self.extent(id).span_max), 0).to_vec();
             let to = keys::chunk(id, span.end.ceiling_ms(), 0);
@@ -127,6 +134,14 @@ impl Change<'_> {
                 deleted += (summary.readings - kept.len()) as u64;
                 self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
                 self.add(rows, id, &kept, summary.estimated)?;
+            }
+            // Of the shared series only some origins may be meant, unless nothing is left of it.
+            if series.origin.is_some() || self.extent(id).chunks == 0 {
+                self.cut_gaps(id, &(span.start.ceiling_ms()..span.end.ms));
+                if deleted > deleted_before {
+                    let offset_end = self.extent(id).offset_end;
+                    self.outcome.names.deletion(&Deletion { id, span: span.clone(), offset_end });
+                }
             }
             // Damage to the staging log can leave a series without any reading.
             if self.outcome.extents.contains_key(&id) || self.extent(id).chunks == 0 {
@@ -183,6 +198,8 @@ impl Change<'_> {
     /// Writes the staging log and the records of the series that changed. `number` is the transaction's.
     pub fn finish(&mut self, rows: &mut Rows<'_>, number: u64) -> Result<(), StoreError> {
         self.log.write(rows, number, &mut self.outcome.log)?;
+        put(rows, keys::CENSUS, &self.log.census(self.registry, number, &self.outcome.log))?;
+        self.write_gaps(rows, number)?;
         self.unindexed.keys().try_for_each(|key| remove(rows, key))?;
         let unknown = Offsets::default();
         for (collection, marks) in &self.outcome.marks {
@@ -198,17 +215,22 @@ impl Change<'_> {
             let extent_key = keys::of_series(keys::EXTENT, *id);
             let evicted_key = keys::of_series(keys::EVICTED, *id);
             let Some(series) = self.registry.get(*id) else { continue };
-            if extent.chunks == 0 && !self.outcome.log.leaves_staged(*id, &series.staged) {
+            if extent.chunks == 0
+                && !self.outcome.log.leaves_staged(*id, &series.staged)
+                && self.gaps_of(*id).is_empty()
+            {
                 remove(rows, &name_key)?;
                 remove(rows, &extent_key)?;
                 remove(rows, &evicted_key)?;
                 self.outcome.removed.insert(*id);
+                self.outcome.names.ended(*id);
                 continue;
             }
             if self.unwritten.contains(id) {
                 record.clear();
                 put_name(&mut record, &series.collection, series.origin.as_ref());
                 put(rows, &name_key, &record)?;
+                self.outcome.names.name(*id, &record);
             }
             let evicted_ms = series.evicted_ms.max(self.outcome.evicted_ms.get(id).copied());
             if let Some(time_ms) = evicted_ms
@@ -343,10 +365,67 @@ impl Change<'_> {
         put(rows, &keys::damaged(key), bytes)?;
         self.outcome.counters.chunks_damaged += 1;
         self.state_mut(id).newest = None;
+        let readings = chunk::peek(bytes).map_or(0, |summary| summary.readings as u64);
+        Gap { readings, ..Gap::of_starts((start_of(key), start_of(key)), &self.extent(id)) }
+            .add_to(self.gaps_mut(id));
         let extent = self.extent_mut(id);
+        extent.readings = extent.readings.saturating_sub(readings);
         extent.chunks = extent.chunks.saturating_sub(1);
         extent.bytes = extent.bytes.saturating_sub(bytes.len() as u64);
         Ok(())
+    }
+
+    fn write_gaps(&mut self, rows: &mut Rows<'_>, number: u64) -> Result<(), StoreError> {
+        for (id, all) in &mut self.outcome.gaps {
+            let offsets = self.registry.get(*id).and_then(|series| self.offsets.get(&series.collection));
+            let last_offset = offsets.map_or(0, |offsets| offsets.marks.stored.saturating_sub(1));
+            for gap in all.iter_mut().filter(|gap| gap.transaction == gaps::NEW) {
+                gap.transaction = number;
+                gap.offsets.1 = gap.offsets.1.min(last_offset).max(gap.offsets.0);
+            }
+            if all.is_empty() {
+                remove(rows, &keys::gaps(*id))?;
+            } else {
+                put(rows, &keys::gaps(*id), &gaps::record(all))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the gaps that an audit has left the number of this transaction.
+    pub fn take_over_new_gaps(&mut self) {
+        for (id, _) in self.gaps.iter().filter(|(_, all)| all.iter().any(|gap| gap.transaction == gaps::NEW))
+        {
+            self.gaps_mut(*id);
+        }
+    }
+
+    /// Takes milliseconds whose readings would be gone anyway out of the gaps of a series.
+    fn cut_gaps(&mut self, id: SeriesId, span: &Range<i64>) {
+        if !span.is_empty()
+            && self.gaps_of(id).iter().any(|gap| gap.first_ms < span.end && span.start <= gap.last_ms)
+        {
+            let all = self.gaps_mut(id);
+            std::mem::take(all).into_iter().flat_map(|gap| gap.without(span)).for_each(|gap| gap.add_to(all));
+        }
+    }
+
+    /// Ends the recorded gaps of a series that lie before a time.
+    pub fn end_gaps_before(&mut self, id: SeriesId, time_ms: i64) {
+        let has_ended = |gap: &Gap| gap.last_ms < time_ms && gap.transaction != gaps::NEW;
+        if self.gaps_of(id).iter().any(has_ended) {
+            self.gaps_mut(id).retain(|gap| !has_ended(gap));
+        }
+    }
+
+    fn gaps_of(&self, id: SeriesId) -> &[Gap] {
+        self.outcome.gaps.get(&id).or_else(|| self.gaps.get(&id)).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn gaps_mut(&mut self, id: SeriesId) -> &mut Vec<Gap> {
+        // A series without readings ends with its last gap.
+        self.state_mut(id);
+        self.outcome.gaps.entry(id).or_insert_with(|| self.gaps.get(&id).cloned().unwrap_or_default())
     }
 
     pub fn extent(&self, id: SeriesId) -> Extent {

@@ -15,7 +15,7 @@ use crate::encoding::chunk;
 use crate::storage::backend::Counters;
 use crate::storage::database::{Cap, FILE, SeriesFile};
 use crate::storage::registry::{SeriesId, SeriesState, read_series};
-use crate::storage::store::SeriesStore;
+use crate::storage::store::{Salvaging, SeriesStore};
 use crate::storage::{keys, staging};
 
 /// A key with its value; without one it was removed since it was copied.
@@ -27,7 +27,7 @@ pub struct CopyPage {
     pub entries: Vec<SeriesEntry>,
     /// Nothing is left to copy for now. Later changes to the file make further pages.
     pub caught_up: bool,
-    /// Keys of entries that do not verify and are left out.
+    /// Keys of entries that do not verify and are left out. One key may stand for all entries of bad pages.
     pub damaged: Vec<Vec<u8>>,
 }
 
@@ -76,9 +76,15 @@ impl Copying {
                 bytes += key.len() + value.as_ref().map_or(0, Vec::len);
                 page.entries.push((key, value));
             }
+            page.damaged.extend(view.has_skipped().then(|| keys::UNAUDITED.to_vec()));
             Ok(())
         })?;
-        page.damaged.extend(page.entries.extract_if(.., |entry| !verifies(entry)).map(|(key, _)| key));
+        for (key, _) in page.entries.extract_if(.., |entry| !verifies(entry)) {
+            if keys::read_chunk(&key).is_some() {
+                file.note_damaged_chunk(&key);
+            }
+            page.damaged.push(key);
+        }
         page.caught_up = self.at_end && self.touched.is_empty();
         Ok(page)
     }
@@ -106,6 +112,16 @@ impl SeriesStore {
         self.copying = Some(copying);
         Ok(page)
     }
+}
+
+/// The rest of a copy, with the entries that account for what it has skipped, and sentences about that.
+///
+/// # Errors
+/// As [`SeriesStore::copy_next`].
+pub fn last_page(store: &mut SeriesStore) -> Result<(CopyPage, Vec<String>), StoreError> {
+    let mut page = store.copy_next(usize::MAX)?;
+    page.entries.extend(store.entries_for_skipped()?.into_iter().map(|(key, value)| (key, Some(value))));
+    Ok((page, store.describe_skipped()))
 }
 
 /// True when an entry is what its key says: a chunk that reads as one, a name, an extent.
@@ -146,6 +162,13 @@ pub fn for_each<E: From<StoreError>>(
         let page = copying.next(&file, bytes_max)?;
         damaged.extend(page.damaged);
         take(page.entries)?;
+    }
+
+    // With these ranges the restored file records its gaps when it is first opened.
+    let mut unaudited = Vec::new();
+    file.skipped().iter().for_each(|range| range.put(&mut unaudited));
+    if !unaudited.is_empty() {
+        take(vec![(keys::UNAUDITED.to_vec(), Some(unaudited))])?;
     }
     Ok(damaged)
 }
@@ -190,12 +213,15 @@ pub fn verify(disk: &Arc<dyn Disk>, bytes_max: usize) -> Result<(u64, Vec<String
     Ok((chunks, damage))
 }
 
-fn damage_message(key: &[u8]) -> String {
+/// The sentence about an entry that does not verify.
+#[must_use]
+pub fn damage_message(key: &[u8]) -> String {
     match (keys::read_chunk(key), key) {
         (Some((id, start, _)), _) => {
             let start = gatewayd_base::time::calendar::show(start);
             format!("{FILE}: a chunk of series {} that begins at {start} does not verify", id.0)
         }
+        (None, keys::UNAUDITED) => format!("{FILE}: a page cannot be read, or does not verify"),
         (None, [keys::PIECE, ..]) => format!("{FILE}: a piece of the staging log does not verify"),
         (None, [kind, rest @ ..]) => format!("{FILE}: entry {rest:02x?} of kind {kind} does not verify"),
         (None, []) => format!("{FILE}: an entry without a key"),

@@ -3,6 +3,9 @@
 //! | key | value |
 //! |---|---|
 //! | `0` | marker: format version (byte), number of the last flush (LEB128) |
+//! | `0`, `12` | the census of the staging log: `staging` |
+//! | `0`, `14` | in a restored file, the ranges of keys that its backup had to skip: `audit` |
+//! | `0`, or `10` and series 0; then another key | the second copy of that entry: `mirrors` |
 //! | `1`, collection (UTF-8) | highest row key of the log that is stored here (8 bytes LE) |
 //! | `2`, series (4 bytes BE) | its name: `registry` |
 //! | `3`, series | its extent: `registry` |
@@ -14,6 +17,7 @@
 //! | `9`, collection | its offsets: `offsets` |
 //! | `10` | the moment that retention has reached (8 bytes LE): `retention` |
 //! | `10`, series | the newest time of its readings that went for lack of room (8 bytes LE): `bounds` |
+//! | `10`, series, `255` | its gaps: `gaps` |
 //! | `11` | while chunks of format 1 are left, the offset for the next (8 bytes LE): `migration` |
 //! | `12`, number of a transaction (8 bytes BE), number of the piece (4 bytes BE) | a piece of the staging log: `staging` |
 //! | `13`, collection, or nothing for the file | the limits that are in force: `limits` |
@@ -23,6 +27,8 @@ use std::ops::Range;
 use crate::storage::registry::SeriesId;
 
 pub(crate) const MARKER: &[u8] = &[0];
+pub(crate) const CENSUS: &[u8] = &[0, 12];
+pub(crate) const UNAUDITED: &[u8] = &[0, 14];
 pub(crate) const WATERMARK: u8 = 1;
 pub(crate) const SERIES: u8 = 2;
 pub(crate) const EXTENT: u8 = 3;
@@ -73,6 +79,31 @@ pub(crate) fn read_chunk(key: &[u8]) -> Option<(SeriesId, i64, u16)> {
     let number = rest.try_into().ok()?;
     let start = (u64::from_be_bytes(*start) ^ (1 << 63)).cast_signed();
     Some((SeriesId(u32::from_be_bytes(*id)), start, u16::from_be_bytes(number)))
+}
+
+/// The series of a key that begins with its kind and that.
+pub(crate) fn series_of(key: &[u8]) -> Option<SeriesId> {
+    key.get(1..)?.first_chunk().map(|id| SeriesId(u32::from_be_bytes(*id)))
+}
+
+/// The start in a key of a branch, which may be cut short, if that lies among the chunks of this series.
+pub(crate) fn start_near(id: SeriesId, bound: &[u8]) -> Option<i64> {
+    let mut key = [0; CHUNK_KEY_BYTES];
+    key.iter_mut().zip(bound).for_each(|(to, from)| *to = *from);
+    read_chunk(&key).filter(|(of, ..)| *of == id).map(|(_, start, _)| start)
+}
+
+pub(crate) fn gaps(id: SeriesId) -> Vec<u8> {
+    [&of_series(EVICTED, id)[..], &[u8::MAX]].concat()
+}
+
+pub(crate) fn read_gaps(key: &[u8]) -> Option<SeriesId> {
+    series_of(key).filter(|_| matches!(key, [EVICTED, _, _, _, _, u8::MAX]))
+}
+
+/// The first key after this one.
+pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
 }
 
 pub(crate) fn offsets(collection: &str) -> Vec<u8> {

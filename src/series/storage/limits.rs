@@ -116,7 +116,7 @@ impl Limits {
         }
     }
 
-    /// The file is a new one.
+    /// The file may have lost them.
     pub fn note_all_unwritten(&mut self) {
         self.unwritten.extend(self.records.keys().cloned());
     }
@@ -438,7 +438,7 @@ impl SeriesStore {
     }
 
     fn count_in_chunks(&self, id: SeriesId, cutoff_ms: i64) -> Result<u64, StoreError> {
-        let file = self.file.as_ref().ok_or(StoreError::NotOpen)?;
+        let file = self.file().ok_or(StoreError::NotOpen)?;
         let mut readings = 0;
         file.read(|view| {
             view.range(&keys::chunk(id, i64::MIN, 0), &keys::chunk(id, cutoff_ms, 0), |key, bytes| {

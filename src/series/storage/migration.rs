@@ -107,6 +107,7 @@ impl SeriesStore {
     fn old_chunks(&self) -> Result<Vec<ChunkKey>, StoreError> {
         let mut found: Vec<ChunkKey> = Vec::new();
         self.file().ok_or(StoreError::NotOpen)?.read(|view| {
+            view.refuse_damage();
             view.range(&[keys::CHUNK], &keys::after(keys::CHUNK), |key, value| {
                 if chunk::is_old(value) {
                     found.extend(ChunkKey::try_from(key).ok());

@@ -71,6 +71,12 @@ impl Offsets {
         self.next.max(OFFSET_FIRST)
     }
 
+    /// Notes that the file has offsets up to this end, in case their marks were lost.
+    pub fn raise_to(&mut self, end: u64) {
+        self.marks.stored = self.marks.stored.max(end);
+        self.next = self.next.max(end);
+    }
+
     /// The ceiling that must be synced before a reader sees the newest reading, if the present one is too
     /// low.
     pub fn ceiling_due(&self) -> Option<u64> {

@@ -82,6 +82,7 @@ impl<'s> Change<'s> {
             let readings = due.readings.iter().map(|pending| (&pending.row, pending.estimated));
             encoder.put(&mut records, &due.series.staged, readings);
             self.outcome.log.stage(due.id, &due.series.staged, &records);
+            due.readings.iter().for_each(|pending| self.outcome.log.count(pending.row.time));
             if self.unwritten.contains(&due.id) {
                 self.state_mut(due.id);
             }

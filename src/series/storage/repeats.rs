@@ -295,8 +295,8 @@ impl SeriesStore {
         let tail = tail.and_then(|tail| tail.indexed(row.time, Twins::Kept));
         let pending =
             tail.and_then(|tail| self.repeats.in_tail(tail, Twins::Kept, fingerprint, arrival.first_offset));
-        let stored = self.file.as_ref().zip(self.registry.get(id)).map_or(0, |(file, series)| {
-            let twins = self.repeats.on_flash(file, (id, series), row, arrival).unwrap_or_default();
+        let stored = self.registry.get(id).map_or(0, |series| {
+            let twins = self.repeats.on_flash(&self.file, (id, series), row, arrival).unwrap_or_default();
             twins.partition_point(|twin| twin.offset < original_end)
         });
         let earlier = stored + pending.map_or(0, |(count, _)| count);
@@ -326,7 +326,7 @@ impl SeriesStore {
         if !row.measured {
             return None;
         }
-        let (file, series) = self.file.as_ref().zip(self.registry.get(id))?;
+        let (file, series) = (&self.file, self.registry.get(id)?);
         let stored = *self.repeats.on_flash(file, (id, series), row, arrival).ok()?.last()?;
         self.repeats.row(file, series, stored).filter(is_same).map(Version::Stored)
     }

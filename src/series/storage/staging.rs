@@ -7,6 +7,7 @@
 //! ```text
 //! piece: CRC-32 of what follows (4 bytes LE), then entries up to the end
 //! entry: series - series before (LEB128), bytes of its run so far (LEB128), `staged` records (bytes)
+//! census: transaction, staged readings, their earliest and their latest time (LEB128 each)
 //! ```
 //!
 //! A block is cut into pieces that fill a page each. A run whose offsets lie below its series' extent has been
@@ -42,6 +43,8 @@ pub(crate) struct StagingLog {
     /// Each series that has staged readings, after the number of the block with the first of them.
     waiting: BTreeSet<(u64, SeriesId)>,
     bytes: u64,
+    /// The staged readings of all series.
+    readings: u64,
     /// The packing that was paid for and is not done yet, counted in readings.
     credit: u64,
     /// Keys of pieces that do not verify. The next transaction sets them aside.
@@ -54,6 +57,34 @@ struct Block {
     number: u64,
     pieces: u32,
     bytes: u64,
+    /// The times of the runs that it continues lie within these.
+    times: (i64, i64),
+}
+
+/// The bounds of no time at all.
+const NO_TIMES: (i64, i64) = (i64::MAX, i64::MIN);
+
+fn widened(one: (i64, i64), other: (i64, i64)) -> (i64, i64) {
+    (one.0.min(other.0), one.1.max(other.1))
+}
+
+/// What the log holds after a transaction. It lies far from the log, and tells what a lost piece has cost.
+pub(crate) struct Census {
+    pub transaction: u64,
+    pub readings: u64,
+    pub times: (i64, i64),
+}
+
+impl Census {
+    pub fn read(record: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        let mut next = || reader.integer();
+        Some(Self {
+            transaction: next()?,
+            readings: next()?,
+            times: (next()?.cast_signed(), next()?.cast_signed()),
+        })
+    }
 }
 
 /// The changes that one transaction makes to the log.
@@ -66,6 +97,9 @@ pub(crate) struct LogChange {
     /// The series of the new block, ascending.
     staged: Vec<SeriesId>,
     pieces: Vec<Vec<u8>>,
+    /// The readings of the new block, and the bounds of their times.
+    readings: u64,
+    times: Option<(i64, i64)>,
     /// How many of the oldest blocks were removed.
     removed_blocks: usize,
 }
@@ -79,6 +113,29 @@ impl StagingLog {
     /// The bytes that the log takes in the file.
     pub const fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    pub const fn readings(&self) -> u64 {
+        self.readings
+    }
+
+    /// The number of the newest block; 0 without one.
+    pub fn last_block(&self) -> u64 {
+        self.blocks.back().map_or(0, |block| block.number)
+    }
+
+    /// The stored [`Census`] for a change that is written.
+    pub fn census(&self, registry: &Registry, number: u64, change: &LogChange) -> Vec<u8> {
+        let packed = change.packed.iter().filter_map(|id| registry.get(*id));
+        let packed: u64 = packed.map(|series| u64::from(series.staged.readings)).sum();
+        let kept = self.blocks.iter().skip(change.removed_blocks).map(|block| block.times);
+        let (first, last) = kept.chain(change.times).reduce(widened).unwrap_or_default();
+        let readings = self.readings.saturating_sub(packed) + change.readings;
+        let mut record = Vec::new();
+        for integer in [number, readings, first.cast_unsigned(), last.cast_unsigned()] {
+            put_integer(&mut record, integer);
+        }
+        record
     }
 
     /// The series that have staged readings. The one that has waited longest is first.
@@ -169,7 +226,7 @@ impl StagingLog {
 
     fn count_piece(&mut self, number: u64, at: u32, len: usize) {
         if self.blocks.back().is_none_or(|last| last.number != number) {
-            self.blocks.push_back(Block { number, pieces: 0, bytes: 0 });
+            self.blocks.push_back(Block { number, pieces: 0, bytes: 0, times: NO_TIMES });
         }
         // redb gives a value that is larger than a page the next power of two.
         let bytes = if len > chunk::BYTES_MAX { len.next_power_of_two().max(8192) } else { len } as u64;
@@ -208,7 +265,12 @@ impl StagingLog {
             {
                 continue;
             }
-            readings += u64::from(series.staged.append(records));
+            let appended = u64::from(series.staged.append(records));
+            readings += appended;
+            self.readings += appended;
+            if let Some(block) = self.blocks.back_mut() {
+                block.times = widened(block.times, series.staged.times);
+            }
             series.newest.take_if(|newest| newest.time < series.staged.times.1);
             if position == 0 {
                 series.staged_since = number;
@@ -220,6 +282,7 @@ impl StagingLog {
 
     fn end_run(&mut self, registry: &mut Registry, id: SeriesId) {
         if let Some(series) = registry.get_mut(id).filter(|series| !series.staged.is_empty()) {
+            self.readings = self.readings.saturating_sub(series.staged.readings.into());
             series.staged = Staged::default();
             self.waiting.remove(&(series.staged_since, id));
         }
@@ -242,6 +305,12 @@ impl LogChange {
         put_integer(piece, staged.bytes() as u64);
         put_bytes(piece, records);
         self.staged.push(id);
+    }
+
+    /// Counts a reading of the new block.
+    pub fn count(&mut self, time: i64) {
+        self.readings += 1;
+        self.times = Some(widened(self.times.unwrap_or(NO_TIMES), (time, time)));
     }
 
     /// True when a series has staged readings after this change.

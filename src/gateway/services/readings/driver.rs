@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::LossReason;
-use gatewayd_series::{Cause, Removal};
+use gatewayd_series::{Cause, ReadingsLost, Removal};
 
 use super::SeriesBatch;
 use crate::Gateway;
@@ -41,6 +41,23 @@ impl Gateway {
         for what in damage {
             self.broker.report_damage(now, what);
         }
+    }
+
+    /// Damage has cost stored readings. The row log notes the transaction with the receipts, so a start after a power
+    /// cut knows whether they are still owed.
+    pub(crate) fn report_lost_readings(&mut self, now: Now, losses: &[ReadingsLost], transaction: u64) {
+        for ReadingsLost { collection, gap, sentences } in losses {
+            self.report_damage(now, sentences);
+            if gap.readings > 0 {
+                let times = [gap.first_ms, gap.last_ms].map(|time| Wall(time.max(0).cast_unsigned()));
+                self.broker.report_removal(now, collection, LossReason::Damage, (gap.readings, 0), times);
+            }
+        }
+        self.broker.note_series_transaction(now, transaction);
+    }
+
+    pub(crate) const fn set_series_damaged(&mut self, is_damaged: bool) {
+        self.services.readings.is_damaged = is_damaged;
     }
 
     /// Retention has removed stored readings: each collection's receipt counts them.

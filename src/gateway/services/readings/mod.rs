@@ -141,6 +141,8 @@ pub struct Readings {
     pub(crate) failing: Option<String>,
     /// Why the series store is not open.
     closed: Option<String>,
+    /// Its file has damage that is not repaired yet.
+    is_damaged: bool,
     /// Says for how long the owner of the series store has not answered.
     stalled: Option<String>,
 }
@@ -202,9 +204,12 @@ impl Service for Readings {
     fn problems(&self, _: Now, broker: &Broker) -> Vec<Problem> {
         let waiting = if broker.are_batches_paused() { "readings and acknowledgements" } else { "readings" };
         let what = self.outage().map(|why| format!("collections are not stored, {waiting} wait: {why}"));
-        let advice =
-            || format!("{CHECK_DISK}, but if series.redb stays damaged, stop gatewayd and move it away");
-        what.into_iter().map(|what| ProblemKind::ReadingsNotStored.of_gateway(what, &advice())).collect()
+        let not_stored = what.map(|what| ProblemKind::ReadingsNotStored.of_gateway(what, CHECK_DISK));
+        let damaged = self.is_damaged.then(|| {
+            let advice = "its repair needs a little free space; with on_corrupt = \"stop\", stop gatewayd and run `gatewayd storage repair`";
+            ProblemKind::FileDamaged.about("series.redb", "series.redb is damaged and not repaired yet".into(), advice)
+        });
+        not_stored.into_iter().chain(damaged).collect()
     }
 }
 

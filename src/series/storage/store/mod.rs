@@ -5,8 +5,10 @@
 //! is replayed after a power cut is not stored twice. The store does flushes, retention, deletion, and the
 //! correction of estimated times. It has one owner, and queries read snapshots beside it.
 
+mod damage;
 mod recovery;
 mod room;
+mod salvage;
 mod transaction;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,14 +21,17 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_store::{Disk, StoreError};
 
-use self::recovery::Integrity;
+pub use self::damage::{Salvaging, StartFacts};
+use self::salvage::Integrity;
 use crate::storage::backend::Counters;
 use crate::storage::clock::{Start, Starts};
 use crate::storage::copy::Copying;
 use crate::storage::database::{self, SeriesFile};
+use crate::storage::gaps::{self, Gap};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
 use crate::storage::migration::Migration;
+use crate::storage::names::NamesFile;
 use crate::storage::offsets::{OFFSET_FIRST, Offsets};
 use crate::storage::packing::TAKEN_MAX;
 use crate::storage::registry::{Extent, Registry, Series, SeriesId};
@@ -70,7 +75,7 @@ pub struct SeriesOptions {
     /// Cap of the file, bytes.
     pub bytes_max: u64,
     pub reserve_free: u64,
-    /// Set a damaged file aside and begin anew, rather than refuse to open.
+    /// Repair a damaged file, rather than refuse to open.
     pub quarantine: bool,
     pub collections: BTreeMap<Box<str>, Rules>,
     pub start: Start,
@@ -82,7 +87,7 @@ pub struct SeriesOptions {
 pub struct OpenReport {
     /// For each collection the highest row key of the log that is stored here.
     pub watermarks: BTreeMap<Box<str>, RowKey>,
-    /// A message for each damaged file that was set aside.
+    /// A message for each damage.
     pub damage: Vec<String>,
 }
 
@@ -121,8 +126,12 @@ pub struct SeriesStore {
     /// The cap has refused to double the file, so the next open extends it to the full length that the cap
     /// allows.
     extend_to_cap: bool,
-    /// `None` after a failure, until [`SeriesStore::reopen`] succeeds.
-    pub(super) file: Option<Arc<SeriesFile>>,
+    pub(super) file: Arc<SeriesFile>,
+    /// The file can be changed. Not so after a failure, until [`SeriesStore::reopen`] succeeds.
+    is_open: bool,
+    /// Memory has had the file's records.
+    is_loaded: bool,
+    names: NamesFile,
     pub(super) registry: Registry,
     /// Series whose record is not on flash.
     pub(super) unwritten: BTreeSet<SeriesId>,
@@ -134,9 +143,11 @@ pub struct SeriesStore {
     unsure: Option<(u64, Vec<FlushTo>)>,
     /// The number of a transaction that failed: it may have taken effect all the same.
     failed: Option<u64>,
-    /// The file was set aside, and memory has not followed yet.
-    is_file_new: bool,
-    /// No transaction has brought the marks of `offsets` to a new file yet.
+    /// The last flush that failed has taken effect.
+    took_effect: bool,
+    /// A transaction has compared the second copies with their originals since the file was opened.
+    are_mirrors_checked: bool,
+    /// No transaction has brought the marks of `offsets` to a repaired file yet.
     has_unwritten_marks: bool,
     integrity: Integrity,
     pub(super) starts: Starts,
@@ -180,9 +191,19 @@ impl SeriesStore {
     /// Opens the store in `disk`'s folder, or makes an empty one.
     ///
     /// # Errors
-    /// A newer format, a damaged file that is not to be set aside, or a failing disk.
-    pub fn open(disk: Arc<dyn Disk>, mut options: SeriesOptions) -> Result<(Self, OpenReport), StoreError> {
-        let mut store = Self {
+    /// A newer format, a damaged file that is not to be repaired, or a failing disk.
+    pub fn open(disk: Arc<dyn Disk>, options: SeriesOptions) -> Result<(Self, OpenReport), StoreError> {
+        let mut store = Self::new(disk, options);
+        loop {
+            match store.try_open() {
+                Err(_) if store.is_repair_advancing() => {}
+                opened => return opened.map(|report| (store, report)),
+            }
+        }
+    }
+
+    fn new(disk: Arc<dyn Disk>, mut options: SeriesOptions) -> Self {
+        Self {
             registry: Registry::new(options.seed),
             tails: hash_map::map(options.seed),
             repeats: Repeats::new(options.seed),
@@ -194,14 +215,18 @@ impl SeriesStore {
             disk,
             options,
             extend_to_cap: false,
-            file: None,
+            file: Arc::default(),
+            is_open: false,
+            is_loaded: false,
+            names: NamesFile::default(),
             unwritten: BTreeSet::new(),
             last_transaction: 0,
             unsure: None,
             failed: None,
-            is_file_new: false,
+            took_effect: false,
+            are_mirrors_checked: false,
             has_unwritten_marks: false,
-            integrity: Integrity::Assumed,
+            integrity: Integrity::default(),
             log: StagingLog::default(),
             disk_counters: Arc::new(Counters::default()),
             counters: SeriesCounters::default(),
@@ -215,21 +240,7 @@ impl SeriesStore {
             removals: Vec::new(),
             evicted: BTreeMap::new(),
             migration: None,
-        };
-        let watermarks = store.open_file()?;
-        store.is_file_new = false;
-        if store.record_start().is_err() {
-            // The disk may be full. Stored readings can still be read, and the next change brings the record.
-            store.reopen()?;
         }
-        // A flash without room must not keep the gateway from starting: `trim` tries again.
-        if let Err(error) = store.migrate_if_small()
-            && !store.is_open()
-        {
-            return Err(error);
-        }
-        let damage = store.take_damage();
-        Ok((store, OpenReport { watermarks, damage }))
     }
 
     /// Drops a collection's readings before `sequence` from the tails: they are stored by now, or lost to a
@@ -260,12 +271,17 @@ impl SeriesStore {
     /// See [`StoreError`]; none of the readings is stored then. Earlier readings can still be read, unless
     /// the file cannot even be opened again.
     pub fn flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo]) -> Result<(), StoreError> {
-        if self.file.is_none() {
+        self.repair_if_damaged();
+        if !self.is_open {
             self.reopen()?;
         }
         let now_ms = self.advance_retention(now_ms);
         let now_ms = now_ms.filter(|now_ms| self.retention.is_due(*now_ms, self.registry.len()));
-        room::flush(self, now_ms, parts)?;
+        let repairs = self.integrity.repairs;
+        match room::flush(self, now_ms, parts) {
+            Err(_) if self.is_open && self.integrity.repairs > repairs => room::flush(self, now_ms, parts)?,
+            flushed => flushed?,
+        }
         self.taken_over.restart();
         // The readings are stored whatever becomes of this. `trim` reports a migration that fails.
         drop(self.migrate_some());
@@ -281,16 +297,11 @@ impl SeriesStore {
             change.keep_bounds(rows, now_ms)
         });
         if let Err(error) = stored {
-            let may_set_aside = self.options.quarantine && matches!(error, StoreError::Corrupted(_));
-            if may_set_aside && self.integrity == Integrity::Assumed {
-                self.integrity = Integrity::Doubted;
-            }
             // The failure may have come after the commit.
-            let reopened = self.reopen();
-            return if reopened.is_ok() && number <= self.last_transaction { Ok(()) } else { Err(error) };
+            let is_stored = self.reopen().is_ok() && self.took_effect;
+            return if is_stored { Ok(()) } else { Err(error) };
         }
         self.unsure = None;
-        self.integrity = Integrity::Assumed;
         self.keep_recent_over_flush(parts);
         self.forget_stored(parts);
         Ok(())
@@ -343,7 +354,12 @@ impl SeriesStore {
     fn has_old(&self, now_ms: Option<i64>) -> bool {
         let cutoffs = self.limits.cutoffs(now_ms);
         let is_old = |series| cutoffs.may_have_chunk_before(series) || cutoffs.has_staged_before(series);
+        let has_old_gap = |(id, all): (&SeriesId, &Vec<Gap>)| {
+            let cutoff = self.registry.get(*id).and_then(|series| cutoffs.of(&series.collection));
+            all.iter().any(|gap| Some(gap.last_ms) < cutoff && gap.transaction != gaps::NEW)
+        };
         self.registry.iter().any(|(_, series)| is_old(series))
+            || self.file.recorded_gaps().iter().any(has_old_gap)
     }
 
     /// Removes readings of a collection whose origin `wanted` accepts, with times in `span`. Returns their
@@ -421,9 +437,10 @@ impl SeriesStore {
     }
 
     fn has_estimates(&self, start: u32) -> Result<bool, StoreError> {
-        let file = self.file.as_ref().ok_or(StoreError::NotOpen)?;
+        let file = self.file().ok_or(StoreError::NotOpen)?;
         let mut has = false;
         file.read(|view| {
+            view.refuse_damage();
             view.range(&keys::estimated(start, &[]), &keys::estimated(start, &[u8::MAX]), |_, _| {
                 has = true;
                 Ok(false)
@@ -447,45 +464,27 @@ impl SeriesStore {
     fn record_start(&mut self) -> Result<(), StoreError> {
         self.unwritten_start = self.starts.record();
         self.forget_starts()?;
-        if self.unwritten_start.is_none() && self.log.damaged.is_empty() && !self.has_unwritten_marks {
+        if self.unwritten_start.is_none()
+            && self.log.damaged.is_empty()
+            && !self.integrity.facts.may_lack_unflushed
+        {
             return Ok(());
         }
         self.transact(|_, _| Ok(()))
     }
 
-    /// Opens the file again after an error. The tails stay in memory.
+    /// Opens the file again after an error, or goes on with its repair. The tails stay in memory.
     ///
     /// # Errors
     /// See [`StoreError`]. Try again later.
     pub fn reopen(&mut self) -> Result<(), StoreError> {
-        self.abandon();
-        self.repeats.clear_cache();
-        self.open_file()?;
-        let is_file_new = std::mem::take(&mut self.is_file_new);
-        let took_effect = self.failed.take().is_some_and(|number| number <= self.last_transaction);
-        if took_effect || is_file_new {
-            // The copy cannot know which keys were changed.
-            self.copying = None;
-        }
-        if is_file_new {
-            self.unsure = None;
-            self.limits.note_all_unwritten();
-            self.has_unwritten_marks = true;
-            self.record_start()?;
-        }
-        if let Some((number, parts)) = self.unsure.take()
-            && number <= self.last_transaction
-        {
-            // The flush failed after its commit: its readings are stored and must not be stored again.
-            self.forget_stored(&parts);
-        }
-        Ok(())
+        self.open_file().map(drop)
     }
 
     /// False after a failure, until [`SeriesStore::reopen`] succeeds.
     #[must_use]
     pub const fn is_open(&self) -> bool {
-        self.file.is_some()
+        self.is_open
     }
 
     /// Messages about the damage that was found since the last call.
@@ -521,11 +520,7 @@ impl SeriesStore {
             // Staged readings are safe as they are, so a failure costs nothing.
             drop(self.pack_staged(|_| true, TAKEN_MAX));
         }
-        match self.file.take().map(Arc::try_unwrap) {
-            Some(Ok(file)) => file.close(),
-            // A query still reads: the file closes with it.
-            Some(Err(_)) | None => Ok(()),
-        }
+        self.file.close()
     }
 
     /// The number of the last transaction that is on flash. The row log notes it, to tell an older file by it.
@@ -653,8 +648,9 @@ impl SeriesStore {
         &self.corrections
     }
 
+    /// The file, if it can be read.
     pub(crate) fn file(&self) -> Option<Arc<SeriesFile>> {
-        self.file.clone()
+        (self.is_loaded && !self.integrity.has_stale_entries()).then(|| Arc::clone(&self.file))
     }
 
     pub(crate) fn rules(&self, collection: &str) -> Rules {

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_base::ids::RowKey;
-use gatewayd_store::shadow::Shadow;
-use gatewayd_store::{Disk, StoreError, set_aside};
+use gatewayd_store::pages::SalvageNote;
+use gatewayd_store::{Disk, StoreError};
 
-use crate::storage::database::{Cap, FILE, Marker, ReadView, SeriesFile};
+use crate::storage::database::{Cap, FILE, Marker, ReadView, SeriesFile, bad_page};
+use crate::storage::gaps::{self, GapTable};
 use crate::storage::keys;
 use crate::storage::migration::Migration;
+use crate::storage::mirrors::mirror_of;
+use crate::storage::names::NameRecords;
 use crate::storage::offsets::Offsets;
 use crate::storage::registry::{SeriesId, SeriesState, read_series};
 use crate::storage::store::{FILE_BYTES_MIN, SeriesStore};
@@ -21,21 +24,8 @@ const MIGRATED_FIRST: u64 = 1;
 /// For each collection the highest row key of the log that is stored.
 type Watermarks = BTreeMap<Box<str>, RowKey>;
 
-/// The memory for what opening a file writes, when it is only looked at.
-const SHADOW_BYTES_MAX: usize = 16 << 20;
-
-/// Checking a larger file on an SD card could take longer than the watchdog allows, after every start.
-const CHECKED_BYTES_MAX: u64 = 1 << 30;
-
-/// What is known of the pages that an open does not read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Integrity {
-    Assumed,
-    /// A flush seems to have met damage. The next open reads the whole file, so that no sound one is set aside.
-    Doubted,
-    /// The file was sound. It is not read again until a flush has succeeded.
-    Checked,
-}
+/// The full steps of a repair that one attempt to open the file takes. A small file needs no second attempt.
+const STEPS_MAX: u32 = 3;
 
 impl SeriesStore {
     /// The watermarks of `series.redb`, without writing to it. A missing file has none.
@@ -43,7 +33,9 @@ impl SeriesStore {
     /// # Errors
     /// The file cannot be read, or is damaged.
     pub fn peek_watermarks(disk: &Arc<dyn Disk>) -> Result<BTreeMap<Box<str>, RowKey>, StoreError> {
-        peek(disk, read_watermarks)
+        SeriesFile::peek(&**disk, |view| {
+            read_watermarks(view, false).or_else(|_| read_watermarks(view, true))
+        })
     }
 
     /// [`SeriesStore::last_transaction`] of `series.redb`, without writing to it. A missing file has 0.
@@ -51,38 +43,107 @@ impl SeriesStore {
     /// # Errors
     /// The file cannot be read, or is damaged.
     pub fn peek_last_transaction(disk: &Arc<dyn Disk>) -> Result<u64, StoreError> {
-        Ok(match peek(disk, ReadView::marker)? {
-            Marker::Missing => 0,
-            Marker::Flush(number) | Marker::Old(number) => number,
+        SeriesFile::peek(&**disk, |view| match view.marker()? {
+            Marker::Missing if view.has_skipped() => Err(bad_page()),
+            Marker::Missing => Ok(0),
+            Marker::Flush(number) | Marker::Old(number) => Ok(number),
         })
     }
 
-    /// Opens the file and loads its records. A damaged file is set aside and replaced by an empty one.
+    /// Opens the file and loads its records. A damaged one is repaired first, which may take further calls.
     pub(super) fn open_file(&mut self) -> Result<Watermarks, StoreError> {
-        match self.read_file() {
-            Err(StoreError::Corrupted(what)) if self.options.quarantine => {
-                self.abandon();
-                let aside = set_aside(&*self.disk, FILE)?;
-                self.disk.sync_folder()?;
-                self.damage.push(format!("{FILE} is damaged ({what}); it was set aside as {aside}"));
-                self.is_file_new = true;
-                self.read_file()
+        self.is_open = false;
+        self.repeats.clear_cache();
+        let mut steps = 0;
+        while steps < STEPS_MAX {
+            let opened = match self.advance_repair() {
+                Ok(Some(is_full)) => {
+                    steps += u32::from(is_full);
+                    continue;
+                }
+                Ok(None) => self.open_sound_file(),
+                Err(error) => Err(error),
+            };
+            match opened.inspect_err(|_| self.abandon()) {
+                Ok(Some(watermarks)) => return Ok(watermarks),
+                Ok(None) => {}
+                Err(error @ StoreError::Corrupted(_)) if self.options.quarantine => {
+                    self.plan_salvage(error)?
+                }
+                Err(error) => return Err(error),
             }
-            result => result,
         }
+        Err(StoreError::Corrupted(format!("{FILE} is being repaired")))
+    }
+
+    /// `None` when an audit has to come first.
+    fn open_sound_file(&mut self) -> Result<Option<Watermarks>, StoreError> {
+        let note = SalvageNote::load(&*self.disk, FILE)?;
+        self.check_file(note.is_pending)?;
+        let bytes_max = self.options.bytes_max.max(FILE_BYTES_MIN);
+        let cap = Cap { bytes_max, extend_to_it: self.extend_to_cap };
+        self.file.attach(&self.disk, cap, self.options.reserve_free, &self.disk_counters)?;
+        if self.begin_audit(note)? {
+            return Ok(None);
+        }
+
+        let watermarks = self.read_file()?;
+        self.is_loaded = true;
+        self.is_open = true;
+        self.are_mirrors_checked = false;
+        self.reconcile_names(&NameRecords::default());
+        self.collect_losses();
+        if self.failed.take().is_some_and(|number| number <= self.last_transaction) {
+            // The copy cannot know which keys were changed.
+            self.copying = None;
+        }
+        if let Some((number, parts)) = self.unsure.take() {
+            self.took_effect = number <= self.last_transaction;
+            if self.took_effect {
+                // The flush failed after its commit: its readings are stored and must not be stored again.
+                self.forget_stored(&parts);
+            }
+        }
+        self.finish_repair().map(|()| Some(watermarks))
+    }
+
+    /// Looks for damage in all that an open reads, before the file or memory is changed.
+    fn check_file(&mut self, is_audit_due: bool) -> Result<(), StoreError> {
+        let may_repair = self.options.quarantine;
+        if may_repair && self.file.has_met_damage() {
+            self.repair_mut();
+            if !self.file.suspects().is_empty() {
+                return Err(bad_page());
+            }
+        }
+        self.file.inspect(&*self.disk)?;
+        let transaction = self.file.read(|view| {
+            view.refuse_damage();
+            if let Err(error @ StoreError::TooNew { .. }) = view.marker() {
+                return Err(error);
+            }
+            for kinds in [0..keys::CHUNK, keys::START..keys::INDEX, keys::OFFSETS..u8::MAX] {
+                view.range(&[kinds.start], &[kinds.end], |_, _| Ok(true))?;
+            }
+            Ok(view.transaction().unwrap_or(0))
+        })?;
+        if !may_repair {
+            // redb rebuilds its own tables without loss, though it reads the whole file for that.
+            return Ok(());
+        }
+        if !self.file.pages().is_some_and(|pages| pages.has_sound_system()) {
+            return Err(bad_page());
+        }
+        // The header may be a stale page, with the newest tree still in the file.
+        if transaction < self.transaction_min() && !is_audit_due && self.integrity.repair.is_none() {
+            return Err(StoreError::Corrupted(format!("{FILE} lacks its last transactions")));
+        }
+        Ok(())
     }
 
     fn read_file(&mut self) -> Result<Watermarks, StoreError> {
-        let bytes_max = self.options.bytes_max.max(FILE_BYTES_MIN);
-        let cap = Cap { bytes_max, extend_to_it: self.extend_to_cap };
-        let mut file = SeriesFile::open(&self.disk, cap, self.options.reserve_free, &self.disk_counters)?;
-        if self.integrity == Integrity::Doubted && self.is_small_enough_to_check()? {
-            self.integrity = Integrity::Assumed;
-            file.check_integrity()?;
-            self.integrity = Integrity::Checked;
-        }
-        let mut watermarks = Watermarks::new();
-        file.read(|view| {
+        Arc::clone(&self.file).read(|view| {
+            view.refuse_damage();
             let (flush, migration) = match view.marker()? {
                 Marker::Missing => (0, None),
                 Marker::Old(number) => (number, Some(MIGRATED_FIRST)),
@@ -92,25 +153,22 @@ impl SeriesStore {
             };
             self.last_transaction = flush;
             self.migration = migration.map(Migration::at);
-            watermarks = read_watermarks(view)?;
             self.read_series(view)?;
-            self.read_log(view)?;
+            self.read_gaps(view)?;
+            if !self.integrity.keeps_staged() {
+                self.read_log(view)?;
+            }
             each_of(view, keys::LIMITS, |name, record| {
                 self.limits.load(&String::from_utf8_lossy(name), record)
             })?;
             self.read_offsets(view)?;
-            self.read_clocks(view)
-        })?;
-        self.file = Some(Arc::new(file));
-        Ok(watermarks)
+            self.read_clocks(view)?;
+            self.find_common_gap(view)?;
+            read_watermarks(view, false)
+        })
     }
 
-    fn is_small_enough_to_check(&self) -> Result<bool, StoreError> {
-        let Some(file) = self.disk.open(FILE, false)? else { return Ok(true) };
-        Ok(file.allocated_bytes()? <= CHECKED_BYTES_MAX)
-    }
-
-    fn read_series(&mut self, view: &ReadView) -> Result<(), StoreError> {
+    fn read_series(&mut self, view: &ReadView<'_>) -> Result<(), StoreError> {
         each_of(view, keys::SERIES, |key, value| {
             let unknown = number(key).map(SeriesId).filter(|id| self.registry.get(*id).is_none());
             if let Some((id, (collection, origin))) = unknown.zip(read_series(value)) {
@@ -125,7 +183,10 @@ impl SeriesStore {
             } else {
                 self.unwritten.insert(id);
             }
-            self.registry.set_state(id, extents.remove(&id.0).unwrap_or_default());
+            let mut state = extents.remove(&id.0).unwrap_or_default();
+            // Staged readings that stay in memory may be newer than this copy.
+            state.newest.take_if(|_| self.integrity.keeps_staged());
+            self.registry.set_state(id, state);
         }
         each_of(view, keys::EVICTED, |key, value| {
             if let Some(series) = number(key).and_then(|id| self.registry.get_mut(SeriesId(id))) {
@@ -134,7 +195,18 @@ impl SeriesStore {
         })
     }
 
-    fn read_log(&mut self, view: &ReadView) -> Result<(), StoreError> {
+    fn read_gaps(&self, view: &ReadView<'_>) -> Result<(), StoreError> {
+        let mut found = GapTable::new();
+        view.range(&[keys::EVICTED], &keys::after(keys::EVICTED), |key, record| {
+            let id = keys::read_gaps(key).filter(|id| self.registry.get(*id).is_some());
+            found.extend(id.map(|id| (id, gaps::read_record(record))));
+            Ok(true)
+        })?;
+        self.file.change_recorded_gaps(|all| *all = found);
+        Ok(())
+    }
+
+    fn read_log(&mut self, view: &ReadView<'_>) -> Result<(), StoreError> {
         let reported = self.log.damaged.len();
         self.log.clear(&mut self.registry);
         view.range(&[keys::PIECE], &keys::after(keys::PIECE), |key, piece| {
@@ -151,7 +223,7 @@ impl SeriesStore {
         Ok(())
     }
 
-    fn read_offsets(&mut self, view: &ReadView) -> Result<(), StoreError> {
+    fn read_offsets(&mut self, view: &ReadView<'_>) -> Result<(), StoreError> {
         each_of(view, keys::OFFSETS, |name, value| {
             let Some(found) = Offsets::read(value, self.options.start.number) else { return };
             // After a failure, the state in memory is newer than the file about the offsets that were given
@@ -161,7 +233,7 @@ impl SeriesStore {
         })
     }
 
-    fn read_clocks(&mut self, view: &ReadView) -> Result<(), StoreError> {
+    fn read_clocks(&mut self, view: &ReadView<'_>) -> Result<(), StoreError> {
         let recorded = eight_bytes(view, keys::RETENTION)?.map(i64::from_le_bytes);
         // Format 1 has no such record: retention had reached its newest reading.
         let newest = || {
@@ -180,25 +252,22 @@ impl SeriesStore {
     }
 }
 
-fn peek<T>(
-    disk: &Arc<dyn Disk>,
-    read: impl FnOnce(&ReadView) -> Result<T, StoreError>,
-) -> Result<T, StoreError> {
-    let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX)?);
-    SeriesFile::open(&shadow, Cap::NONE, 0, &Arc::default())?.read(read)
-}
-
-fn read_watermarks(view: &ReadView) -> Result<Watermarks, StoreError> {
+/// Reads the watermarks, or their second copies.
+fn read_watermarks(view: &ReadView<'_>, from_mirrors: bool) -> Result<Watermarks, StoreError> {
+    view.refuse_damage();
+    let from =
+        mirror_of(&[keys::WATERMARK]).filter(|_| from_mirrors).unwrap_or_else(|| vec![keys::WATERMARK]);
     let mut watermarks = Watermarks::new();
-    each_of(view, keys::WATERMARK, |name, value| {
-        let key = value.try_into().map_or(0, u64::from_le_bytes);
-        watermarks.insert(String::from_utf8_lossy(name).into(), RowKey(key));
+    view.range(&from, &[&from[..], &[u8::MAX]].concat(), |key, value| {
+        let name = String::from_utf8_lossy(key.get(from.len()..).unwrap_or_default());
+        watermarks.insert(name.into(), RowKey(value.try_into().map_or(0, u64::from_le_bytes)));
+        Ok(true)
     })?;
     Ok(watermarks)
 }
 
 /// Calls `each` with the entries of one kind. The keys come without their first byte, which is the kind.
-fn each_of(view: &ReadView, kind: u8, mut each: impl FnMut(&[u8], &[u8])) -> Result<(), StoreError> {
+fn each_of(view: &ReadView<'_>, kind: u8, mut each: impl FnMut(&[u8], &[u8])) -> Result<(), StoreError> {
     view.range(&[kind], &keys::after(kind), |key, value| {
         each(key.get(1..).unwrap_or_default(), value);
         Ok(true)
@@ -209,6 +278,6 @@ fn number(key: &[u8]) -> Option<u32> {
     key.try_into().ok().map(u32::from_be_bytes)
 }
 
-fn eight_bytes(view: &ReadView, key: &[u8]) -> Result<Option<[u8; 8]>, StoreError> {
+fn eight_bytes(view: &ReadView<'_>, key: &[u8]) -> Result<Option<[u8; 8]>, StoreError> {
     Ok(view.get(key)?.and_then(|value| value.try_into().ok()))
 }

@@ -8,11 +8,12 @@ use gatewayd_store::StoreError;
 
 use crate::storage::change::{CHUNKS_MAX, Change, Outcome};
 use crate::storage::database::{self, Rows};
-use crate::storage::keys;
+use crate::storage::gaps::{self, Gap};
 use crate::storage::registry::{Series, SeriesId};
 use crate::storage::retention::Cause;
 use crate::storage::staging::log_bytes_max;
 use crate::storage::store::{SeriesCounters, SeriesStore};
+use crate::storage::{keys, mirrors};
 
 impl SeriesStore {
     /// Changes the file in one transaction; memory follows when it is synced.
@@ -20,7 +21,10 @@ impl SeriesStore {
         &mut self,
         act: impl FnOnce(&mut Change<'_>, &mut Rows<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let file = self.file.clone().ok_or(StoreError::NotOpen)?;
+        if !self.is_open {
+            return Err(StoreError::NotOpen);
+        }
+        let gaps = self.file.recorded_gaps();
         let number = self.last_transaction + 1;
         self.repeats.clear_cache();
         self.disk_counters.capped.store(false, Ordering::Relaxed);
@@ -32,6 +36,7 @@ impl SeriesStore {
             usable_bytes: self.usable_bytes(),
             offsets: &self.offsets,
             log: &self.log,
+            gaps: &gaps,
             unindexed: BTreeMap::new(),
             repacked: 0,
             eager_chunks: 0,
@@ -41,15 +46,16 @@ impl SeriesStore {
             change.outcome.marks =
                 self.offsets.iter().map(|(name, offsets)| (name.clone(), offsets.marks)).collect_tree();
         }
+        self.add_common_gaps(&mut change);
         let tracks_keys = self.copying.is_some();
-        let written = file.write(number, tracks_keys, |rows| {
+        let written = self.file.write(number, tracks_keys, |rows| {
             self.write_own_records(rows)?;
             let result = act(&mut change, rows)?;
             change.finish(rows, number)?;
             Ok(result)
         });
         let outcome = change.outcome;
-        drop(file);
+        drop(gaps);
         let (written, touched) = match written {
             Ok(written) => written,
             Err(error) => {
@@ -68,6 +74,9 @@ impl SeriesStore {
         self.last_transaction = number;
         self.unwritten_start = None;
         self.has_unwritten_marks = false;
+        self.are_mirrors_checked = true;
+        self.integrity.common_gap = None;
+        self.integrity.facts.may_lack_unflushed = false;
         self.limits.unwritten.clear();
         self.adopt(outcome);
         Ok(written)
@@ -90,8 +99,29 @@ impl SeriesStore {
         })
     }
 
+    /// Gives every series the gaps of the losses whose series are unknown.
+    fn add_common_gaps(&self, change: &mut Change<'_>) {
+        if let Some(mut gap) = self.integrity.common_gap {
+            for (id, _) in self.recorded_series() {
+                gap.add_to(change.gaps_mut(id));
+                gap.readings = 0;
+            }
+        }
+        if let Some(now_ms) = self.integrity.facts.now_ms.filter(|_| self.integrity.facts.may_lack_unflushed)
+        {
+            for (id, series) in self.recorded_series() {
+                let offset = self.stream_end(&series.collection) - 1;
+                let gap = Gap::new((series.stored_extent().last.min(now_ms), now_ms), (offset, offset));
+                Gap { transaction: gaps::REPORTED, ..gap }.add_to(change.gaps_mut(id));
+            }
+        }
+    }
+
     /// Writes the records that go with whichever transaction is next.
     fn write_own_records(&self, rows: &mut Rows<'_>) -> Result<(), StoreError> {
+        if !self.are_mirrors_checked {
+            mirrors::refresh(rows)?;
+        }
         // The marker has the newest format from the first transaction on, whichever that is.
         if let Some(migration) = &self.migration {
             database::put(rows, keys::MIGRATION, &migration.next_offset.to_le_bytes())?;
@@ -106,8 +136,18 @@ impl SeriesStore {
     }
 
     fn adopt(&mut self, outcome: Outcome) {
-        let Outcome { extents, first_chunk_ends, evicted_ms, marks, removals, removed, log, counters } =
-            outcome;
+        let Outcome {
+            extents,
+            first_chunk_ends,
+            evicted_ms,
+            marks,
+            removals,
+            removed,
+            gaps,
+            names,
+            log,
+            counters,
+        } = outcome;
         self.counters = SeriesCounters { flushes: counters.flushes + 1, ..counters };
         for (id, state) in extents {
             self.unwritten.remove(&id);
@@ -135,6 +175,16 @@ impl SeriesStore {
             }
             removal.add_to(&mut self.removals);
         }
+        if !gaps.is_empty() {
+            self.file.change_recorded_gaps(|all| {
+                all.extend(gaps);
+                all.retain(|_, gaps| !gaps.is_empty());
+            });
+            self.collect_losses();
+        }
+        if !self.names.append(&*self.disk, &self.disk_counters, &names) {
+            self.reconcile_names(&names);
+        }
     }
 
     /// Forgets series that hold nothing at all.
@@ -145,7 +195,9 @@ impl SeriesStore {
         }
     }
 
+    /// The file can still be read afterwards.
     pub(super) fn abandon(&mut self) {
-        self.file = None;
+        self.is_open = false;
+        self.file.detach();
     }
 }

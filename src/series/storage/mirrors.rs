@@ -1,0 +1,76 @@
+//! Second copies of the small records of `series.redb` that cannot be worked out from the chunks.
+//!
+//! Every flush writes the leaf with the marker at the table's front, and the one with the retention's clock near its
+//! end. Each of them holds the copies of the other's records, so those cost no further page.
+
+use gatewayd_store::StoreError;
+use gatewayd_store::pages::DamagedRange;
+
+use crate::storage::database::{Entry, Rows, first_entry, get, put, remove};
+use crate::storage::keys;
+use crate::storage::repair::RULES;
+
+const FRONT: &[u8] = keys::MARKER;
+/// No series has the number 0.
+const BACK: &[u8] = &[keys::EVICTED, 0, 0, 0, 0];
+pub(crate) const MARKER_MIRROR: &[u8] = &[keys::EVICTED, 0, 0, 0, 0, 0];
+
+/// The key of an entry's second copy, if it has one.
+pub(crate) fn mirror_of(key: &[u8]) -> Option<Vec<u8>> {
+    let side = match key {
+        keys::MARKER | [keys::WATERMARK, ..] => BACK,
+        keys::RETENTION | keys::MIGRATION | [keys::START | keys::OFFSETS | keys::LIMITS, ..] => FRONT,
+        _ => keys::read_gaps(key).map(|_| FRONT)?,
+    };
+    Some([side, key].concat())
+}
+
+/// The key of the entry that this one is the second copy of.
+pub(crate) fn original_of(key: &[u8]) -> Option<&[u8]> {
+    let original = key.strip_prefix(FRONT).or_else(|| key.strip_prefix(BACK))?;
+    (mirror_of(original)? == key).then_some(original)
+}
+
+/// Makes the copies agree with their originals. Version 0.5.0 neither makes nor updates them.
+pub(crate) fn refresh(rows: &mut Rows<'_>) -> Result<(), StoreError> {
+    for (key, value) in records(rows)? {
+        if let Some(mirror) = mirror_of(&key) {
+            if get(rows, &mirror)?.as_ref() != Some(&value) {
+                put(rows, &mirror, &value)?;
+            }
+        } else if let Some(original) = original_of(&key)
+            && get(rows, original)?.is_none()
+        {
+            remove(rows, &key)?;
+        }
+    }
+    Ok(())
+}
+
+/// Brings back the originals in these ranges that are missing, or older than their copies.
+pub(crate) fn restore(rows: &mut Rows<'_>, ranges: &[DamagedRange]) -> Result<(), StoreError> {
+    for (key, copy) in records(rows)? {
+        if let Some(key) = original_of(&key)
+            && ranges.iter().any(|range| range.keys.contains(key))
+            && get(rows, key)?.is_none_or(|found| (RULES.age)(key, &found) < (RULES.age)(key, &copy))
+        {
+            put(rows, key, &copy)?;
+        }
+    }
+    Ok(())
+}
+
+/// The entries of the kinds that have or hold copies.
+fn records(rows: &Rows<'_>) -> Result<Vec<Entry>, StoreError> {
+    let mut all = Vec::new();
+    for kinds in
+        [0..keys::SERIES, keys::START..keys::INDEX, keys::OFFSETS..keys::PIECE, keys::LIMITS..u8::MAX]
+    {
+        let mut from = vec![kinds.start];
+        while let Some(entry) = first_entry(rows, &from, &[kinds.end])? {
+            from = keys::successor(&entry.0);
+            all.push(entry);
+        }
+    }
+    Ok(all)
+}

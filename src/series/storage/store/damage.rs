@@ -1,0 +1,237 @@
+//! What the owner of a series store does about damage: it scrubs, has repairs carried on, and reports the losses.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use gatewayd_store::pages::{DamagedRange, SalvageNote, Scrub};
+use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
+use gatewayd_store::{Disk, StoreError};
+
+use crate::encoding::chunk;
+use crate::storage::audit::Ranges;
+use crate::storage::clock::Start;
+use crate::storage::database::{Entry, FILE, SeriesFile, marker_record};
+use crate::storage::gaps::{self, Gap, ReadingsLost};
+use crate::storage::keys;
+use crate::storage::names::{NameRecords, stored_name};
+use crate::storage::registry::SeriesId;
+use crate::storage::store::{OpenReport, SeriesOptions, SeriesStore};
+
+/// What a start knows of `series.redb` from elsewhere.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StartFacts {
+    /// The last transaction that the row log has noted.
+    pub transaction: u64,
+    /// The wall clock.
+    pub now_ms: Option<i64>,
+    /// The row log was damaged, so readings that waited for a flush may be lost.
+    pub may_lack_unflushed: bool,
+}
+
+/// The calls of a [`SeriesStore`] that concern damage.
+pub trait Salvaging: Sized {
+    /// A store that is of use once [`Self::try_open`] has succeeded.
+    fn unopened(disk: Arc<dyn Disk>, options: SeriesOptions, facts: StartFacts) -> Self;
+
+    /// As [`SeriesStore::open`], with only a bounded part of any repair.
+    ///
+    /// # Errors
+    /// The same, or the repair [is advancing](Self::is_repair_advancing).
+    fn try_open(&mut self) -> Result<OpenReport, StoreError>;
+
+    /// Whether damage is known and not repaired yet.
+    fn is_damaged(&self) -> bool;
+
+    /// Whether the last attempt to open the file has only stopped to let other work through.
+    fn is_repair_advancing(&self) -> bool;
+
+    /// Whether the repair under way has set the file aside, because nothing in it was whole.
+    fn has_replaced_file(&self) -> bool;
+
+    /// Begins to repair the damage that reads have met, if it may. True if it has. [`SeriesStore::reopen`] goes on
+    /// with that.
+    fn repair_if_damaged(&mut self) -> bool;
+
+    /// Verifies a slice of the file against the medium, without writing to it.
+    fn scrub(&mut self, slice: &ScrubSlice) -> Scrubbed;
+
+    /// The losses that need receipts. Once those are written, the row log notes [`SeriesStore::last_transaction`].
+    fn take_losses(&mut self) -> Vec<ReadingsLost>;
+
+    fn gaps(&self) -> Vec<(SeriesId, Gap)>;
+
+    /// The entries that complete a copy which has skipped bad pages. The restored file audits itself when it is opened.
+    ///
+    /// # Errors
+    /// The file was never open.
+    fn entries_for_skipped(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>, StoreError>;
+
+    /// Sentences about what reads have skipped since the last repair.
+    fn describe_skipped(&self) -> Vec<String>;
+}
+
+impl Salvaging for SeriesStore {
+    fn unopened(disk: Arc<dyn Disk>, options: SeriesOptions, facts: StartFacts) -> Self {
+        let mut store = Self::new(disk, options);
+        store.integrity.facts = facts;
+        store.integrity.reported_transaction = facts.transaction;
+        store
+    }
+
+    fn try_open(&mut self) -> Result<OpenReport, StoreError> {
+        let watermarks = self.open_file()?;
+        if self.record_start().is_err() {
+            // The disk may be full. Stored readings can still be read, and the next change brings the record.
+            self.reopen()?;
+        }
+        // A flash without room must not keep the gateway from starting: `trim` tries again.
+        if let Err(error) = self.migrate_if_small()
+            && !self.is_open()
+        {
+            return Err(error);
+        }
+        Ok(OpenReport { watermarks, damage: self.take_damage() })
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.integrity.repair.is_some() || self.file.has_met_damage()
+    }
+
+    fn is_repair_advancing(&self) -> bool {
+        self.integrity.is_advancing()
+    }
+
+    fn has_replaced_file(&self) -> bool {
+        !self.is_loaded && self.integrity.repair.as_ref().is_some_and(|repair| repair.is_file_new)
+    }
+
+    fn repair_if_damaged(&mut self) -> bool {
+        if !self.file.has_met_damage() {
+            return false;
+        }
+        if !self.options.quarantine && !std::mem::replace(&mut self.integrity.has_warned, true) {
+            self.damage.extend(self.describe_skipped());
+        }
+        // A repair would end the copy, which may be the last chance to get the data off the card.
+        let may_begin = self.options.quarantine && self.is_open && self.copying.is_none();
+        if may_begin {
+            // After an error the store is not open, which makes its owner try again.
+            drop(self.reopen());
+        }
+        may_begin
+    }
+
+    fn scrub(&mut self, slice: &ScrubSlice) -> Scrubbed {
+        let scrubbed = if self.is_open { scrub_file(&self.file, slice) } else { None };
+        let scrubbed =
+            scrubbed.unwrap_or_else(|| Scrubbed { next: Some(slice.from.clone()), ..Scrubbed::default() });
+        if scrubbed.next.is_none() {
+            self.reconcile_names(&NameRecords::default());
+        }
+        scrubbed
+    }
+
+    fn take_losses(&mut self) -> Vec<ReadingsLost> {
+        std::mem::take(&mut self.integrity.losses)
+    }
+
+    fn gaps(&self) -> Vec<(SeriesId, Gap)> {
+        let of_series = |(id, series)| self.file.gaps_of(id, series).into_iter().map(move |gap| (id, gap));
+        self.registry.iter().flat_map(of_series).collect()
+    }
+
+    fn entries_for_skipped(&self) -> Result<Vec<Entry>, StoreError> {
+        let skipped = Ranges(self.file().ok_or(StoreError::NotOpen)?.skipped());
+        if skipped.0.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut entries = vec![(keys::MARKER.to_vec(), marker_record(self.last_transaction))];
+        for (id, series) in self.recorded_series() {
+            let mut extent = Vec::new();
+            series.extent.put(&mut extent, None);
+            entries.push((keys::of_series(keys::SERIES, id), stored_name(series)));
+            entries.push((keys::of_series(keys::EXTENT, id), extent));
+        }
+        entries
+            .extend(self.file.recorded_gaps().iter().map(|(id, all)| (keys::gaps(*id), gaps::record(all))));
+        entries.retain(|(key, _)| skipped.contain(key));
+
+        let mut unaudited = Vec::new();
+        skipped.0.iter().for_each(|range| range.put(&mut unaudited));
+        entries.push((keys::UNAUDITED.to_vec(), unaudited));
+        Ok(entries)
+    }
+
+    fn describe_skipped(&self) -> Vec<String> {
+        let skipped = Ranges(self.file.skipped());
+        let hit = self.registry.iter().map(|(id, series)| {
+            let of_range = |range: &DamagedRange| Gap::of_keys(&range.keys, id, &series.extent);
+            let staged = &series.staged;
+            let of_log = (!staged.is_empty() && skipped.touch(&[keys::PIECE]))
+                .then(|| Gap::new(staged.times, staged.offsets));
+            (series, skipped.0.iter().filter_map(of_range).chain(of_log).collect())
+        });
+        let mut sentences: Vec<String> =
+            ReadingsLost::of(hit).into_iter().flat_map(|lost| lost.sentences).collect();
+        if sentences.is_empty() && !skipped.0.is_empty() {
+            sentences.push(format!("{FILE}: a page without readings does not verify"));
+        }
+        sentences
+    }
+}
+
+/// `None` while the disk fails.
+fn scrub_file(file: &SeriesFile, slice: &ScrubSlice) -> Option<Scrubbed> {
+    let pages = file.pages()?;
+    let file_bytes = pages.file().allocated_bytes().ok()?;
+    pages.file().drop_cache().ok()?;
+    let mut scrub = Scrub::resume(&slice.from);
+    let step = scrub.step_showing(pages.file(), slice.bytes_max, &mut |key, value| {
+        // Earlier versions may have copied a damaged chunk under a fresh checksum of its page.
+        if keys::read_chunk(key).is_some() && chunk::summary(value).is_none() {
+            file.note_damaged_chunk(key);
+        }
+    });
+    step.bad.iter().for_each(|bad| pages.add_suspect(bad.offset));
+    let has_lost_place =
+        step.is_done && step.bad.iter().any(|bad| bad.table.is_empty()) && !slice.from.is_empty();
+    file.note_skipped(step.bad.into_iter().filter(|bad| !bad.table.is_empty()).map(|bad| bad.keys));
+    let next =
+        if has_lost_place { Some(slice.from.clone()) } else { (!step.is_done).then(|| scrub.cursor()) };
+    Some(Scrubbed { next, bytes_read: step.bytes, file_bytes })
+}
+
+impl SeriesStore {
+    /// See [`repair`](crate::storage::repair::repair).
+    pub(in crate::storage) fn repair_stopped(disk: &Arc<dyn Disk>) -> Result<Vec<String>, StoreError> {
+        let options = SeriesOptions {
+            bytes_max: u64::MAX,
+            reserve_free: 0,
+            quarantine: true,
+            collections: BTreeMap::new(),
+            start: Start::default(),
+            seed: 0,
+        };
+        let mut store = Self::new(Arc::clone(disk), options);
+        let whole = ScrubSlice { from: Vec::new(), bytes_max: u64::MAX };
+        let is_sound = store.file.inspect(&**disk).is_ok()
+            && scrub_file(&store.file, &whole).is_some()
+            && !store.file.has_met_damage()
+            && !SalvageNote::load(&**disk, FILE)?.is_pending
+            && !SeriesFile::is_refused(disk)?;
+        if is_sound {
+            return Ok(Vec::new());
+        }
+
+        store.integrity.reported_transaction = Self::peek_last_transaction(disk).unwrap_or(0);
+        store.repair_mut().plan.is_thorough = true;
+        while let Err(error) = store.open_file() {
+            if !store.is_repair_advancing() {
+                return Err(error);
+            }
+        }
+        let mut findings = store.take_damage();
+        findings.extend(store.take_losses().into_iter().flat_map(|lost| lost.sentences));
+        store.file.close().map(|()| findings)
+    }
+}
