@@ -15,6 +15,7 @@
 
 mod amqp;
 mod amqp_workload;
+mod bad_flash;
 mod checker;
 mod client;
 mod configuration;

@@ -14,7 +14,7 @@ use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::RecoverySummary;
 use gatewayd_config::{ListenerProtocol, SiteConfig};
 use gatewayd_gateway::{
-    Accept, CloseReason, Gateway, GatewayOutput, LoginCheck, Outputs, StoreAnswer, Ticket,
+    Accept, CloseReason, Gateway, GatewayOutput, LoginCheck, Maintenance, Outputs, StoreAnswer, Ticket,
 };
 
 use super::disk::{Fault, SimDisk};
@@ -269,6 +269,7 @@ impl World {
         let store = self.workers.store_mut().poll_timeout(self.now.mono);
         let deadlines = [
             self.gateway.poll_timeout(),
+            self.gateway.maintenance_deadline().filter(|_| self.flash == Flash::Works),
             store.filter(|_| self.flash == Flash::Works),
             self.workers.series_mut().poll_timeout(self.now.mono),
         ];
@@ -598,7 +599,7 @@ impl World {
             self.workers.write_batch();
         } else if self.workers.store_mut().poll_timeout(now).is_some_and(|at| at <= now) {
             self.workers.store_timeout();
-        } else {
+        } else if !self.workers.serve_maintenance(&mut self.gateway, self.now) {
             return false;
         }
         self.deliver_store_answers();

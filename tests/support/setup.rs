@@ -29,7 +29,7 @@ pub struct Setup {
     /// The system's monotonic clock when the gateway's was 0, milliseconds.
     pub began_ms: i64,
     /// The test damages the disk. The driver then accepts failing stores and a power cut during a start, and it
-    /// serves the deadlines of the workers, on which repairs and the scrub run.
+    /// runs the background work: retries, repairs, the scrub and the essentials.
     pub expects_damage: bool,
 }
 

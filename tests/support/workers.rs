@@ -9,8 +9,8 @@ use std::sync::Arc;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::BacklogRequest;
 use gatewayd_gateway::{
-    Findings, Gateway, Host, SeriesAnswer, SeriesRequest, SeriesSettings, SeriesWorker, StartError, Started,
-    StoreAnswer, StoreRequest, StoreWorker, apply_settings,
+    Findings, Gateway, Host, Maintenance, MaintenanceRequest, SeriesAnswer, SeriesRequest, SeriesSettings,
+    SeriesWorker, StartError, Started, StoreAnswer, StoreRequest, StoreWorker, apply_settings,
 };
 use gatewayd_protocols::stream::{PageRequest, ReaderId};
 use gatewayd_series::{Bucket, Item, Query, QueryError, SeriesStore, Sink, copy, put_json, run};
@@ -30,6 +30,8 @@ pub struct Workers {
     pub batches: VecDeque<Batch>,
     pub backlog_requests: VecDeque<BacklogRequest>,
     pub store_answers: VecDeque<StoreAnswer>,
+    /// Background work that the store worker has not taken yet.
+    maintenance_requests: Vec<StoreRequest>,
     series_requests: VecDeque<SeriesRequest>,
     /// Each with the time at which it is due.
     page_requests: BTreeMap<ReaderId, (Mono, PageRequest)>,
@@ -66,6 +68,7 @@ impl Workers {
             batches: VecDeque::new(),
             backlog_requests: VecDeque::new(),
             store_answers: VecDeque::new(),
+            maintenance_requests: Vec::new(),
             series_requests: VecDeque::new(),
             page_requests: BTreeMap::new(),
             flushes: 0,
@@ -142,6 +145,27 @@ impl Workers {
         has_grown
     }
 
+    /// The workers do the background work that is due: the essentials, the scrub and repairs. True when there was some.
+    pub fn serve_maintenance(&mut self, gateway: &mut Gateway, now: Now) -> bool {
+        let mut has_served = false;
+        while let Some(request) = gateway.maintenance_request(now) {
+            has_served = true;
+            match request {
+                MaintenanceRequest::Store(request) => self.maintenance_requests.push(request),
+                MaintenanceRequest::ScrubSeries(slice) => self.series_mut().scrub(slice),
+            }
+        }
+
+        while let Some(at) = self.maintenance_requests.iter().position(|request| self.store().takes(request))
+        {
+            let request = self.maintenance_requests.remove(at);
+            self.store_mut().handle(request);
+            self.take_store_answers();
+            has_served = true;
+        }
+        has_served
+    }
+
     // The store worker.
 
     /// True while a batch waits for the store worker, or the worker has failed to write it.
@@ -159,12 +183,12 @@ impl Workers {
         }
     }
 
-    /// The store worker takes the next request to the backlog, if it is ready. True when it did.
+    /// The store worker takes the next request to the backlog; while it fails, the next read. True when it did.
     pub fn serve_backlog(&mut self) -> bool {
-        if !self.store().is_ready() {
-            return false;
-        }
-        let Some(request) = self.backlog_requests.pop_front() else { return false };
+        let is_ready = self.store().is_ready();
+        let is_taken = |request: &BacklogRequest| is_ready || matches!(request, BacklogRequest::Read(_));
+        let next = self.backlog_requests.iter().position(is_taken);
+        let Some(request) = next.and_then(|at| self.backlog_requests.remove(at)) else { return false };
         self.store_mut().handle(StoreRequest::Backlog(request));
         self.take_store_answers();
         true

@@ -5,8 +5,8 @@
 
 mod costs;
 mod declared;
-mod publisher;
-mod reader;
+pub mod publisher;
+pub mod reader;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -56,10 +56,14 @@ impl Site {
         setup.config = parse(config).unwrap();
         setup.series = config.contains("[ingest.");
         setup.store.backlog_bytes_max = 512 << 20;
-        let (world, cloud) = (World::new(setup), Cloud::default());
+        Self::of(World::new(setup))
+    }
+
+    /// The site of a gateway that has just started, without a network.
+    pub fn of(world: World) -> Self {
         let mut site = Self {
             world,
-            cloud,
+            cloud: Cloud::default(),
             line: None,
             abandoned: None,
             is_online: false,
