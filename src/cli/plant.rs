@@ -107,13 +107,20 @@ fn tiles_text(answer: &[u8]) -> serde_json::Result<String> {
     let Tiles { now_ms, total, tiles, .. } = serde_json::from_slice(answer)?;
     let row = |tile: &Tile| {
         let time_ms = tile.main.as_ref().map_or(tile.last_at_ms, |main| main.time_ms);
+        let state = if tile.stale {
+            "stale"
+        } else if tile.incomplete {
+            "incomplete"
+        } else {
+            ""
+        };
         json!({
             "group": tile.group,
             "name": tile.name,
             "field": tile.main.as_ref().map(|main| &main.name),
             "value": tile.main.as_ref().map(value_text),
             "age_ms": now_ms.saturating_sub(time_ms).max(0),
-            "state": tile.alarm.as_ref().map_or(if tile.stale { "stale" } else { "" }, |alarm| &alarm.state),
+            "state": tile.alarm.as_ref().map_or(state, |alarm| &alarm.state),
             "topic": tile.named.then_some(&tile.topic),
             "id": tile.id,
         })

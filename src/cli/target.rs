@@ -17,14 +17,15 @@ use crate::reload::render_reload;
 use crate::request::ApiRequest;
 use crate::status::status_screen;
 use crate::support::{Subject, support};
-use crate::{remote, selection, storage};
+use crate::{local_time, remote, selection, storage};
 use gatewayd_base::time::zone;
 use gatewayd_config::Config;
-use gatewayd_documents::{Finding, Problem, ReloadRefused, Report, Status};
+use gatewayd_documents::{Finding, Incomplete, Problem, ReloadRefused, Report, Status};
 use gatewayd_gateway::ProblemKind;
 use gatewayd_host::admin::AdminRequest;
-use gatewayd_host::client::{Client, ListCounts, pause, refusal};
+use gatewayd_host::client::{Client, Omissions, pause, refusal};
 use gatewayd_host::clock::Clock;
+use gatewayd_host::display::printable;
 use gatewayd_host::doctor::{self, Examples};
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::routes::{Operation, Route};
@@ -181,7 +182,7 @@ impl Target {
         let mut printer = Printer::of(request.layout, io.out, io.err, terminals)
             .with_colour(self.has_colour)
             .with_field(request.parameter("field"))
-            .with_zone(zone);
+            .with_zone(zone.clone());
         let mut began = false;
         let mut is_output_broken = false;
         let mut piece = |bytes: &[u8]| {
@@ -189,7 +190,7 @@ impl Target {
             printer.piece(bytes).inspect_err(|_| is_output_broken = true)
         };
         match self.client.stream_page(request.method, &request.target, &mut piece) {
-            Ok((200, _, ListCounts { total, hidden })) => {
+            Ok((200, _, Omissions { total, hidden, incomplete })) => {
                 // The words for an empty list would say that there is nothing.
                 let is_all_hidden = hidden > 0 && total == Some(0) && request.prints_text();
                 let exit = if is_all_hidden { Exit::Ok } else { printer.end()? };
@@ -200,7 +201,10 @@ impl Target {
                 if let Some(note) = total.and_then(|total| request.note_on_rest(total)) {
                     writeln!(io.err, "{note}")?;
                 }
-                Ok(exit)
+                let Some(incomplete) = incomplete else { return Ok(exit) };
+                warn_of_gaps(&incomplete, &zone, io.err)?;
+                // Only queries fail. A replay has taken effect, and a script that saw it fail would repeat it.
+                Ok(if request.is_about_readings() { Exit::Failed } else { exit })
             }
             Ok((424, body, _)) if request.prints_failed_test() => {
                 printer.piece(body.as_bytes())?;
@@ -271,6 +275,14 @@ impl Target {
             }
         }
     }
+}
+
+fn warn_of_gaps(incomplete: &Incomplete, zone: &TimeZone, err: &mut dyn Write) -> io::Result<()> {
+    for gap in &incomplete.gaps {
+        let text = gap.describe(&|time_ms| local_time::show(time_ms, Some(zone)));
+        writeln!(err, "warning: {}", printable(&text))?;
+    }
+    writeln!(err, "the result is incomplete: it covers only the readings that are left")
 }
 
 /// The zone of the variable `TZ`, or else the system's.

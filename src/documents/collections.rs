@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::documents;
+use super::{Document, documents};
 
 documents! {
     /// A collection of readings.
@@ -111,6 +111,26 @@ documents! {
         pub body_bytes_max: usize,
     }
 
+    /// The value of the header `X-Incomplete`, which an answer has if it lacks readings.
+    pub struct Incomplete {
+        /// The gaps that it overlaps.
+        pub gaps: Vec<ReadingsGap>,
+    }
+
+    /// A time span in which readings are missing. Some readings within it may still be there.
+    pub struct ReadingsGap {
+        /// The topic of the series; null if the gap may be in any series of the answer.
+        pub topic: Option<String>,
+        /// The tags of the series.
+        pub tags: BTreeMap<String, String>,
+        /// No earlier reading is missing; null if that time is unknown.
+        pub first_at_ms: Option<i64>,
+        /// No later reading is missing; null if that time is unknown.
+        pub last_at_ms: Option<i64>,
+        /// Why they are missing: damage. Later versions may add other causes.
+        pub cause: String,
+    }
+
     /// The answer to a deletion.
     pub struct Deleted {
         /// Readings deleted.
@@ -131,5 +151,36 @@ documents! {
         pub first_at_ms: i64,
         /// Time of the topic's newest reading.
         pub last_at_ms: i64,
+    }
+}
+
+impl Incomplete {
+    /// The name of the HTTP header, and of the trailer.
+    pub const HEADER: &str = "x-incomplete";
+
+    /// The document as JSON in printable ASCII, which is all that a header may hold.
+    #[must_use]
+    pub fn to_header(&self) -> String {
+        let mut text = String::new();
+        for unit in self.to_json().encode_utf16() {
+            match u8::try_from(unit) {
+                Ok(byte @ b' '..=b'~') => text.push(byte.into()),
+                _ => text += &format!("\\u{unit:04x}"),
+            }
+        }
+        text
+    }
+}
+
+impl ReadingsGap {
+    /// The gap in words. `show_time` writes milliseconds since 1970.
+    #[must_use]
+    pub fn describe(&self, show_time: &dyn Fn(i64) -> String) -> String {
+        let mut text = format!("readings of {}", self.topic.as_deref().unwrap_or("one or more series"));
+        text.extend(self.tags.iter().map(|(name, value)| format!(",{name}={value}")));
+        text += " are missing";
+        text.extend(self.first_at_ms.map(|time_ms| format!(" from {}", show_time(time_ms))));
+        text.extend(self.last_at_ms.map(|time_ms| format!(" until {}", show_time(time_ms))));
+        format!("{text} because of {}", self.cause)
     }
 }

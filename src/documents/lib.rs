@@ -29,7 +29,7 @@ pub use polls::*;
 pub use rules::*;
 pub use selection::{Page, Pager, Selection};
 pub(crate) use shape::documents;
-pub use shape::{Document, Member, Shape};
+pub use shape::{Document, Member, Shape, is_optional};
 pub use status::*;
 pub use topics::*;
 pub use trace::*;

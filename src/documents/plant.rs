@@ -123,6 +123,9 @@ documents! {
         pub line: Option<Vec<Option<f64>>>,
         /// The sensors that it has replaced, the oldest first.
         pub earlier: Vec<EarlierSeries>,
+        /// Readings are missing within its line, or after its value. Left out if false.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub incomplete: bool,
     }
 
     /// The last value of a field.
@@ -313,5 +316,8 @@ documents! {
         pub acknowledged: bool,
         /// The last day, as on a tile.
         pub line: Option<Vec<Option<f64>>>,
+        /// Readings are missing within its line, or after its value. Left out if false.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub incomplete: bool,
     }
 }

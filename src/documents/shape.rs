@@ -25,12 +25,18 @@ pub enum Shape {
     },
 }
 
-/// A member of an object. It is always present, if only as `null`.
+/// A member of an object. It is always present, if only as `null`, unless it [`is_optional`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Member {
     pub name: &'static str,
     pub summary: &'static str,
     pub shape: &'static Shape,
+}
+
+/// Whether a member may be left out. Its comment says so, because the released [`Member`] cannot get a field.
+#[must_use]
+pub fn is_optional(member: &Member) -> bool {
+    member.summary.ends_with("Left out if false.")
 }
 
 /// A document, or a part of one.
@@ -125,14 +131,14 @@ macro_rules! documents {
     ($(
         $(#[doc = $summary:literal])+
         pub struct $name:ident {
-            $($(#[doc = $meaning:literal])+ pub $member:ident: $type:ty $(as $mark:ident)?,)+
+            $($(#[doc = $meaning:literal])+ $(#[serde($($serde:tt)+)])? pub $member:ident: $type:ty $(as $mark:ident)?,)+
         }
     )+) => {$(
         $(#[doc = $summary])+
         #[derive(Clone, PartialEq, Debug, Default, serde::Serialize, serde::Deserialize)]
         #[serde(default)]
         pub struct $name {
-            $($(#[doc = $meaning])+ pub $member: $type,)+
+            $($(#[doc = $meaning])+ $(#[serde($($serde)+)])? pub $member: $type,)+
         }
 
         impl $crate::Document for $name {

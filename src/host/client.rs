@@ -12,7 +12,7 @@ use base64::prelude::BASE64_STANDARD;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
-use hyper::{Request, Uri, header};
+use hyper::{HeaderMap, Request, Uri, header};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -27,7 +27,7 @@ use crate::tls::ClientCertificates;
 use gatewayd_base::authority::Authority;
 use gatewayd_base::text::replace_controls;
 use gatewayd_config::{ConfigSource, TlsFiles};
-use gatewayd_documents as documents;
+use gatewayd_documents::{self as documents, Incomplete};
 
 /// A gateway that does not accept a connection or answer a simple request within this time counts as
 /// unreachable.
@@ -74,16 +74,19 @@ pub struct Body {
     /// The connection stays open as long as this sender exists.
     _sender: Sender,
     rest: Bytes,
-    counts: ListCounts,
+    omissions: Omissions,
     time_limit: Duration,
 }
 
-/// What the headers say of the list of which a body is a page.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ListCounts {
+/// What the headers and trailers say that a body leaves out.
+#[derive(Clone, Debug, Default)]
+pub struct Omissions {
+    /// The length of the list of which it is a page.
     pub total: Option<usize>,
     /// The rows that the access rules hide from the caller. They are not in the total.
     pub hidden: usize,
+    /// The readings that are missing.
+    pub incomplete: Option<Incomplete>,
 }
 
 impl Url {
@@ -196,21 +199,21 @@ impl Client {
         self.stream_page(method, target, piece).map(|(status, body, _)| (status, body))
     }
 
-    /// [`Client::stream`], which also returns the length of the list if the answer is a page of one.
+    /// [`Client::stream`], which also returns what the answer leaves out.
     pub fn stream_page(
         &self,
         method: &str,
         target: &str,
         piece: &mut dyn FnMut(&[u8]) -> io::Result<()>,
-    ) -> io::Result<(u16, String, ListCounts)> {
+    ) -> io::Result<(u16, String, Omissions)> {
         let (status, mut body) = self.send(method, target, &[])?;
         if status != 200 {
-            return Ok((status, body.text()?, ListCounts::default()));
+            return Ok((status, body.text()?, Omissions::default()));
         }
         while let Some(bytes) = body.next_piece()? {
             piece(&bytes)?;
         }
-        Ok((status, String::new(), body.counts))
+        Ok((status, String::new(), body.omissions))
     }
 
     fn exchange(
@@ -226,6 +229,8 @@ impl Client {
         };
         let mut request =
             Request::builder().method(method).uri(format!("{prefix}{target}")).header(header::HOST, host);
+        // A long answer names its gaps in a trailer. RFC 9110 section 10.1.4 keeps `TE` from passing a proxy.
+        request = request.header(header::TE, "trailers").header(header::CONNECTION, "TE");
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
@@ -236,10 +241,13 @@ impl Client {
             .map_err(|error| self.explained(&error))?;
         let status = response.status().as_u16();
         let count = |name| response.headers().get(name)?.to_str().ok()?.parse().ok();
-        let counts =
-            ListCounts { total: count("x-total-count"), hidden: count("x-hidden-count").unwrap_or(0) };
+        let omissions = Omissions {
+            total: count("x-total-count"),
+            hidden: count("x-hidden-count").unwrap_or(0),
+            incomplete: incomplete(response.headers()),
+        };
         let body = response.into_body();
-        Ok((status, Body { runtime, body, _sender: sender, rest: Bytes::new(), counts, time_limit }))
+        Ok((status, Body { runtime, body, _sender: sender, rest: Bytes::new(), omissions, time_limit }))
     }
 
     async fn connect(&self, runtime: &Runtime) -> io::Result<Sender> {
@@ -296,7 +304,11 @@ impl Body {
 
     fn next_piece(&mut self) -> io::Result<Option<Bytes>> {
         let frame = within(&self.runtime, self.time_limit, self.body.frame())?;
-        Ok(frame.transpose().map_err(io::Error::other)?.map(|frame| frame.into_data().unwrap_or_default()))
+        let Some(frame) = frame.transpose().map_err(io::Error::other)? else { return Ok(None) };
+        if let Some(all) = frame.trailers_ref().and_then(incomplete) {
+            self.omissions.incomplete = Some(all);
+        }
+        Ok(Some(frame.into_data().unwrap_or_default()))
     }
 }
 
@@ -309,6 +321,11 @@ impl io::Read for Body {
         let piece = self.rest.split_to(out.len().min(self.rest.len()));
         piece.as_ref().read(out)
     }
+}
+
+/// A header that cannot be read still says that the answer is incomplete.
+fn incomplete(headers: &HeaderMap) -> Option<Incomplete> {
+    Some(serde_json::from_slice(headers.get(Incomplete::HEADER)?.as_bytes()).unwrap_or_default())
 }
 
 /// The reason in an answer other than 200.

@@ -1,6 +1,6 @@
 //! The OpenAPI description of the HTTP API, made from the table of routes and the shapes of the documents.
 
-use gatewayd_documents::{Document, Error, FollowedMessage, Shape};
+use gatewayd_documents::{Document, Error, FollowedMessage, Incomplete, Shape, is_optional};
 use serde_json::{Map, Value, json};
 
 use super::plant::PlantOperation;
@@ -13,6 +13,7 @@ pub fn description() -> Value {
     let mut schemas = Map::new();
     define(Error::SHAPE, &mut schemas);
     define(FollowedMessage::SHAPE, &mut schemas);
+    define(Incomplete::SHAPE, &mut schemas);
     for route in routes() {
         if let Answer::Json(shape) = route.answer {
             define(shape, &mut schemas);
@@ -48,7 +49,8 @@ fn define(shape: &Shape, schemas: &mut Map<String, Value>) {
                 let described = with(schema(member.shape), "description", member.summary.into());
                 properties.insert(member.name.to_owned(), described);
             }
-            let required: Vec<_> = members.iter().map(|member| member.name).collect();
+            let required: Vec<_> =
+                members.iter().filter(|member| !is_optional(member)).map(|member| member.name).collect();
             let object = json!({ "type": "object", "properties": properties, "required": required });
             let object = with(object, "description", summary.into());
             debug_assert!(schemas.get(name).is_none_or(|known| *known == object), "two documents {name}");
@@ -88,6 +90,11 @@ fn operation(route: &Route) -> Value {
         in_path.chain(route.parameters.iter().map(|one| parameter(route, one))).collect();
     let mut responses = Map::new();
     responses.insert("200".to_owned(), json!({ "description": "Done", "content": content(route.answer) }));
+    if route.operation == Operation::QueryCollection {
+        let description = "Present if readings are missing: the document Incomplete, as JSON";
+        responses["200"]["headers"] =
+            json!({ "X-Incomplete": { "description": description, "schema": { "type": "string" } } });
+    }
     for (status, why) in route.errors {
         responses.insert(status.to_string(), failure(route, *status, why));
     }

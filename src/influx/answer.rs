@@ -57,6 +57,8 @@ pub(super) struct Answer<'a> {
     encoder: Encoder,
     out: &'a mut Out<'a>,
     text: Vec<u8>,
+    /// A piece was passed on, so it is too late for an HTTP header.
+    has_begun: bool,
 }
 
 impl<'a> Answer<'a> {
@@ -66,7 +68,7 @@ impl<'a> Answer<'a> {
             Form::Json => (Encoder::Json(Json::new(&mut text, request.pretty)), request.epoch_ns),
             Form::Csv => (Encoder::Csv(Csv::default()), request.epoch_ns.or(Some(1))),
         };
-        Self { epoch_ns, encoder, out, text }
+        Self { epoch_ns, encoder, out, text, has_begun: false }
     }
 
     pub fn begin_result(&mut self, number: usize) {
@@ -91,6 +93,7 @@ impl<'a> Answer<'a> {
         if self.text.len() < PIECE_BYTES {
             return true;
         }
+        self.has_begun = true;
         (self.out)(std::mem::take(&mut self.text))
     }
 
@@ -109,11 +112,16 @@ impl<'a> Answer<'a> {
         )
     }
 
-    pub fn end_result(&mut self, error: Option<Error>) {
+    /// `warnings` name the gaps of the statement.
+    pub fn end_result(&mut self, warnings: &[String], error: Option<Error>) {
         let why = error.map(|Error(why)| why);
         match &mut self.encoder {
-            Encoder::Json(json) => json.end_result(&mut self.text, why.as_deref()),
-            Encoder::Csv(csv) => csv.end_result(&mut self.text, why.as_deref()),
+            Encoder::Json(json) => json.end_result(&mut self.text, warnings, why.as_deref()),
+            Encoder::Csv(csv) => {
+                // InfluxDB's CSV has no warnings, so they are left to the header where that is possible.
+                let warnings = if self.has_begun { warnings } else { &[] };
+                csv.end_result(&mut self.text, warnings, why.as_deref());
+            }
         }
     }
 

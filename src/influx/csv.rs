@@ -37,8 +37,13 @@ impl Csv {
     }
 
     /// InfluxDB leaves the error of a statement out. Here it is a table, as the error of a request is there.
-    pub fn end_result(&mut self, out: &mut Vec<u8>, error: Option<&str>) {
+    pub fn end_result(&mut self, out: &mut Vec<u8>, warnings: &[String], error: Option<&str>) {
         self.header = None;
+        if !warnings.is_empty() {
+            self.begin_table(out);
+            put_line(out, ["warning"]);
+            warnings.iter().for_each(|warning| put_line(out, [warning]));
+        }
         if let Some(why) = error {
             self.begin_table(out);
             put_line(out, ["error"]);

@@ -61,9 +61,15 @@ impl Json {
         put_array(out, values.map(|value| value.json()));
     }
 
-    pub fn end_result(&mut self, out: &mut Vec<u8>, error: Option<&str>) {
+    pub fn end_result(&mut self, out: &mut Vec<u8>, warnings: &[String], error: Option<&str>) {
         if std::mem::take(&mut self.has_series) {
             out.extend_from_slice(b"]}]");
+        }
+        if !warnings.is_empty() {
+            let message = |text: &String| format!(r#"{{"level":"warning","text":{}}}"#, quoted(text));
+            out.extend_from_slice(b",\"messages\":");
+            put_array(out, warnings.iter().map(message));
+            out.extend_from_slice(b",\"partial\":true");
         }
         if let Some(why) = error {
             out.extend_from_slice(b",\"error\":");

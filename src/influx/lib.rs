@@ -34,7 +34,7 @@ use jiff::tz::TimeZone;
 use answer::Answer;
 pub use answer::Form;
 pub use change::Changes;
-use gatewayd_series::{Allowed, Condition, Margins, Out, Query, QueryError, Snapshot, Source};
+use gatewayd_series::{Allowed, Condition, Gaps, Margins, Out, Query, QueryError, Snapshot, Source};
 use syntax::Statement;
 
 /// The database of all collections.
@@ -123,6 +123,8 @@ pub fn answer_as(
     let mut answer = Answer::new(request, form, out);
     for (number, statement) in statements.iter().enumerate() {
         answer.begin_result(number);
+        let gaps = Gaps::default();
+        let source = &mut gaps.watch(source);
         let done = match statement {
             Statement::Select(select) => {
                 select::run(request, select, (&Query::default(), Margins::default()), source, &mut answer)
@@ -132,7 +134,7 @@ pub fn answer_as(
             Statement::CreateDatabase(name) => change::create(name, source, changes),
             Statement::Delete(deletion) => change::delete(request, deletion, source, changes),
         };
-        answer.end_result(done.err());
+        answer.end_result(&gaps.warnings(), done.err());
     }
     answer.finish();
     Ok(())

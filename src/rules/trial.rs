@@ -215,6 +215,7 @@ impl Trial {
             let job = SummaryJob { ticket: 0, plan: Arc::clone(&self.plan), scope, revision, now_ms };
             let page = job.run(source)?;
             page.fault.into_iter().for_each(|fault| rule.counters.note_fault(fault));
+            page.withheld.into_iter().for_each(|spans| summarised.withhold(spans));
             for summary in page.summaries {
                 summarised.add(&summary);
                 pass.after = Some((summary.origin, summary.end_ms));

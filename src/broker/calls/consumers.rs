@@ -17,6 +17,12 @@ use crate::terms::queue::{QueueIndex, QueueKind};
 const POLLED_MESSAGES_MIN: usize = 128;
 const POLLED_BYTES_MIN: u64 = 1 << 20;
 
+/// Whether the rules of [`Broker::set_read_rules`] let a user be given a message.
+#[must_use]
+pub fn may_receive(broker: &Broker, user: Option<&str>, message: &Message) -> bool {
+    broker.read_rules.as_ref().is_none_or(|rules| rules.may_receive(user, message))
+}
+
 impl Broker {
     /// Takes the rules for [`Broker::consume_as`] and [`Broker::get_as`], and hands over what they allow now.
     pub fn set_read_rules(&mut self, now: Now, rules: Option<Box<dyn ReadRules>>) {

@@ -82,7 +82,7 @@ pub(super) async fn answer(
         Operation::ReleaseSession => admission::release(core, call).await?,
         Operation::AclLines => ok(&core.gateway().view().acl_lines()),
         Operation::Trace => messages::trace(core, call, &caller).await?,
-        Operation::Uplink(operation) => uplinks::answer(state, operation, call).await?,
+        Operation::Uplink(operation) => return uplinks::answer(state, operation, call, &caller).await,
         Operation::Poll(operation) => polls::answer(state, operation, call).await?,
         Operation::Inventory(operation) => inventory::answer(core, operation, call, &caller).await?,
         Operation::Login => login::log_in(core, caller)?,
@@ -101,7 +101,9 @@ pub(super) async fn answer(
         }
         Operation::Backup => return take_backup(state, &caller).await,
         Operation::TailTopic => return messages::tail(state, call, caller),
-        Operation::QueryCollection => return collections::query(state, call, caller).await,
+        Operation::QueryCollection => {
+            return collections::query(state, call, caller, request.headers()).await;
+        }
         Operation::TailCollection => return collections::tail(state, call, caller).await,
         Operation::InfluxPing
         | Operation::InfluxHealth

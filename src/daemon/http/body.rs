@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
+use super::gaps::Ending;
 use crate::stores::series_thread::Piece;
 
 /// The body of an answer: complete, or streamed in pieces as a query or a backup produces them.
@@ -16,6 +17,7 @@ pub(super) enum AnswerBody {
     Pieces {
         first: Option<Vec<u8>>,
         rest: mpsc::Receiver<Piece>,
+        ending: Ending,
         /// Counts the request against its limit until the body is dropped.
         _permit: OwnedSemaphorePermit,
     },
@@ -31,16 +33,14 @@ impl Body for AnswerBody {
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         match self.get_mut() {
             Self::Whole(bytes) => Poll::Ready(bytes.take().map(|bytes| Ok(Frame::data(bytes)))),
-            Self::Pieces { first, rest, .. } => {
+            Self::Pieces { first, rest, ending, .. } => {
                 if let Some(first) = first.take() {
                     return Poll::Ready(Some(Ok(Frame::data(first.into()))));
                 }
-                let piece = ready!(rest.poll_recv(context));
+                let Some(piece) = ready!(rest.poll_recv(context)) else { return ending.poll_frame(context) };
                 // An error makes hyper cut the connection, so that an answer that breaks off does not look
                 // whole.
-                let frame =
-                    |piece: Piece| piece.map(|bytes| Frame::data(bytes.into())).map_err(io::Error::other);
-                Poll::Ready(piece.map(frame))
+                Poll::Ready(Some(piece.map(|bytes| Frame::data(bytes.into())).map_err(io::Error::other)))
             }
         }
     }

@@ -1,15 +1,17 @@
 //! Answers the routes about collections: overviews, latest readings, queries, following, and deletion.
 
-use hyper::Request;
 use hyper::body::Incoming;
+use hyper::{HeaderMap, Request};
 
 use super::caller::Caller;
 use super::error::ApiError;
+use super::gaps::with_query_gaps;
 use super::messages::read_body;
 use super::response::{HttpResponse, ok, stream, stream_after_first_piece};
 use super::state::HttpState;
 use crate::core::Core;
 use crate::stores::collections::flush_received;
+use crate::stores::query_thread::QueryGaps;
 use gatewayd_documents::{Collection, Deleted, Removals};
 use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::{Response, collections};
@@ -54,7 +56,12 @@ pub(super) async fn latest(core: &Core, call: &Call, caller: Caller) -> Result<R
     }
 }
 
-pub(super) async fn query(state: &HttpState, call: &Call, caller: Caller) -> Result<HttpResponse, ApiError> {
+pub(super) async fn query(
+    state: &HttpState,
+    call: &Call,
+    caller: Caller,
+    headers: &HeaderMap,
+) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let (query, format) = collections::query(core.now(), call).map_err(ApiError::BadRequest)?;
     let permit = state.request_limits.acquire_query(&caller)?;
@@ -62,13 +69,14 @@ pub(super) async fn query(state: &HttpState, call: &Call, caller: Caller) -> Res
     let mut query = Query { allowed: caller.allowed, ..query };
     let captions = super::tiles::complete_query(state, call, &mut query, format).await?;
     let date_zone = collections::date_zone(call, &query);
+    let gaps = QueryGaps::default();
     let pieces = core
         .series()
-        .query(query, format, date_zone, captions, caller.hang_up)
+        .query(query, format, date_zone, captions, gaps.clone(), caller.hang_up)
         .map_err(ApiError::unavailable)?;
     match stream_after_first_piece(pieces, format.media_type(), permit).await {
         Err(ApiError::NotFound(_)) => Err(no_collection(core, call, may_list).await),
-        answer => answer,
+        answer => Ok(with_query_gaps(answer?, gaps, headers)),
     }
 }
 

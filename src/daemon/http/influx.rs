@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use super::caller::Caller;
 use super::error::ApiError;
+use super::gaps::with_gaps;
 use super::influx_changes::ChangeSender;
 use super::request_body::{BodyError, BodyPermit, discard};
 use super::response::{HttpResponse, stream_after_first_piece, whole};
@@ -31,6 +32,7 @@ use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::{self as http, Response};
 use gatewayd_influx::write::{BODY_BYTES_MAX, Batch, inflate};
 use gatewayd_influx::{self as influx, Form, Refusal, VERSION};
+use gatewayd_series::Gaps;
 
 const JSON: &str = "application/json";
 const FORM_BYTES_MAX: usize = 64 << 10;
@@ -127,7 +129,10 @@ async fn query(
         http::influx::query(core.now(), call, &form, caller.allowed.clone()).map_err(ApiError::BadRequest)?;
     let permit = retry(|| state.request_limits.acquire_query(&caller).ok()).await;
     let permit = permit.ok_or_else(|| ApiError::unavailable("too many queries at once"))?;
+    let gaps = Gaps::default();
+    let watcher = gaps.clone();
     let pieces = core.series().work(None, Arc::clone(&caller.hang_up), move |source, out| {
+        let source = &mut watcher.watch(source);
         influx::answer_as(accepted, &request, source, &mut changes, &mut |piece| out(piece)).map_err(
             |refusal| match refusal {
                 Refusal::Syntax(why) => PieceError::Statement(why),
@@ -140,7 +145,7 @@ async fn query(
     loop {
         tokio::select! {
             biased;
-            answer = &mut answer => return answer,
+            answer = &mut answer => return Ok(with_gaps(answer?, &gaps)),
             Some(change) = change_requests.recv() => change.carry_out(state, &caller).await,
         }
     }

@@ -13,6 +13,7 @@ pub(super) mod connections;
 mod displays;
 mod error;
 pub(super) mod followers;
+mod gaps;
 mod import;
 mod influx;
 mod influx_changes;

@@ -9,6 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::body::AnswerBody;
 use super::error::ApiError;
+use super::gaps::Ending;
 use crate::stores::series_thread::Piece;
 use gatewayd_documents::Document;
 use gatewayd_http::{Response, page};
@@ -29,7 +30,8 @@ pub(super) async fn stream_after_first_piece(
     permit: OwnedSemaphorePermit,
 ) -> Result<HttpResponse, ApiError> {
     let first = pieces.recv().await.transpose()?;
-    Ok(with_headers(200, content_type, AnswerBody::Pieces { first, rest: pieces, _permit: permit }))
+    let body = AnswerBody::Pieces { first, rest: pieces, ending: Ending::Plain, _permit: permit };
+    Ok(with_headers(200, content_type, body))
 }
 
 /// Begins a streamed answer at once, for a request whose first piece may be long in coming.
@@ -38,7 +40,8 @@ pub(super) fn stream(
     content_type: &'static str,
     permit: OwnedSemaphorePermit,
 ) -> HttpResponse {
-    with_headers(200, content_type, AnswerBody::Pieces { first: None, rest: pieces, _permit: permit })
+    let body = AnswerBody::Pieces { first: None, rest: pieces, ending: Ending::Plain, _permit: permit };
+    with_headers(200, content_type, body)
 }
 
 /// A response whose body is complete.

@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 
 use super::caller::Caller;
 use super::error::ApiError;
+use super::gaps::with_gaps;
 use super::response::{HttpResponse, ok, whole};
 use super::state::HttpState;
 use super::workers::once_kept;
@@ -26,6 +27,7 @@ use gatewayd_http::collections::tag_pairs;
 use gatewayd_http::routes::Call;
 use gatewayd_http::rules::RuleOperation;
 use gatewayd_rules::{ActionRefused, AlarmFilter, Output, ReplayRefused, Rules, SeriesFilter};
+use gatewayd_series::Gaps;
 
 const ALARMS_DEFAULT: usize = 1000;
 const SPAN_DEFAULT_MS: i64 = 86_400_000;
@@ -95,8 +97,8 @@ pub(super) async fn answer(
             })
             .await?
         }
-        RuleOperation::Test => test(state, call, caller).await?,
-        RuleOperation::Replay => replay(state, call, caller).await?,
+        RuleOperation::Test => return test(state, call, caller).await,
+        RuleOperation::Replay => return replay(state, call, caller).await,
     };
     Ok(whole(response))
 }
@@ -179,7 +181,7 @@ fn person(call: &Call, caller: &Caller) -> Result<String, ApiError> {
 }
 
 /// Tests the rule as the files have it now, so that a change can be tried before it is loaded.
-async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let span = span_of(core, call, ["since", "until"])?;
     let _permit = state.request_limits.acquire_query(caller)?;
@@ -192,13 +194,15 @@ async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<Respons
     let limit = call.integer("limit").unwrap_or(LISTED_DEFAULT);
     let run = on_query_thread(core, move |source| {
         let mut first = Vec::new();
-        let run = trial.run(source, &mut |output| {
+        let gaps = Gaps::default();
+        let run = trial.run(&mut gaps.watch(source), &mut |output| {
             first.extend(((first.len() as u64) < limit).then(|| listed(&output)));
             true
         })?;
-        Ok(RuleRun { first, ..run })
+        Ok((RuleRun { first, ..run }, gaps))
     });
-    Ok(ok(&run.await?))
+    let (run, gaps) = run.await?;
+    Ok(with_gaps(whole(ok(&run)), &gaps))
 }
 
 fn listed(output: &Output) -> RuleMessage {
@@ -208,7 +212,7 @@ fn listed(output: &Output) -> RuleMessage {
 }
 
 /// Answers when all messages are on flash. The query goes no faster than they get there.
-async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let span = span_of(core, call, ["from", "to"])?;
     let _permit = state.request_limits.acquire_query(caller)?;
@@ -224,7 +228,8 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<Respo
     let run = on_query_thread(core, move |source| {
         let mut batch = Vec::new();
         let mut bytes = 0;
-        let run = trial.run(source, &mut |output| {
+        let gaps = Gaps::default();
+        let run = trial.run(&mut gaps.watch(source), &mut |output| {
             bytes += output.payload.len();
             batch.push(output);
             if batch.len() < BATCH_MESSAGES_MAX && bytes < BATCH_BYTES_MAX {
@@ -235,11 +240,12 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<Respo
         })?;
         // If nobody takes the last batch, the publishing has failed and says why.
         drop(sender.blocking_send(batch));
-        Ok(run)
+        Ok((run, gaps))
     });
     let (run, published) = tokio::join!(run, publish(core, call.name(), batches));
     published?;
-    Ok(ok(&run?))
+    let (run, gaps) = run?;
+    Ok(with_gaps(whole(ok(&run)), &gaps))
 }
 
 async fn publish(core: &Core, rule: &str, mut batches: mpsc::Receiver<Vec<Output>>) -> Result<(), ApiError> {

@@ -2,8 +2,10 @@
 
 use jiff::tz::TimeZone;
 
+use super::caller::Caller;
 use super::error::ApiError;
-use super::response::ok;
+use super::gaps::with_gaps;
+use super::response::{HttpResponse, ok, whole};
 use super::state::HttpState;
 use crate::uplink::replay;
 use gatewayd_base::text::excerpt;
@@ -21,10 +23,11 @@ pub(super) async fn answer(
     state: &HttpState,
     operation: UplinkOperation,
     call: &Call,
-) -> Result<Response, ApiError> {
+    caller: &Caller,
+) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let is_set = |flag| call.parameter(flag) == Some("true");
-    match operation {
+    let response = match operation {
         UplinkOperation::List => Ok(ok(&core.gateway().view().uplink_status(core.now()))),
         UplinkOperation::Pause => order(state, call.name(), Order::Pause).await,
         UplinkOperation::Resume => order(state, call.name(), Order::Resume).await,
@@ -45,12 +48,13 @@ pub(super) async fn answer(
         }
         UplinkOperation::Replay => {
             let uplink = call.parameter("uplink").unwrap_or_default();
-            if is_set("cancel") {
-                return order(state, uplink, Order::Replay(None)).await;
+            if !is_set("cancel") {
+                return start_replay(state, uplink, call, caller).await;
             }
-            start_replay(state, uplink, call).await
+            order(state, uplink, Order::Replay(None)).await
         }
-    }
+    };
+    response.map(whole)
 }
 
 /// Gives an uplink an order, and answers when the order is on flash.
@@ -103,12 +107,18 @@ async fn move_spool(state: &HttpState, from: &str, to: &str) -> Result<Response,
     }
 }
 
-async fn start_replay(state: &HttpState, uplink: &str, call: &Call) -> Result<Response, ApiError> {
+async fn start_replay(
+    state: &HttpState,
+    uplink: &str,
+    call: &Call,
+    caller: &Caller,
+) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let now = core.now();
     let replay = replay_of(call, now.wall.0.cast_signed()).map_err(ApiError::BadRequest)?;
     // Reading one reading shows whether the collection exists and can be read.
     replay::read(core, &replay, 1).await?;
+    let gaps = replay::known_gaps(core, &replay, caller.allowed.clone()).await?;
     let status = core.gateway().view().uplink_status(now).into_iter().find(|status| status.name == uplink);
     if let Some(collection) = status.ok_or_else(|| no_uplink(state))?.replaying {
         return Err(ApiError::Conflict(format!(
@@ -118,7 +128,8 @@ async fn start_replay(state: &HttpState, uplink: &str, call: &Call) -> Result<Re
     if !core.gateway().uplinks().config(uplink).is_some_and(|config| config.enabled) {
         return Err(ApiError::Conflict(format!("{uplink} is not enabled")));
     }
-    order(state, uplink, Order::Replay(Some(replay))).await
+    let response = order(state, uplink, Order::Replay(Some(replay))).await?;
+    Ok(with_gaps(whole(response), &gaps))
 }
 
 fn replay_of(call: &Call, now_ms: i64) -> Result<Replay, String> {

@@ -5,7 +5,7 @@ pub(super) mod collections;
 pub(super) mod errors;
 pub(super) mod follower;
 mod query_memory;
-mod query_thread;
+pub(crate) mod query_thread;
 pub(super) mod removals;
 pub(super) mod rules;
 mod series_inbox;

@@ -17,7 +17,7 @@ use super::errors::PieceError;
 use super::query_memory::{Holding, QueryMemory};
 use super::series_thread::{PIECES_MAX, Piece, SeriesThread};
 use gatewayd_series::{
-    Account, Charge, CsvCaptions, Format, Out, Query, QueryError, Snapshot, Source, Writer, gauges, run,
+    Account, Charge, CsvCaptions, Format, Gaps, Out, Query, QueryError, Snapshot, Source, Writer, gauges, run,
 };
 
 /// How long a query may work on one piece of its answer, or wait for its caller to take one, unless it names
@@ -35,6 +35,15 @@ const NICENESS: i32 = 10;
 
 static MEMORY: QueryMemory = QueryMemory::new();
 
+/// The gaps of a query whose answer is streamed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct QueryGaps {
+    /// Those that it has met so far.
+    pub met: Gaps,
+    /// Those, and the known ones that lie ahead in its span. It is emptied when the query has read all it needs.
+    pub expected: Gaps,
+}
+
 impl SeriesThread {
     /// Runs a query; its text comes in pieces. See [`Writer::with_dates`] for `date_zone`, and
     /// [`SeriesThread::work`] for `hang_up`.
@@ -47,11 +56,12 @@ impl SeriesThread {
         format: Format,
         date_zone: Option<TimeZone>,
         captions: Option<CsvCaptions>,
+        gaps: QueryGaps,
         hang_up: Arc<Notify>,
     ) -> io::Result<mpsc::Receiver<Piece>> {
         self.work(query.time_limit, hang_up, move |source, out| {
             if format == Format::Prometheus {
-                let text = gauges(&query, source)?;
+                let text = gauges(&query, &mut gaps.met.watch(source))?;
                 let mut charge = source.charge();
                 charge.set(text.len())?;
                 text.as_bytes().chunks(PIECE_BYTES).all(|piece| out(piece.to_vec()));
@@ -63,12 +73,8 @@ impl SeriesThread {
             })?;
             let mut writer =
                 Writer::new(format, &query, out).with_dates(date_zone).with_captions(&query, captions);
-            let report = run(&query, source, &mut writer)?;
-            if report.damaged > 0 {
-                let collection = &query.collection;
-                let chunks = report.damaged;
-                tracing::warn!(%collection, chunks, "chunks do not verify and were left out");
-            }
+            run(&query, &mut gaps.met.watch(&mut gaps.expected.watch_ahead(source)), &mut writer)?;
+            gaps.expected.clear();
             writer.finish();
             Ok(())
         })
@@ -92,7 +98,14 @@ impl SeriesThread {
             // same.
             rustix::process::nice(NICENESS).ok();
             let running = Rc::new(Running::new(pieces, limit.unwrap_or(TIME_LIMIT)));
-            let done = job(&mut SnapshotSource::new(series, &running), &mut |piece| running.send(Ok(piece)));
+            let gaps = Gaps::default();
+            let mut source = SnapshotSource::new(series.clone(), &running);
+            let done = job(&mut gaps.watch(&mut source), &mut |piece| running.send(Ok(piece)));
+            drop(source);
+            if !gaps.is_empty() {
+                series.check_damage();
+            }
+
             // Once this last piece is taken, the connection holds nothing but the rest of its buffer.
             running.send(done.map(|()| Vec::new()));
             running.room(PIECES_MAX);

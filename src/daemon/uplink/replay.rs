@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use crate::core::Core;
+use crate::stores::rules::on_query_thread;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Wall;
 use gatewayd_config::uplink::Body;
 use gatewayd_ingest::import::{Imported, MessageWriter};
-use gatewayd_series::{ExactPage, Query, QueryError, StreamPage, StreamReading, StreamStart, Twins};
+use gatewayd_series::{
+    Allowed, ExactPage, Gaps, Query, QueryError, Source as _, StreamPage, StreamReading, StreamStart, Twins,
+};
 use gatewayd_uplink::Replay;
 
 const PAGE_READINGS: u64 = 1000;
@@ -16,7 +19,17 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// Spools the next page.
 pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
     match read(core, &replay, PAGE_READINGS).await {
-        Ok(page) => spool(core, uplink, replay, page),
+        Ok(page) => {
+            // By its last page the replay has met all damage in its span.
+            if page.0.caught_up
+                && let Ok(gaps) = known_gaps(core, &replay, None).await
+            {
+                for gap in gaps.warnings() {
+                    tracing::warn!(%uplink, ?gap, "the replay is incomplete");
+                }
+            }
+            spool(core, uplink, replay, page);
+        }
         Err(QueryError::NoCollection(_)) => {
             let last_page = StreamPage { caught_up: true, skipped: true, ..StreamPage::default() };
             spool(core, uplink, replay, (last_page, Vec::new()));
@@ -30,19 +43,38 @@ pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
 
 /// Reads by offset, to the end of the collection: a reading of the wanted time may have arrived late.
 pub(crate) async fn read(core: &Core, replay: &Replay, limit: u64) -> Result<ExactPage, QueryError> {
-    let query = Query {
-        collection: replay.collection.as_str().into(),
-        topic: replay.topic.as_deref().map(Into::into),
-        limit: Some(limit),
-        ..Query::default()
-    };
+    let query = Query { limit: Some(limit), ..series_of(replay) };
     let start = replay.offset.map_or(StreamStart::Time(replay.from_ms), StreamStart::Offset);
     core.series().read_exact_stream(query, start).await
 }
 
+/// The gaps that are known within a replay, in the series that `allowed` takes.
+pub(crate) async fn known_gaps(
+    core: &Core,
+    replay: &Replay,
+    allowed: Option<Allowed>,
+) -> Result<Gaps, QueryError> {
+    let query =
+        Query { since: Some(replay.from_ms), until: Some(replay.to_ms), allowed, ..series_of(replay) };
+    on_query_thread(core, move |source| {
+        let gaps = Gaps::default();
+        gaps.watch_ahead(source).snapshot(&query)?;
+        Ok(gaps)
+    })
+    .await
+}
+
+fn series_of(replay: &Replay) -> Query {
+    Query {
+        collection: replay.collection.as_str().into(),
+        topic: replay.topic.as_deref().map(Into::into),
+        ..Query::default()
+    }
+}
+
 fn spool(core: &Core, uplink: String, replay: Replay, (page, fractions_ns): ExactPage) {
     if page.skipped {
-        tracing::warn!(%uplink, "retention removed readings before the replay reached them");
+        tracing::warn!(%uplink, "damage or retention removed readings before the replay reached them");
     }
     let wanted = replay.from_ms..replay.to_ms;
     let readings =

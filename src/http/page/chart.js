@@ -40,6 +40,7 @@ function description(line, panels) {
   else parts.push(counted(points.length, "point"), counted(Math.max(0, runsOf(points).length - 1), "gap"));
   parts.push(...limits.map(limit => limit.text));
   if (episodes.length > 0) parts.push(`${counted(episodes.length, "time")} in alarm`);
+  if (line.gaps?.length) parts.push("readings missing");
   return `${label}${unit ? ` in ${unit}` : ""}${place}: ${parts.join(", ")}`;
 }
 
@@ -154,7 +155,8 @@ export class Chart {
     const rows = this.lines.map((line, index) => {
       const episode = line.episodes?.find(({ from, to }) => from <= time && time <= to);
       const note = episode ? (episode.state === "silent" ? ", silent" : `, alarm ${episode.rule}`) : null;
-      return element("div", {}, swatch(index), dim(`${line.label} `), element("strong", {}, pointText(line, points[index])), note);
+      const missing = line.gaps?.some(({ from, to }) => from <= time && time <= to) ? ", readings missing" : null;
+      return element("div", {}, swatch(index), dim(`${line.label} `), element("strong", {}, pointText(line, points[index])), note, missing);
     });
     update(this.#hover, [element("div", {}, localTime(time)), ...rows]);
     this.#hover.style.cssText = x > this.#plot.right / 2 ? `left: ${this.#plot.left + 8}px` : "right: 8px";

@@ -1,11 +1,11 @@
 // A value in the chart of readings: how an address names it, and what the gateway knows of it.
 
-import { get, Refusal } from "./api.js";
+import { get, Refusal, request } from "./api.js";
 import { DAY, HOUR, isoTime, isPlainField, MINUTE, now, numberOf, quantity, SECOND } from "./format.js";
 import { periodStart } from "./scales.js";
 
 /** @import { Query } from "./api.js" */
-/** @import { Line } from "./plot.js" */
+/** @import { Gap, Line } from "./plot.js" */
 /** @import { Period, Point, Span } from "./scales.js" */
 
 /** @typedef {{step: number | Period, span: Span, points: Point[], loadedAt: number}} Loaded */
@@ -42,6 +42,8 @@ export class Charted {
   #loaded = null;
   /** @type {{answer: Api.TileAlarms, rules: Api.RuleConditions[], span: Span} | null} */
   #alarms = null;
+  /** Where the loaded points lack readings. @type {Gap[]} */
+  #gaps = [];
 
   /** @param {{collection: string, topic: string, where: string, id: string, field: string, form: string}} named `id` is that of the tile, or empty */
   constructor({ collection, topic, where, id, field, form }) {
@@ -129,7 +131,8 @@ export class Charted {
   async line(span, everyMs) {
     const { label, isState, period } = this;
     const points = period ? await this.#bars(span, period) : await this.#points(span, everyMs);
-    return { label, isState, period, points, unit: this.value?.unit, decimals: this.value?.decimals, ...(period ? null : await this.#alarmsIn(span)) };
+    const gaps = this.#gaps;
+    return { label, isState, period, points, gaps, unit: this.value?.unit, decimals: this.value?.decimals, ...(period ? null : await this.#alarmsIn(span)) };
   }
 
   /** The limits of its field, and its times in alarm. Those of a rule about other fields are left out. @param {Span} span */
@@ -157,8 +160,15 @@ export class Charted {
     const { collection, topic, where, field, tile } = this;
     /** @type {Query} */
     const series = tile || this.id ? { tile: tile?.id ?? this.id } : { topic, ...(where ? { where } : null) };
+    const answer = await request(["collections", collection, "query"], { ...series, field, format: "json", ...query });
     /** @type {Record<string, number>[]} */
-    const rows = await get(["collections", collection, "query"], { ...series, field, format: "json", ...query });
+    const rows = await answer.json();
+    /** @type {Api.ReadingsGap[]} */
+    const gaps = JSON.parse(answer.headers.get("X-Incomplete") ?? "{}").gaps ?? [];
+    for (const { first_at_ms: first, last_at_ms: last, cause } of gaps) {
+      const [from, to] = [first ?? 0, last ?? Infinity];
+      this.#gaps = [...this.#gaps.filter(gap => gap.from !== from || gap.to !== to), { from, to, cause }];
+    }
     return rows.map(({ _start: time, ...results }) => ({ time, results: Object.values(results) }));
   }
 
@@ -183,6 +193,7 @@ export class Charted {
     const movedMs = goesOn ? Math.max(span.from - old.span.from, span.to - old.span.to) : Infinity;
     if (old?.points.length && movedMs < Math.min(everyMs / 2, PAUSE_MS_MAX)) return old.points;
     const since = goesOn ? Math.max(span.from, Math.floor((old.span.to - 5 * SECOND) / everyMs) * everyMs) : span.from;
+    if (since === span.from) [this.#gaps, this.#loaded] = [[], null];
     let points = await this.#queryPoints({ since: isoTime(since), until: isoTime(span.to), every: `${everyMs}ms` });
     if (since > span.from && old) points = [...old.points.filter(point => point.time < since), ...points];
     else if (this.isState && since > 0) {
@@ -206,6 +217,7 @@ export class Charted {
     const goesOn = old?.step === period && old.span.from === whole.from && old.span.to === whole.to;
     if (goesOn && (now() < old.loadedAt + MINUTE || whole.to < old.loadedAt)) return old.points;
     const since = goesOn ? Math.max(whole.from, periodStart(old.loadedAt - HOUR, period)) : whole.from;
+    if (!goesOn) [this.#gaps, this.#loaded] = [[], null];
     const { timeZone: zone } = Intl.DateTimeFormat().resolvedOptions();
     const rows = await this.#query({ agg: "increase", since: isoTime(since), until: isoTime(whole.to), every: period === "day" ? "1d" : "1mo", zone });
     const bars = rows.flatMap(({ time, results: [value] }) => (typeof value === "number" ? { time, value, until: periodStart(time, period, 1) } : []));

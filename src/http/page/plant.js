@@ -23,7 +23,7 @@ const [previous, next] = ["tiles-previous", "tiles-next"].map(id => typedById(id
 let offset = 0;
 /** alarm, stale, or empty for all. */
 let wantedState = "";
-/** The small lines change slowly, so most refreshes leave them out. @type {Map<string, Api.Tile["line"]>} */
+/** The small lines change slowly, so most refreshes leave them out. @type {Map<string, Pick<Api.Tile, "line" | "incomplete">>} */
 let lines = new Map();
 let linesAt = 0;
 
@@ -46,8 +46,8 @@ async function loadTiles() {
     turnTo(0);
     return loadTiles();
   }
-  if (wantsLines) [lines, linesAt] = [new Map(answer.tiles.map(tile => [tile.id, tile.line])), now()];
-  if (answer.tiles.some(({ id, main }) => main && typeof main.value !== "string" && !lines.get(id))) linesAt = 0;
+  if (wantsLines) [lines, linesAt] = [new Map(answer.tiles.map(tile => [tile.id, tile])), now()];
+  if (answer.tiles.some(({ id, main }) => main && typeof main.value !== "string" && !lines.get(id)?.line)) linesAt = 0;
   return answer;
 }
 
@@ -59,8 +59,9 @@ function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const href = chartAddress(tile, values, { span: "1d", ...(total > PAGE_ROWS ? { search: name } : null) });
   const handling = alarm?.acknowledged_by ? ", seen" : alarm?.muted_until_ms ? ", muted" : "";
   const note = alarm?.state === "raised" && !isPhone() ? `${handling}: ${alarm.rule}` : handling;
-  const [line, gapMax] = [lines.get(id) ?? null, tile.stale_after_ms / stepMs];
-  return tileElement({ name, href, main, stale, line, gapMax, alarm: alarm?.state ?? null, note }, editButton(tile));
+  const [line, gapMax] = [lines.get(id)?.line ?? null, tile.stale_after_ms / stepMs];
+  const incomplete = tile.incomplete || lines.get(id)?.incomplete;
+  return tileElement({ name, href, main, stale, incomplete, line, gapMax, alarm: alarm?.state ?? null, note }, editButton(tile));
 }
 
 /** @param {Api.Tiles} answer */

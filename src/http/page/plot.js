@@ -8,12 +8,13 @@ import { gapMs, rangeOf, runsOf, timeTicks, valueTicks } from "./scales.js";
 
 /** @typedef {{value: number, text: string}} Limit */
 /** @typedef {Span & {rule: string, state: string}} Episode */
+/** @typedef {Span & {cause: string}} Gap */
 
 /**
  * Lines with the same `panel` share a value axis. One with a `period` is drawn as bars.
  * @typedef {{
  *   label: string, isState: boolean, points: Point[], panel?: number, period?: Period | null,
- *   unit?: string | null, decimals?: number | null, limits?: Limit[], episodes?: Episode[],
+ *   unit?: string | null, decimals?: number | null, limits?: Limit[], episodes?: Episode[], gaps?: Gap[],
  * }} Line
  */
 
@@ -188,7 +189,7 @@ export class Plot {
       this.#use("dim");
       this.#write(brief(tick), this.left - 8, y, "right");
     }
-    for (const episode of lines.flatMap(line => line.episodes ?? [])) this.#paintEpisode(episode, top, bottom);
+    for (const line of lines) this.#paintSpans(line, top, bottom);
     for (const line of lines) {
       if (line.period) this.#paintBars(panel, line);
       else this.#paintLine(panel, line);
@@ -197,11 +198,16 @@ export class Plot {
     for (const limit of limits.values()) this.#paintLimit(panel, limit);
   }
 
-  /** A time in alarm is hatched, and named where there is room. @param {Episode} episode @param {number} top @param {number} bottom */
-  #paintEpisode({ from, to, rule, state }, top, bottom) {
+  /** The times in alarm, and those that lack readings. @param {Line} line @param {number} top @param {number} bottom */
+  #paintSpans({ episodes = [], gaps = [] }, top, bottom) {
+    for (const one of episodes) this.#hatch(one, one.state === "silent" ? ["warn", "silent"] : ["bad", `alarm ${one.rule}`], top, bottom);
+    for (const gap of gaps) this.#hatch(gap, ["dim", "readings missing"], top, bottom);
+  }
+
+  /** Hatches a span, and names it where there is room. @param {Span} span @param {string[]} look @param {number} top @param {number} bottom */
+  #hatch({ from, to }, [tone, word], top, bottom) {
     const [pen, x, height] = [this.#pen, this.x(from), bottom - top];
     const width = Math.max(3, this.x(to) - x);
-    const [tone, word] = state === "silent" ? ["warn", "silent"] : ["bad", `alarm ${rule}`];
     pen.save();
     pen.beginPath();
     pen.rect(x, top, width, height);
@@ -280,7 +286,7 @@ export class Plot {
       this.#use("ink");
       if (this.#pen.measureText(text).width + 8 < width) this.#write(text, x + 4, top + BAND_HEIGHT / 2, "left");
     });
-    for (const episode of line.episodes ?? []) this.#paintEpisode(episode, top, top + BAND_HEIGHT);
+    this.#paintSpans(line, top, top + BAND_HEIGHT);
   }
 
   /** @param {Line} line @param {number} x @param {number} y */

@@ -184,11 +184,13 @@ function showLegend(all) {
 /** @param {Charted[]} all @param {Line[]} lines @param {Span} span @param {number} everyMs */
 function explanation(all, lines, span, everyMs) {
   if (all.length === 0) return "Pick a value to chart it.";
-  if (lines.every(line => line.points.length === 0)) return "No readings in this span.";
+  const missing = lines.flatMap(({ label, gaps }) => (gaps?.length ? `Incomplete: readings of ${label} are missing because of ${gaps[0].cause}.` : [])).join(" ");
+  if (lines.every(line => line.points.length === 0)) return missing || "No readings in this span.";
   const period = lines.find(line => line.period)?.period;
   const every = everyMs < SECOND ? `${everyMs} ms` : duration(everyMs).replace(/ 0 \w+$/u, "");
   const knownSince = Math.max(...all.map(series => series.alarmsKnownSince ?? 0));
   return [
+    missing,
     period && `A bar is the use of one ${period}, and is pale while that lasts.`,
     lines.some(line => !line.period) && `A point is the mean of ${every}, shaded from least to greatest.`,
     lines.some(line => line.episodes?.length) && "Times in alarm are hatched.",

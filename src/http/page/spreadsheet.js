@@ -21,6 +21,9 @@ function saveRows(rows, separator, name) {
   save(new Blob([/\P{ASCII}/u.test(text) ? "\uFEFF" : "", text], { type: "text/csv" }), `${document.title}-${name}.csv`);
 }
 
+/** A file of lines that lack readings says so in its name. @param {string} name @param {Line[]} lines */
+const fileName = (name, lines) => (lines.some(line => line.gaps?.length) ? `${name}-incomplete` : name);
+
 /** All points, with times in UTC. @param {Line[]} lines */
 export function savePoints(lines) {
   const columns = lines.flatMap(line => {
@@ -28,7 +31,7 @@ export function savePoints(lines) {
     return line.isState ? column(line, "", "value") : [column(line, "", "value"), column(line, " min", "low"), column(line, " max", "high")];
   });
   const rows = timesOf(columns).map(time => [isoTime(time), ...columns.map(one => one.values.get(time))]);
-  saveRows([["time", ...columns.map(one => one.name)], ...rows].map(row => row.map(csvCell)), ",", "readings");
+  saveRows([["time", ...columns.map(one => one.name)], ...rows].map(row => row.map(csvCell)), ",", fileName("readings", lines));
 }
 
 /** The bars, with local dates, and with the decimal sign and the separator that spreadsheets take in the browser's language. @param {Line[]} lines */
@@ -40,5 +43,5 @@ export function saveUse(lines) {
   /** @param {unknown} value */
   const cell = value => (typeof value === "number" ? brief(value).replace(".", hasDecimalComma ? "," : ".") : "");
   const rows = timesOf(columns).map(time => [periodName(time, period), ...columns.map(one => cell(one.values.get(time)))]);
-  saveRows([[period, ...columns.map(one => csvCell(one.name))], ...rows], hasDecimalComma ? ";" : ",", `use-by-${period}`);
+  saveRows([[period, ...columns.map(one => csvCell(one.name))], ...rows], hasDecimalComma ? ";" : ",", fileName(`use-by-${period}`, bars));
 }

@@ -10,7 +10,7 @@ import { duration, isPlainField, NONE, now, numberOf, quantity, SECOND, shortene
  * A tile `isOutdated` while the gateway does not answer. One that `showsField` has its field beside its name.
  * @typedef {{
  *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, gapMax: number, stale: boolean,
- *   alarm: string | null, note: string, isOutdated?: boolean, showsField?: boolean,
+ *   alarm: string | null, note: string, isOutdated?: boolean, showsField?: boolean, incomplete?: boolean,
  * }} Face
  */
 
@@ -80,10 +80,11 @@ function smallLine(line, isCounter) {
 }
 
 /** The classes of a tile, and the words that say the same. @param {Face} face */
-function condition({ alarm, note, stale, isOutdated }) {
+function condition({ alarm, note, stale, isOutdated, incomplete }) {
   if (isOutdated) return { classes: "warn stale", text: alarm ? "Was in alarm" : "Last known" };
   if (alarm === "raised") return { classes: stale ? "bad stale" : "bad", text: `${stale ? "Alarm, stale" : "Alarm"}${note}` };
   if (alarm) return { classes: "warn stale", text: `Silent${note}` };
+  if (incomplete) return { classes: stale ? "warn stale" : "warn", text: stale ? "Stale, incomplete" : "Incomplete" };
   return stale ? { classes: "warn stale", text: "Stale" } : { classes: "", text: "" };
 }
 

@@ -71,10 +71,10 @@ function draw() {
   const area = byId("wall-tiles");
   const columns = columnsFor(each, area);
   area.style.cssText = `--columns: ${columns}; --rows: ${Math.ceil(each / columns) || 1}`;
-  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, stale, stale_after_ms: staleMs, alarm, acknowledged }) => {
+  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, stale, stale_after_ms: staleMs, alarm, acknowledged, incomplete }) => {
     const showsField = tiles.some(other => other.name === name && other.main?.field !== main?.field);
     const note = acknowledged ? ", seen" : "";
-    return tileElement({ name, main, line, gapMax: staleMs / (wall?.line_step_ms ?? 1), stale, alarm, note, isOutdated, showsField });
+    return tileElement({ name, main, line, gapMax: staleMs / (wall?.line_step_ms ?? 1), stale, alarm, note, isOutdated, showsField, incomplete });
   }));
 }
 

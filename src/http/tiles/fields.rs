@@ -211,6 +211,7 @@ pub fn tile(
         alarm,
         line: recent.line(wanted, now_ms),
         earlier: earlier.collect(),
+        incomplete: recent.is_incomplete(wanted),
     }
 }
 
@@ -228,6 +229,7 @@ pub fn wall_tile(wanted: &Wanted, recent: &Recent, alarm: Option<TileAlarm>, now
         acknowledged: alarm.as_ref().is_some_and(|alarm| alarm.acknowledged_by.is_some()),
         alarm: alarm.map(|alarm| alarm.state),
         line: recent.line(wanted, now_ms),
+        incomplete: recent.is_incomplete(wanted),
     }
 }
 

@@ -10,8 +10,8 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_series::captions::field_key;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{
-    Aggregate, Allowed, FieldRef, Function, LastFields, Member, Origin, Query, QueryError, Scan, Source,
-    Value, sparkplug,
+    Aggregate, Allowed, FieldRef, Function, Gaps, LastFields, Member, Origin, Query, QueryError, Scan,
+    Source, Value, sparkplug,
 };
 
 use super::fields::{chosen_value, counter_keys, ranked_keys};
@@ -71,6 +71,8 @@ pub struct Recent {
     birth_ms: Option<i64>,
     pub(super) birth_units: BTreeMap<String, String>,
     lines: Vec<Line>,
+    /// The end of the latest gap that was met in the search for its values.
+    gap_end_ms: Option<i64>,
 }
 
 /// Of what a line is made.
@@ -90,6 +92,7 @@ struct Line {
     read_at: Mono,
     /// Later readings are expected from this time on.
     open_from_ms: i64,
+    has_gap: bool,
 }
 
 impl Recent {
@@ -148,6 +151,14 @@ impl Recent {
         Some((0..LINE_POINTS).map(|at| *line.points.get(at.saturating_add(passed))?).collect())
     }
 
+    /// Whether readings are missing within its line, or after the value that it shows.
+    pub(super) fn is_incomplete(&self, wanted: &Wanted) -> bool {
+        let is_after_value = |end_ms| chosen_value(wanted, self).is_none_or(|value| value.time_ms < end_ms);
+        let is_shown = |line: &Line| self.line_source(wanted).is_some_and(|source| source == line.source);
+        self.gap_end_ms.is_some_and(is_after_value)
+            || self.lines.iter().any(|line| line.has_gap && is_shown(line))
+    }
+
     fn read_values(
         &mut self,
         scan: &mut Scan<'_>,
@@ -188,6 +199,7 @@ impl Recent {
     fn read_line(
         &mut self,
         scan: &mut Scan<'_>,
+        gaps: &Gaps,
         members: &[&Member],
         source: LineSource,
         now: Now,
@@ -195,9 +207,10 @@ impl Recent {
         let now_ms = now.wall.0.cast_signed();
         let start_ms = line_start_ms(now_ms);
         let before = self.lines.extract_if(.., |line| line.source == source).next();
-        let (mut points, since_ms) = match before.filter(|before| before.start_ms == start_ms) {
-            Some(Line { points, open_from_ms, .. }) => (points, open_from_ms.max(start_ms)),
-            None => (vec![None; LINE_POINTS], start_ms),
+        gaps.clear();
+        let (mut points, since_ms, had_gap) = match before.filter(|before| before.start_ms == start_ms) {
+            Some(Line { points, open_from_ms, has_gap, .. }) => (points, open_from_ms.max(start_ms), has_gap),
+            None => (vec![None; LINE_POINTS], start_ms, false),
         };
         let since = Some(since_ms - since_ms.rem_euclid(LINE_STEP_MS));
         let span =
@@ -230,7 +243,8 @@ impl Recent {
             })?;
         }
         let open_from_ms = self.fields.newest_ms.unwrap_or(start_ms).min(now_ms);
-        self.lines.insert(0, Line { source, start_ms, points, read_at: now.mono, open_from_ms });
+        let has_gap = had_gap || !gaps.is_empty();
+        self.lines.insert(0, Line { source, start_ms, points, read_at: now.mono, open_from_ms, has_gap });
         self.lines.truncate(LINES_MAX);
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is a count")]
         Ok(readings as u64)
@@ -257,6 +271,8 @@ pub fn refresh(
         .flat_map(|one| one.line_origins.iter().chain([&one.entry.origin]).chain(&one.entry.birth));
     let query =
         Query { all_collections: true, origins: Some(origins.cloned().collect_tree()), ..Query::default() };
+    let gaps = Gaps::default();
+    let source = &mut gaps.watch(source);
     let snapshot = source.snapshot(&query)?.ok_or(QueryError::Gone)?;
     let members: BTreeMap<(&str, &Origin), &Member> = snapshot
         .members()
@@ -270,7 +286,9 @@ pub fn refresh(
         let recent = known.entry(one.entry.id.clone()).or_default();
         if !recent.has_current_values(one, now) {
             let own_and_birth = [member_of(&one.entry.origin), one.entry.birth.as_ref().and_then(member_of)];
+            gaps.clear();
             recent.read_values(&mut scan, own_and_birth, one, now.wall.0.cast_signed())?;
+            recent.gap_end_ms = gaps.list().iter().map(|gap| gap.times.1).chain(recent.gap_end_ms).max();
             recent.order = ranked_keys(&one.entry, recent);
             recent.counter_keys = counter_keys(recent);
             recent.ordered_for = one.entry.caption.main().map(str::to_owned);
@@ -278,7 +296,7 @@ pub fn refresh(
         }
         if let Some(line) = recent.due_line(one, now).filter(|_| line_readings < LINE_READINGS_MAX) {
             let members: Vec<&Member> = one.line_origins.iter().filter_map(member_of).collect();
-            line_readings += recent.read_line(&mut scan, &members, line, now)?;
+            line_readings += recent.read_line(&mut scan, &gaps, &members, line, now)?;
         }
     }
     Ok(())

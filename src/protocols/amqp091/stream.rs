@@ -79,6 +79,7 @@ impl Channel {
         context
             .streams
             .open_reader(context.broker, context.now, transport.peer.id, name, start, selector)
+            .inspect(|queue| context.streams.set_user(*queue, transport.peer.account().username))
             .map_err(|refused| Fault::precondition(refused.to_string()))
     }
 }

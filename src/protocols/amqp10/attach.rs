@@ -304,6 +304,7 @@ impl Attachment<'_, '_> {
         let opened = context.streams.open_reader(context.broker, context.now, peer.id, name, start, selector);
         let queue =
             opened.map_err(|refused| Fault::new(condition::RESOURCE_LIMIT_EXCEEDED, refused.to_string()))?;
+        context.streams.set_user(queue, peer.account().username);
         Ok((queue, in_force))
     }
 

@@ -211,6 +211,13 @@ impl Streams {
         Ok(queue)
     }
 
+    /// Names the user who consumes from a reader's queue.
+    pub(crate) fn set_user(&mut self, queue: QueueIndex, user: Option<&str>) {
+        if let Some(reader) = self.by_queue.get(&queue).and_then(|id| self.readers.get_mut(id)) {
+            reader.user = user.map(Box::from);
+        }
+    }
+
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.readers.is_empty()

@@ -16,7 +16,7 @@ const RECORD_OVERHEAD_BYTES: u64 = 640;
 /// The functions that know how protocols encode a message's properties.
 #[derive(Clone, Copy, Debug)]
 pub struct MessageForms {
-    /// A reading as a message. The flag says that retention has removed readings before it.
+    /// A reading as a message. The flag says that readings before it are gone.
     pub of_reading: fn(StreamReading, bool) -> Message,
     /// A message of a declared stream with its offset, and with the same flag.
     pub with_offset: fn(&Message, u64, bool) -> Message,

@@ -2,7 +2,7 @@
 
 use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, QueueIndex};
+use gatewayd_broker::{Broker, QueueIndex, may_receive};
 use gatewayd_series::{StreamPage, StreamStart};
 
 use super::ReaderId;
@@ -25,6 +25,8 @@ pub(super) struct Reader {
     pub has_caught_up: bool,
     /// Records before its next one are gone.
     pub follows_gap: bool,
+    /// The user of its client.
+    pub user: Option<Box<str>>,
     /// The charge of the message for which its queue had no room.
     pub refused_bytes: Option<u64>,
     pub state: State,
@@ -64,6 +66,7 @@ impl Reader {
             since_ms: None,
             has_caught_up: false,
             follows_gap: false,
+            user: None,
             refused_bytes: None,
             state: State::Turn,
         }
@@ -85,7 +88,9 @@ impl Reader {
         if is_wanted && let Some(queue) = self.queue {
             let held = record.message(broker, forms, self.follows_gap);
             if broker.enqueue_held(*now, queue, &held) {
-                self.follows_gap = false;
+                // The mark of a gap must not vanish with a message that the access rules withhold.
+                self.follows_gap =
+                    self.follows_gap && !may_receive(broker, self.user.as_deref(), &held.message);
             } else if held.message.address.len() <= SHARED_ADDRESS_BYTES_MAX {
                 // A longer topic is no routing key: the broker counts such a message, and it is passed over.
                 self.start = StreamStart::Offset(record.offset);

@@ -7,20 +7,30 @@ use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
 use gatewayd_series::{Member, Origin, Query, QueryError, Scan, Source, Value, members};
 
 use super::job::{COUNT, Summary, SummaryJob};
+use super::windows::Windows;
 use crate::step::Output;
 
-/// The windows that a replay has summarised: for each series of summaries, ascending spans that do not touch.
+/// The windows that a replay has dealt with, for each series of summaries.
 #[derive(Debug, Default)]
-pub(crate) struct Summarised(BTreeMap<Origin, Vec<Range<i64>>>);
+pub(crate) struct Summarised {
+    /// The windows that it has summarised, as ascending spans that do not touch.
+    made: BTreeMap<Origin, Vec<Range<i64>>>,
+    /// The spans that lack readings. Their kept summaries are all that is left of those.
+    withheld: BTreeMap<Origin, Vec<Range<i64>>>,
+}
 
 impl Summarised {
     pub fn add(&mut self, Summary { origin, end_ms, output }: &Summary) {
         let spans =
-            self.0.entry(Origin { topic: output.topic.clone(), tags: origin.tags.clone() }).or_default();
+            self.made.entry(Origin { topic: output.topic.clone(), tags: origin.tags.clone() }).or_default();
         match spans.last_mut().filter(|last| last.end == output.time_ms) {
             Some(last) => last.end = *end_ms,
             None => spans.push(output.time_ms..*end_ms),
         }
+    }
+
+    pub fn withhold(&mut self, (origin, spans): (Origin, Vec<Range<i64>>)) {
+        self.withheld.entry(origin).or_default().extend(spans);
     }
 
     /// Calls `each` with an empty summary for each kept one that the replay has not made again, until that
@@ -37,7 +47,8 @@ impl Summarised {
             Query { collection: job.plan.name.as_str().into(), until: Some(until_ms), ..Query::default() };
         let Some(snapshot) = source.snapshot(&query)? else { return Ok(()) };
         let mut scan = Scan::new(&snapshot, source);
-        let spans_of = |member: &Member| self.0.get_key_value(member.origin()?);
+        let windows = Windows::of(&job.plan);
+        let spans_of = |member: &Member| self.made.get_key_value(member.origin()?);
         for (member, (origin, spans)) in
             snapshot.members().iter().filter_map(|one| Some((one, spans_of(one)?)))
         {
@@ -46,6 +57,11 @@ impl Summarised {
             scan.readings(&[member], &query, &mut |item| {
                 let next = spans.get(spans.partition_point(|span| span.end <= item.time));
                 if next.is_some_and(|span| span.contains(&item.time)) {
+                    return true;
+                }
+                let window = windows.containing(item.time);
+                let mut withheld = self.withheld.get(origin).into_iter().flatten();
+                if withheld.any(|span| span.start < window.end && window.start < span.end) {
                     return true;
                 }
                 let kept = str::from_utf8(item.payload).ok().and_then(members).into_iter().flatten();

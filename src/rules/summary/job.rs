@@ -10,8 +10,8 @@ use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
 use gatewayd_documents::json::Object;
 use gatewayd_series::{
-    Aggregate, FieldRef, FieldType, Function, Member, Origin, Path, Query, QueryError, Scan, Source, Value,
-    field_types,
+    Aggregate, FieldRef, FieldType, Function, Gaps, Member, Origin, Path, Query, QueryError, Scan, SeriesGap,
+    Source, Value, field_types,
 };
 
 use super::windows::Windows;
@@ -72,6 +72,8 @@ pub struct SummaryPage {
     /// No summary of the job's scope follows these.
     pub(crate) is_last: bool,
     pub(crate) fault: Option<String>,
+    /// For series of summaries, the spans that get none because readings are missing.
+    pub(crate) withheld: Vec<(Origin, Vec<Range<i64>>)>,
 }
 
 /// A query that a rule asks its driver to run, on any thread.
@@ -93,6 +95,8 @@ impl SummaryJob {
     /// # Errors
     /// The collection cannot be read.
     pub fn run(&self, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
+        let gaps = Gaps::default();
+        let source = &mut gaps.watch(source);
         let settings = &self.plan.settings;
         let windows = Windows::of(&self.plan);
         let mut query = Query {
@@ -140,7 +144,7 @@ impl SummaryJob {
                 done_ms = self.end_of(&mut scan, member, &mut query, windows.containing(span.end - 1))?;
                 query.since = Some(since_ms);
                 query.until = Some(done_ms);
-                self.summarise(&mut scan, (origin, member), &mut query, &mut page)?;
+                self.summarise(&mut scan, &gaps, (origin, member), &mut query, &mut page)?;
                 if page.summaries.len() >= SUMMARIES_MAX {
                     return Ok(page);
                 }
@@ -190,10 +194,12 @@ impl SummaryJob {
         Ok(end_ms)
     }
 
-    /// Adds the summaries of one series within the query's span, until the page is full.
+    /// Adds the summaries of one series within the query's span, until the page is full. A window with a gap gets
+    /// none, because a summary of its rest would be wrong and might replace a right one.
     fn summarise(
         &self,
         scan: &mut Scan<'_>,
+        gaps: &Gaps,
         (origin, member): (&Origin, &Member),
         query: &mut Query,
         page: &mut SummaryPage,
@@ -205,6 +211,8 @@ impl SummaryJob {
                 return Ok(());
             }
         };
+        gaps.clear();
+
         // A rewritten point may have left its window without a reading that meets `where`. Looking at all readings
         // finds such windows, and the numbers that their summaries had.
         let may_be_emptied =
@@ -213,7 +221,7 @@ impl SummaryJob {
             (may_be_emptied && query.condition.is_some()).then(|| Query { condition: None, ..query.clone() });
         let fields = &self.plan.settings.fields;
         let named: Vec<(String, Aggregate)> = if fields.is_empty() {
-            default_fields(&self.numbers(scan, member, unfiltered.as_ref().unwrap_or(query), page)?)
+            default_fields(&self.numbers(scan, gaps, member, unfiltered.as_ref().unwrap_or(query), page)?)
         } else {
             fields
                 .iter()
@@ -232,17 +240,41 @@ impl SummaryJob {
             let values: Vec<Value> = query.aggregates.iter().map(nothing).collect();
             scan.buckets(&[member], &Query { aggregates: vec![count], ..unfiltered }, &mut |bucket| {
                 let time_ms = bucket.start.unwrap_or_default();
-                payloads.insert(time_ms, self.payload(origin, time_ms, &names, &values, true));
+                if !gaps.overlaps(&windows.containing(time_ms)) {
+                    payloads.insert(time_ms, self.payload(origin, time_ms, &names, &values, true));
+                }
                 payloads.len() < room
             })?;
         }
+
         let mut found = 0;
+        let mut previous_ms = i64::MIN;
+        let mut withheld = Vec::new();
         scan.buckets(&[member], query, &mut |bucket| {
             let time_ms = bucket.start.unwrap_or_default();
+            let window = windows.containing(time_ms);
+            // An increase begins at the last reading of an earlier window, which may be among the missing ones.
+            let read_from_ms = if windows.look_back { previous_ms } else { time_ms };
+            previous_ms = time_ms;
+            if gaps.overlaps(&(read_from_ms..window.end)) {
+                payloads.remove(&time_ms);
+                withheld.extend((!gaps.overlaps(&window)).then_some(window));
+                return true;
+            }
             payloads.insert(time_ms, self.payload(origin, time_ms, &names, bucket.values, may_be_emptied));
             found += 1;
             found < room
         })?;
+        if !gaps.is_empty() {
+            // Every viewer sees a fault, so it names no series.
+            page.fault = Some(
+                "a window that lacks readings is neither summarised nor revised: see gatewayd losses ls"
+                    .to_owned(),
+            );
+            withheld.extend(gaps.list().iter().map(SeriesGap::span));
+            page.withheld.push((Origin { topic: topic.clone(), tags: origin.tags.clone() }, withheld));
+        }
+
         page.summaries.extend(payloads.into_iter().take(room).map(|(time_ms, payload)| Summary {
             origin: origin.clone(),
             end_ms: windows.containing(time_ms).end,
@@ -255,20 +287,23 @@ impl SummaryJob {
     fn numbers(
         &self,
         scan: &mut Scan<'_>,
+        gaps: &Gaps,
         member: &Member,
         query: &Query,
         page: &mut SummaryPage,
     ) -> Result<BTreeSet<String>, QueryError> {
         let windows = Windows::of(&self.plan);
         let mut windows_left = SUMMARIES_MAX - page.summaries.len();
-        let mut window_end_ms = i64::MIN;
+        let mut window = i64::MIN..i64::MIN;
         let mut numbers = BTreeSet::new();
         let mut previous = Vec::new();
         scan.readings(&[member], query, &mut |item| {
-            if item.time >= window_end_ms {
+            if item.time >= window.end {
+                // A window with a gap takes no room.
+                windows_left += usize::from(gaps.overlaps(&window));
                 let Some(left) = windows_left.checked_sub(1) else { return false };
                 windows_left = left;
-                window_end_ms = windows.containing(item.time).end;
+                window = windows.containing(item.time);
             }
             if !differs_only_in_values(item.payload, &previous) {
                 item.payload.clone_into(&mut previous);

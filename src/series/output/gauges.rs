@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::query::gaps::Gaps;
 use crate::query::{Query, QueryError, Scan, Source};
 use crate::terms::fields::{FieldType, each_field};
 use crate::terms::reading::Item;
@@ -15,6 +16,8 @@ const BYTES_MAX: usize = 4 << 20;
 /// # Errors
 /// See [`QueryError`].
 pub fn gauges(query: &Query, source: &mut dyn Source) -> Result<String, QueryError> {
+    let gaps = Gaps::default();
+    let source = &mut gaps.watch(source);
     let snapshot =
         source.snapshot(query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
     let mut scan = Scan::new(&snapshot, source);
@@ -46,6 +49,13 @@ pub fn gauges(query: &Query, source: &mut dyn Source) -> Result<String, QueryErr
         })?;
         // The two texts are joined into a third at the end.
         charge.set(2 * (values.len() + times.len()))?;
+    }
+    if !gaps.is_empty() {
+        times += &head(
+            "gatewayd_reading_incomplete",
+            "Present when the newest reading of a series may be missing.",
+        );
+        times += "gatewayd_reading_incomplete 1\n";
     }
     let cut = head("gatewayd_reading_truncated", "1 when a bound has left readings out.");
     Ok(format!("{values}{times}{cut}gatewayd_reading_truncated {}\n", u8::from(is_cut)))

@@ -181,6 +181,9 @@ impl<'q> Buckets<'q> {
         let origin = member.origin()?;
         let passes = query.condition.as_ref().is_none_or(|condition| condition.decide(origin) == Some(true));
         let row = member.newest().filter(|row| passes && self.span.contains(&row.exact_time()))?;
+        if member.gaps.iter().any(|gap| gap.times.1 >= row.time) {
+            return None;
+        }
         let value = |field_ref: &FieldRef| {
             let (path, field) =
                 field_ref.paths().iter().find_map(|path| Some((path, within(&row.payload, path)?)))?;
@@ -211,7 +214,9 @@ impl<'q> Buckets<'q> {
             self.add_values(batch, from..from + step);
             if !self.counters.is_empty() {
                 let entry = self.entries.get_mut(batch.group(from)).expect("its values were just added");
-                self.counters.add(context, member, batch, from..from + step, &mut entry.cells)?;
+                context.ignoring_gaps(|context| {
+                    self.counters.add(context, member, batch, from..from + step, &mut entry.cells)
+                })?;
             }
             if !self.held.is_empty() {
                 let entry = self.entries.get_mut(batch.group(from)).expect("its values were just added");

@@ -180,6 +180,9 @@ impl Cursor<'_> {
         projection: Projection<'_>,
         share_bytes: usize,
     ) -> Result<(), QueryError> {
+        if self.walk.pass_gap(context) {
+            return Ok(());
+        }
         let Some((chunk, rows)) = self.walk.peek(context, &|skeleton| projection.slots(skeleton))? else {
             return Ok(());
         };

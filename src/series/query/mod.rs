@@ -10,6 +10,7 @@ pub(crate) mod buckets;
 pub mod condition;
 pub(crate) mod counter;
 pub(crate) mod default_field;
+pub(crate) mod gaps;
 mod held;
 pub(crate) mod last_fields;
 pub(crate) mod memory;
@@ -236,7 +237,7 @@ pub struct Report {
     pub readings: u64,
     /// How often a chunk was decoded.
     pub chunks: u64,
-    /// Chunks that do not verify and were left out.
+    /// Runs of chunks that are damaged and were left out.
     pub damaged: u64,
 }
 

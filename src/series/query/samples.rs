@@ -32,10 +32,14 @@ impl Scan<'_> {
         let mut payload = Vec::new();
         let mut runs = 0;
         let mut readings = 0;
-        while runs < SAMPLED_RUNS_MAX
-            && readings < SAMPLED_READINGS
-            && let Some((chunk, rows)) = walk.peek(&mut self.0, &Slots::all)?
-        {
+        while runs < SAMPLED_RUNS_MAX && readings < SAMPLED_READINGS {
+            let Some((chunk, rows)) = walk.peek(&mut self.0, &Slots::all)? else {
+                // A sample is no part of the answer.
+                if self.0.ignoring_gaps(|context| walk.pass_gap(context)) {
+                    continue;
+                }
+                break;
+            };
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
             };

@@ -254,12 +254,19 @@ impl<'q> Counters<'q> {
         if self.since > ExactTime::MIN {
             let mut merge =
                 Merge::new(&[first.member], self.projection, Order::Newest, ExactTime::MIN..self.since);
-            merge.each_reading(context, |batch, row| {
-                for (history, field) in histories.iter_mut().zip(&self.fields) {
-                    history.add(batch.times[row], first.value(batch, row, *field));
-                }
-                !histories.iter().all(Neighbours::is_complete)
+            // The increase begins at the last value before the span, so a gap after that value counts.
+            let ignored_gaps = std::mem::replace(&mut context.ignores_gaps, false);
+            merge.drain_next(context, None, &mut |context, _, batch, mut rows| {
+                let wants_more = rows.all(|row| {
+                    for (history, field) in histories.iter_mut().zip(&self.fields) {
+                        history.add(batch.times[row], first.value(batch, row, *field));
+                    }
+                    !histories.iter().all(Neighbours::is_complete)
+                });
+                context.ignores_gaps = histories.iter().all(|history| history.time.is_some());
+                Ok(wants_more)
             })?;
+            context.ignores_gaps = ignored_gaps;
         }
         let replay = |(mut history, field): (Neighbours, &usize)| {
             history.drop_spike_at_end();

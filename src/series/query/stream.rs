@@ -1,14 +1,14 @@
 //! A collection as a stream: its readings in the order of their offsets, a page at a time.
 //!
 //! A reader keeps nothing but the next offset. Chunks and tails are read alike, so stored readings join new
-//! ones without a gap.
+//! ones without a gap. A page ends before readings that are missing, and the next says that it has skipped them.
 
 use std::ops::Range;
 
 use bytes::Bytes;
 
 use crate::encoding::slots::Slots;
-use crate::query::batch::Projection;
+use crate::query::batch::{Batch, Projection};
 use crate::query::merge::Merge;
 use crate::query::order::Order;
 use crate::query::snapshot::{Member, Snapshot};
@@ -60,7 +60,7 @@ impl SeriesStore {
         if takes_all && page.caught_up {
             self.keep_recent(&query.collection, end);
         }
-        Ok(StreamPage { skipped, ..page })
+        Ok(StreamPage { skipped: skipped || page.skipped, ..page })
     }
 
     /// As [`SeriesStore::read_stream`], with the nanoseconds after the millisecond of each reading.
@@ -71,10 +71,10 @@ impl SeriesStore {
     pub fn read_exact_stream(&mut self, query: &Query, start: StreamStart) -> Result<ExactPage, QueryError> {
         let (offsets, skipped) = self.offsets_from(query, start)?;
         let (page, fractions_ns) = self.page(query, offsets.start, offsets.end)?;
-        Ok((StreamPage { skipped, ..page }, fractions_ns))
+        Ok((StreamPage { skipped: skipped || page.skipped, ..page }, fractions_ns))
     }
 
-    /// The offsets from `start` to the end, and whether retention has removed any that were asked for.
+    /// The offsets from `start` to the end, and whether readings before them that were asked for are gone.
     fn offsets_from(&mut self, query: &Query, start: StreamStart) -> Result<(Range<u64>, bool), QueryError> {
         self.migrate()?;
         self.sync_ceiling(&query.collection)?;
@@ -84,7 +84,10 @@ impl SeriesStore {
             StreamStart::Next => None,
             StreamStart::Offset(offset) => Some(offset.min(end)),
             StreamStart::Last => self.stream_snapshot(query, 0)?.members.iter().filter_map(last_offset).max(),
-            StreamStart::Time(time) => self.offset_at(query, time)?,
+            StreamStart::Time(time) => {
+                let (from, skipped) = self.offset_at(query, time, end)?;
+                return Ok((from..end, skipped));
+            }
         };
         let removed = self.removed_end(&query.collection);
         let skipped = matches!(start, StreamStart::Offset(offset) if offset < removed);
@@ -95,19 +98,30 @@ impl SeriesStore {
         self.snapshot_from(query, from)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))
     }
 
-    fn offset_at(&self, query: &Query, time: i64) -> Result<Option<u64>, QueryError> {
+    /// The offset of the first reading from `time` on, or else `end`, and whether an earlier one may be missing.
+    fn offset_at(&self, query: &Query, time: i64, end: u64) -> Result<(u64, bool), QueryError> {
         let snapshot = self.stream_snapshot(query, 0)?;
         let mut source = self;
         let mut context = Context::new(&snapshot.file, &mut source);
-        let mut offsets = Vec::new();
+        let mut from = end;
+        let mut first_missing = u64::MAX;
         for member in &snapshot.members {
             let mut walk =
                 Walk::new(member, Order::Oldest, Order::Oldest.keys(ExactTime::span(time..i64::MAX)));
-            offsets.extend(
-                walk.peek(&mut context, &Slots::all)?.map(|(chunk, rows)| chunk.stamps.offsets[rows[0]]),
-            );
+            loop {
+                if let Some((chunk, rows)) = walk.peek(&mut context, &Slots::all)? {
+                    from = from.min(chunk.stamps.offsets[rows[0]]);
+                    break;
+                }
+                if !walk.pass_gap(&mut context) {
+                    break;
+                }
+            }
+            let gaps = snapshot.file.gaps_of(member.id, &member.series);
+            let later = gaps.iter().filter(|gap| gap.times.1 >= time);
+            first_missing = later.map(|gap| gap.offsets.0).fold(first_missing, u64::min);
         }
-        Ok(offsets.into_iter().min())
+        Ok((from, first_missing < from))
     }
 
     fn page(&self, query: &Query, from: u64, end: u64) -> Result<ExactPage, QueryError> {
@@ -127,7 +141,7 @@ impl SeriesStore {
             Order::Offset,
             ExactTime::span(from.cast_signed()..end.cast_signed()),
         );
-        merge.each_reading(&mut Context::new(&snapshot.file, &mut source), |batch, row| {
+        let mut take = |page: &mut StreamPage, batch: &Batch<'_>, row: usize| {
             let item = batch.item(row);
             let offset = batch.stamps.offsets[row];
             if seen == PAGE_READINGS_MAX
@@ -150,9 +164,30 @@ impl SeriesStore {
             }));
             fractions_ns.resize(page.readings.len(), batch.time(row).fraction_ns);
             true
-        })?;
+        };
+
+        let mut context = Context::new(&snapshot.file, &mut source);
+        while page.caught_up && merge.position().is_some() {
+            merge.drain_next(&mut context, None, &mut |context, _, batch, mut rows| {
+                Ok(goes_on_after_gap(&mut page, context) && rows.all(|row| take(&mut page, batch, row)))
+            })?;
+            goes_on_after_gap(&mut page, &mut context);
+        }
         Ok((page, fractions_ns))
     }
+}
+
+/// Marks an empty page if a gap was passed. A page with readings ends there instead, so that the mark goes to the
+/// reading that follows the gap.
+fn goes_on_after_gap(page: &mut StreamPage, context: &mut Context<'_>) -> bool {
+    let Some((offset, ..)) = context.first_gap.take() else { return true };
+    let Some(last) = page.readings.last() else {
+        page.skipped = true;
+        return true;
+    };
+    page.next = offset.cast_unsigned().max(last.offset + 1);
+    page.caught_up = false;
+    false
 }
 
 fn last_offset(member: &Member) -> Option<u64> {

@@ -35,6 +35,6 @@ pub struct StreamPage {
     pub next: u64,
     /// No reading follows yet.
     pub caught_up: bool,
-    /// Retention has removed readings at or after the offset that was asked for.
+    /// Readings at or after the start that was asked for are gone, through retention or damage.
     pub skipped: bool,
 }

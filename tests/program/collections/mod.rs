@@ -6,6 +6,7 @@ mod binary;
 mod csv;
 mod files;
 mod formats;
+mod gaps;
 
 mod imports;
 mod ingest;
