@@ -10,6 +10,8 @@ use gatewayd_config::Config;
 pub const PUBLIC: u32 = 0o644;
 pub const PRIVATE: u32 = 0o600;
 
+pub(crate) const SUDO_ADVICE: &str = "; use sudo, or name a configuration of your own with --config";
+
 /// A user and a group.
 pub type Owner = (u32, u32);
 
@@ -85,7 +87,7 @@ pub fn is_root() -> bool {
 
 pub fn refusal(path: &Path, action: &str, error: &io::Error) -> String {
     let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
-    let advice = if is_denied { "; use sudo, or name a configuration of your own with --config" } else { "" };
+    let advice = if is_denied && !is_root() { SUDO_ADVICE } else { "" };
     format!("{} cannot be {action}: {error}{advice}", path.display())
 }
 

@@ -4,12 +4,14 @@
 //! A timer runs the verb as root. A gateway that may read the CA's key renews by itself.
 
 use std::fmt;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use rustix::fs::{Access, access};
 
 use super::folder::{DAY_MS, EARLIEST, Folder, GATEWAY_DAYS, date, gateway_validity};
-use crate::files::{PUBLIC, write};
+use crate::files::{PUBLIC, SUDO_ADVICE, is_root, write};
+use crate::service::user_name;
 use crate::tls::Validity;
 use crate::tls::listed::Listed;
 use gatewayd_base::sort::CompactSort;
@@ -76,8 +78,48 @@ pub fn renew_if_permitted(file: &Path, now: Now) -> Result<Renewal, String> {
     folder.renew(now)
 }
 
+/// Why nobody can renew the certificate, and the cure.
+#[derive(Debug)]
+pub struct WrongOwner {
+    pub what: String,
+    pub advice: String,
+}
+
 impl Folder {
     pub fn renew(&self, now: Now) -> Result<Renewal, String> {
+        self.renew_if_due(now).map_err(|why| match self.wrong_owner() {
+            Some(WrongOwner { what, advice }) => {
+                format!("{}; {what}: {advice}", why.trim_end_matches(SUDO_ADVICE))
+            }
+            None => why,
+        })
+    }
+
+    /// Whether the owner of the files keeps both the timer and the gateway from renewing. The timer's unit is root
+    /// without capabilities, so it needs to own them, and the service's unit may not write to `/etc`.
+    pub fn wrong_owner(&self) -> Option<WrongOwner> {
+        let key = self.0.join("ca.key");
+        let has_timer = *self == Self::beside(None) && Path::new("/run/systemd/system").is_dir();
+        let renews_itself =
+            !is_root() && access(&key, Access::READ_OK).is_ok() && access(&self.0, Access::WRITE_OK).is_ok();
+        if !has_timer || renews_itself || matches!(key.try_exists(), Ok(false)) {
+            return None;
+        }
+
+        let mut owners =
+            [&key, &self.0].into_iter().filter_map(|path| Some((path, path.metadata().ok()?.uid())));
+        let (path, owner) = owners.find(|(_, owner)| *owner != 0)?;
+        Some(WrongOwner {
+            what: format!(
+                "the owner of {} is {} and not root, so gatewayd-renew.service cannot renew the certificate",
+                path.display(),
+                user_name(owner)
+            ),
+            advice: format!("run chown root {} {}", self.0.display(), key.display()),
+        })
+    }
+
+    fn renew_if_due(&self, now: Now) -> Result<Renewal, String> {
         let _lock = self.lock();
         let listed = self.certificates("server.pem")?;
         let mut issuers = self.certificates("ca.pem")?;

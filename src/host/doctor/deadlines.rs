@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::certificates::SOON_DAYS;
 use super::{Findings, Level};
+use crate::ca::folder::Folder;
 use crate::display::some_of;
 use crate::tls::listed::{Device, Listed};
 use gatewayd_base::sort::CompactSort;
@@ -35,6 +36,7 @@ pub(super) fn check(config: &Config, now: Now, files: &dyn ConfigSource, found: 
         if table.has_identity() && (is_served || is_dialed) && seen.insert(&table.cert) {
             let mut chain = Listed::read(&table.cert, files);
             if is_served {
+                review.check_renewal(&key("cert"), &table.cert);
                 // A listener's own certificates are those that issue no other, and the gateway watches them.
                 let all = chain.clone();
                 chain.retain(|one| all.iter().any(|other| other != one && other.names_as_issuer(one)));
@@ -95,6 +97,17 @@ impl Review<'_> {
                 format!("{key}: the ends of the devices' certificates are not watched: {error}"),
                 "let the gateway read the folder devices beside client_ca",
             )),
+        }
+    }
+
+    /// Checks that the certificate in `file` can be renewed, if it is the one that the site's CA renews.
+    fn check_renewal(&mut self, key: &str, file: &Path) {
+        let folder = Folder::beside(None);
+        if file == folder.0.join("server.pem")
+            && let Some(wrong) = folder.wrong_owner()
+        {
+            let what = format!("{key}: {}", wrong.what);
+            self.found.push_problem(ProblemKind::CertificateUnfit.about(key, what, &wrong.advice));
         }
     }
 

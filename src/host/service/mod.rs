@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use crate::named_files::named_by;
 use crate::settings::LoadedSettings;
 use gatewayd_base::sort::{CollectTree, CompactSort};
-use gatewayd_config::{ConfigSource, SiteConfig};
+use gatewayd_config::{ConfigSource, Files, SiteConfig};
 use unit::Unit;
 
 /// The user that the packaged unit names.
@@ -26,6 +26,12 @@ const CREDENTIALS: &str = "/run/credentials/gatewayd.service";
 const READ: u32 = 0o4;
 const WRITE: u32 = 0o2;
 const ENTER: u32 = 0o1;
+
+/// The name of a user of this machine, or else its number.
+pub(crate) fn user_name(user: u32) -> String {
+    let account = Account::find(&Files { state_path: PathBuf::new() }, &user.to_string(), &[]);
+    account.map_or_else(|| format!("user {user}"), |account| account.name)
+}
 
 /// A user with its groups.
 struct Account {
