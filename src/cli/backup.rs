@@ -1,24 +1,29 @@
 //! `backup`: fetches the archive from the running gateway, or makes it from the state folder of a stopped
-//! one.
+//! one. Damage does not end a backup: it holds what can be read, and says what it lacks.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, Read, Seek, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::progress::Progress;
 use crate::state_folder;
+use crate::state_view::StateView;
 use gatewayd_base::time::calendar;
 use gatewayd_config::Config;
-use gatewayd_host::backup::archive::{Ending, begin_archive};
+use gatewayd_host::backup::archive::{Ending, begin_archive, finish_archive};
+use gatewayd_host::backup::omissions::OmissionsTap;
 use gatewayd_host::backup::restore;
-use gatewayd_host::files::sync_parent;
+use gatewayd_host::client::pause;
+use gatewayd_host::files::{folder_of, sync_parent};
 use gatewayd_host::gateway_name::known_name;
 use gatewayd_host::settings::store_options;
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_series::copy as series;
-use gatewayd_store::shadow::Shadow;
+use gatewayd_store::backend::lock_for_reading;
+use gatewayd_store::copy::{Omissions, finish_copy};
 use gatewayd_store::{self as store, Disk, OpenError, Store, StoreError, StoreOptions};
 
 /// Asks the running gateway for its backup, and passes it on in pieces. Returns the status, and the body when
@@ -28,9 +33,26 @@ pub type Online<'a> = dyn FnMut(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::
 /// The bytes of one page of the copy.
 const COPY_PAGE_BYTES: usize = 1 << 20;
 
-/// Opening the stores writes repairs, which are kept in memory instead of in the folder. This bounds that
-/// memory.
-pub(super) const SHADOW_BYTES_MAX: usize = 96 << 20;
+/// A gateway ends its copy when the disk first fails, or when it has to repair a file. The next copy then works.
+const ATTEMPTS_MAX: u32 = 3;
+const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Why no archive was written. The message is printed.
+#[derive(Clone, Copy)]
+pub(super) enum NotWritten {
+    /// The running gateway has ended its copy early.
+    BrokeOff,
+    Failed(Exit),
+}
+
+impl NotWritten {
+    pub const fn exit(self) -> Exit {
+        match self {
+            Self::BrokeOff => Exit::Failed,
+            Self::Failed(exit) => exit,
+        }
+    }
+}
 
 /// Writes a backup to `file`, `-` being standard output. If no gateway answers, the state folder of `config`
 /// is read.
@@ -50,19 +72,22 @@ pub fn backup(
             return Ok(Exit::Failed);
         }
     };
-    let exit = write_archive(config, file, online, &mut destination, io.err)?;
-    if exit != Exit::Ok {
-        destination.discard();
-        return Ok(exit);
-    }
+    let written = destination.fill(|destination| write_archive(config, file, online, destination, io.err));
+    let omissions = match written? {
+        Ok(omissions) => omissions,
+        Err(exit) => {
+            destination.discard();
+            return Ok(exit);
+        }
+    };
     match destination.finish(|written| restore::check(written).map_err(|error| error.to_string())) {
         Ok(Some(contents)) => {
             let at = calendar::show(contents.ending.taken_at_ms);
-            writeln!(io.err, "{file}: everything that was kept at {at}, checked after it was written")?;
-            print_damage(&contents, io.err)?;
-            Ok(Exit::Ok)
+            let what = if omissions.count() == 0 { "was kept" } else { "could be read" };
+            writeln!(io.err, "{file}: everything that {what} at {at}, checked after it was written")?;
+            print_omissions(&omissions, io.err).map(|()| Exit::Ok)
         }
-        Ok(None) => Ok(Exit::Ok),
+        Ok(None) => print_omissions(&omissions, io.err).map(|()| Exit::Ok),
         Err(error) => {
             writeln!(io.err, "{file}: {error}")?;
             Ok(Exit::Failed)
@@ -71,13 +96,15 @@ pub fn backup(
 }
 
 /// Writes the archive of the running gateway, or else of the state folder of `config`. Messages call it `file`.
+/// Returns what it lacks.
 pub(super) fn write_archive(
     config: Option<&Config>,
     file: &str,
     online: &mut Online<'_>,
     destination: &mut dyn Write,
     err: &mut dyn Write,
-) -> io::Result<Exit> {
+) -> io::Result<Result<Omissions, NotWritten>> {
+    let mut destination = OmissionsTap::new(destination);
     let mut began = false;
     let mut failed = None;
     let progress = Progress::new("writing the backup", None);
@@ -90,7 +117,7 @@ pub(super) fn write_archive(
         })
     });
     drop(progress);
-    Ok(match answer {
+    let exit = match answer {
         _ if failed.is_some() => {
             writeln!(err, "{file}: {}", failed.map(|error| error.to_string()).unwrap_or_default())?;
             Exit::Failed
@@ -104,25 +131,34 @@ pub(super) fn write_archive(
         }
         Err(error) if began => {
             writeln!(err, "the backup broke off: {error}; the gateway's log says why")?;
-            Exit::Failed
+            return Ok(Err(NotWritten::BrokeOff));
         }
         Err(error) => match config {
-            Some(config) => offline(config, destination, file, err)?,
+            Some(config) => offline(config, &mut destination, file, err)?,
             None => {
                 writeln!(err, "no gateway answers: {error}")?;
                 Exit::Unreachable
             }
         },
-    })
+    };
+    Ok(if exit == Exit::Ok { Ok(destination.into_omissions()) } else { Err(NotWritten::Failed(exit)) })
 }
 
-/// Prints how many entries a backup lacks because they were damaged.
-pub(super) fn print_damage(contents: &restore::Contents, err: &mut dyn Write) -> io::Result<()> {
-    match contents.ending.state.damaged {
+/// Prints what a backup lacks because it was damaged.
+pub(super) fn print_omissions(omissions: &Omissions, err: &mut dyn Write) -> io::Result<()> {
+    if !omissions.findings.is_empty() {
+        writeln!(err, "warning: the backup is of a damaged state, and holds what could be read:")?;
+    }
+    for finding in &omissions.findings {
+        writeln!(err, "  {finding}")?;
+    }
+    match omissions.unlisted {
         0 => Ok(()),
-        count => {
+        // Earlier versions record only the count.
+        count if omissions.findings.is_empty() => {
             writeln!(err, "{count} entries did not verify and are not in it: see gatewayd storage verify")
         }
+        count => writeln!(err, "  and {count} more"),
     }
 }
 
@@ -145,7 +181,7 @@ fn offline(
             return Ok(Exit::Failed);
         }
     }
-    let disk: Arc<dyn Disk> = match store::FileDisk::for_maintenance(path) {
+    let disk: Arc<dyn Disk> = match lock_for_reading(path) {
         Ok(disk) => Arc::new(disk),
         Err(error @ store::FolderError::InUse { .. }) => {
             writeln!(err, "{error}, which does not answer on {}", config.control_socket().display())?;
@@ -156,12 +192,9 @@ fn offline(
             return Ok(Exit::Failed);
         }
     };
-    match copy(&disk, config, destination) {
+    let output_folder = (file != "-").then(|| folder_of(Path::new(file)));
+    match copy(&disk, config, output_folder, destination) {
         Ok(()) => Ok(Exit::Ok),
-        Err(CopyError::Open(error @ OpenError::Damaged { .. })) => {
-            writeln!(err, "{error}; see gatewayd storage verify and repair")?;
-            Ok(Exit::Failed)
-        }
         Err(CopyError::Open(error)) => {
             writeln!(err, "{error}")?;
             Ok(Exit::Failed)
@@ -189,13 +222,29 @@ impl From<StoreError> for CopyError {
     }
 }
 
-fn copy(disk: &Arc<dyn Disk>, config: &Config, destination: &mut dyn Write) -> Result<(), CopyError> {
+fn copy(
+    disk: &Arc<dyn Disk>,
+    config: &Config,
+    output_folder: Option<&Path>,
+    destination: &mut dyn Write,
+) -> Result<(), CopyError> {
     let newest = newest_change_ms(&config.storage.path);
     let disk = Progress::new("reading the state", None).of_disk(disk);
-    let shadow = Shadow::new(disk, SHADOW_BYTES_MAX).map_err(StoreError::from)?;
-    let shadow: Arc<dyn Disk> = Arc::new(shadow);
-    let options = StoreOptions { on_corrupt: store::OnCorrupt::Stop, ..store_options(config) };
+
+    // The view is repaired as a start would repair the folder, whatever `on_corrupt` says. The copy is of the result.
+    let StateView { disk: shadow, lost_files } =
+        StateView::new(disk, output_folder).map_err(StoreError::from)?;
+    let options = StoreOptions { on_corrupt: store::OnCorrupt::Quarantine, ..store_options(config) };
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(CopyError::Open)?;
+    let of_series = match gatewayd_series::repair(&shadow) {
+        // The messages are worth saving even so. The restored gateway notices that its readings are missing.
+        Err(StoreError::Corrupted(what)) => {
+            shadow.remove("series.redb").map_err(StoreError::from)?;
+            vec![format!("series.redb is left out with all readings: {what}")]
+        }
+        repaired => repaired?,
+    };
+
     let mut writer =
         begin_archive(destination, newest, known_name(config).as_deref()).map_err(CopyError::Write)?;
     let damaged = series::for_each(&shadow, COPY_PAGE_BYTES, &mut |entries| {
@@ -209,11 +258,15 @@ fn copy(disk: &Arc<dyn Disk>, config: &Config, destination: &mut dyn Write) -> R
             break;
         }
     }
-    let (entries, mut state) = store.copy_last()?;
+    let (entries, state, mut omissions) = finish_copy(&mut store)?;
     writer.store(&entries).map_err(CopyError::Write)?;
-    state.damaged += damaged.len() as u64;
+
     let ending = Ending { state, clean: found.clean, taken_at_ms: newest };
-    writer.finish(&ending).map(drop).map_err(CopyError::Write)
+    omissions.add(lost_files);
+    omissions.add_recovery(found);
+    omissions.add(of_series);
+    omissions.add(damaged.iter().map(|key| series::damage_message(key)));
+    finish_archive(writer, &ending, &omissions).map(drop).map_err(CopyError::Write)
 }
 
 /// The time at which any file of the folder was last written.
@@ -248,6 +301,22 @@ impl<'o> Destination<'o> {
         let opened =
             OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&temporary)?;
         Ok(Self::File { file: opened, temporary, path })
+    }
+
+    /// Has `write` write the content. If the gateway breaks its copy off, a file is begun anew.
+    pub fn fill(
+        &mut self,
+        mut write: impl FnMut(&mut Self) -> io::Result<Result<Omissions, NotWritten>>,
+    ) -> io::Result<Result<Omissions, Exit>> {
+        let mut written = write(self)?;
+        for _ in 1..ATTEMPTS_MAX {
+            let (Err(NotWritten::BrokeOff), Self::File { file, .. }) = (&written, &mut *self) else { break };
+            file.set_len(0)?;
+            file.rewind()?;
+            pause(ATTEMPT_PAUSE);
+            written = write(self)?;
+        }
+        Ok(written.map_err(NotWritten::exit))
     }
 
     /// Syncs the file, has `check` read it back as a whole, and gives it its name.

@@ -16,6 +16,32 @@ use gatewayd_host::admin::acl_test::AclTest;
 use gatewayd_host::admin::ingest_test::IngestTest;
 use gatewayd_host::admin::user::UserCommand;
 
+/// Any command line. [`Command`] is part of the frozen library and gets no further variant, so later ones stand here.
+#[derive(Debug)]
+pub(crate) enum AnyCommand {
+    Released(Box<Command>),
+    /// This machine takes back the state that it has handed over.
+    CancelTransfer {
+        config: Option<PathBuf>,
+    },
+}
+
+impl From<Command> for AnyCommand {
+    fn from(command: Command) -> Self {
+        Self::Released(Box::new(command))
+    }
+}
+
+impl AnyCommand {
+    pub fn prints_json(&self) -> bool {
+        matches!(self, Self::Released(command) if command.prints_json())
+    }
+
+    pub fn is_watched(&self) -> bool {
+        matches!(self, Self::Released(command) if command.is_watched())
+    }
+}
+
 /// What the command line asks for.
 #[doc(hidden)]
 #[derive(Debug)]

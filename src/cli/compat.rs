@@ -234,7 +234,15 @@ impl Request {
 
     pub(crate) fn to_api_request(&self) -> ApiRequest {
         let Self { method, target, show, watch, is_confirmed } = self.clone();
-        ApiRequest { method, target, layout: show.layout(), watch, is_confirmed, zone: None }
+        ApiRequest {
+            is_export: false,
+            method,
+            target,
+            layout: show.layout(),
+            watch,
+            is_confirmed,
+            zone: None,
+        }
     }
 }
 

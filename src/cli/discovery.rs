@@ -8,6 +8,7 @@ use crate::target::Target;
 use gatewayd_config::{Config, state_paths_despite_mistakes};
 use gatewayd_host::client::Client;
 use gatewayd_host::terminal::Io;
+use gatewayd_host::transfer_hold;
 
 /// What a subcommand does when the configuration does not load.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,6 +29,14 @@ pub(crate) fn local_target(
     io: &mut Io<'_>,
 ) -> io::Result<Option<Target>> {
     let mut loaded = Config::load(named, io.files);
+    let hold = match &loaded {
+        Ok(config) => transfer_hold::reason(named, &config.storage.path),
+        Err(_) => transfer_hold::unfinished_unpack(named),
+    };
+    if let Some(why) = hold {
+        writeln!(io.err, "note: {why}")?;
+    }
+
     match (&loaded, on_invalid) {
         (Err(_), OnInvalidConfig::AskIfRunning) => {
             let socket = control_socket(named, &usual_config(named, None, io), io)?;

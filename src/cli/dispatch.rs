@@ -5,8 +5,9 @@ use std::io;
 use std::path::Path;
 
 use crate::backup::backup;
-use crate::command::Command;
+use crate::command::{AnyCommand, Command};
 use crate::discovery::OnInvalidConfig::{AskIfRunning, Fail, FailUnchanged, UseDefaults};
+use crate::export::export;
 use crate::import::mosquitto_db::import_mosquitto_db;
 use crate::import::{import_mosquitto, import_rabbitmq};
 use crate::job::Job;
@@ -27,10 +28,26 @@ const NEEDS_STOP: &str = "this verb needs a stopped gateway: run it on that mach
 const NEEDS_KEYS: &str = "this verb needs the gateway's private keys: run it on that machine, without --url";
 
 /// The job for a command line. Nothing runs yet.
+pub(crate) fn any_job(command: &AnyCommand) -> Job<'_> {
+    match command {
+        AnyCommand::Released(command) => job(command),
+        AnyCommand::CancelTransfer { config } => {
+            Job::local(|io| transfer::cancel(config.as_deref(), io)).no_url(NEEDS_STOP)
+        }
+    }
+}
+
+/// The job for a command of the frozen library.
 pub(crate) fn job(command: &Command) -> Job<'_> {
     match command {
         Command::Run { config } => {
             Job::daemon(config.as_deref()).no_url("--url needs a verb, such as status")
+        }
+
+        Command::Ask { config, request } if request.is_export => {
+            Job::gateway(config.as_deref(), AskIfRunning, |target, io| {
+                export(target, config.as_deref(), request, io)
+            })
         }
 
         // Requests to a running gateway.

@@ -8,7 +8,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
 
 use crate::argument::{Argument, Kind};
-use crate::command::Command;
+use crate::command::{AnyCommand, Command};
 use crate::remote::Remote;
 use crate::verb::{Action, Given, Verb};
 use crate::verbs::VERBS;
@@ -18,6 +18,14 @@ use gatewayd_base::time::zone;
 /// What `args`, the program's name first, ask for, and of which gateways if not of this machine's.
 #[doc(hidden)]
 pub fn read_command(args: impl IntoIterator<Item = OsString>) -> (Command, Option<Remote>) {
+    match read_any_command(args) {
+        (AnyCommand::Released(command), remote) => (*command, remote),
+        (_, remote) => (Command::misuse("only the program gatewayd has this verb"), remote),
+    }
+}
+
+/// As [`read_command`], for all verbs.
+pub(crate) fn read_any_command(args: impl IntoIterator<Item = OsString>) -> (AnyCommand, Option<Remote>) {
     let args: Vec<OsString> = args.into_iter().collect();
     // The tree of all verbs would stay in the daemon's memory.
     let named = args.get(1).and_then(|word| VERBS.iter().find(|verb| *word == verb.name));
@@ -27,33 +35,35 @@ pub fn read_command(args: impl IntoIterator<Item = OsString>) -> (Command, Optio
         Err(error) => {
             let text = error.render().to_string();
             match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => (Command::Help(text), None),
-                _ => (Command::Usage(text), None),
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => (Command::Help(text).into(), None),
+                _ => (Command::Usage(text).into(), None),
             }
         }
     }
 }
 
 /// The command of the verb that follows. The parser lets only the program's name stand without one.
-fn read_verb(verbs: &'static [Verb], before: &ArgMatches, args: &[OsString]) -> Command {
+fn read_verb(verbs: &'static [Verb], before: &ArgMatches, args: &[OsString]) -> AnyCommand {
     let Some((name, matches)) = before.subcommand() else {
-        return Command::Run { config: before.get_one("config").cloned() };
+        return Command::Run { config: before.get_one("config").cloned() }.into();
     };
     let Some(verb) = verbs.iter().find(|verb| verb.name == name).sure("the parser is made of this table")
     else {
-        return Command::misuse(&format!("unknown verb {name}"));
+        return Command::misuse(&format!("unknown verb {name}")).into();
     };
     let given = Given { verb, matches };
     if let Some((option, next)) = given.option_without_value(args) {
         return Command::misuse(&format!(
             "{option} lacks its value; if that is {next}, write {option}={next}"
-        ));
+        ))
+        .into();
     }
     match verb.action {
         Action::Group(verbs) => read_verb(verbs, matches, args),
-        Action::Ask(layout) => given.ask(given.parameters(), layout),
-        Action::Read(read) if given.flag("json") => read(given).with_report(),
-        Action::Read(read) => read(given),
+        Action::Ask(layout) => given.ask(given.parameters(), layout).into(),
+        Action::Read(read) if given.flag("json") => read(given).with_report().into(),
+        Action::Read(read) => read(given).into(),
+        Action::ReadAny(read) => read(given),
     }
 }
 
@@ -189,8 +199,9 @@ mod tests {
             assert!(!help.contains("<TEXT>"), "{help}");
             for example in verb.examples {
                 assert!(help.contains(example) && example.contains(&name), "{name}: {example}");
-                if let (Command::Usage(why), _) =
-                    read_command(shell_words(example).into_iter().map(Into::into))
+                if let (AnyCommand::Released(command), _) =
+                    read_any_command(shell_words(example).into_iter().map(Into::into))
+                    && let Command::Usage(why) = *command
                 {
                     complaints.push(format!("{example}: {why}"));
                 }

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::command::Command;
+use crate::command::AnyCommand;
 use crate::discovery::local_target;
 use crate::job::{Job, Work};
-use crate::parser::read_command;
+use crate::parser::read_any_command;
 use crate::remote::Remote;
 use crate::target::Target;
 use crate::{demo, dispatch};
@@ -20,6 +20,7 @@ use gatewayd_host::admin::AdminTask;
 use gatewayd_host::client::pause;
 use gatewayd_host::settings::SettingsSource;
 use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::transfer_hold::unfinished_unpack;
 
 /// Between two screens of `status --watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,7 +28,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// Does what the arguments of this process ask for.
 #[must_use]
 pub fn main() -> ExitCode {
-    let (command, remote) = read_command(env::args_os());
+    let (command, remote) = read_any_command(env::args_os());
     let is_root = rustix::process::geteuid().is_root();
     let files = Files { state_path: default_state_path(is_root, &|name| env::var_os(name)) };
     let mut ask = |prompt: &str| rpassword::prompt_password(prompt);
@@ -39,7 +40,7 @@ pub fn main() -> ExitCode {
         files: &files,
     };
 
-    let job = dispatch::job(&command);
+    let job = dispatch::any_job(&command);
     let exit = match (&job.work, &remote) {
         (_, Some(remote)) => remotely(&command, &job, remote, &mut io),
         (Work::Daemon { config }, None) => return run(*config, &files, &mut io),
@@ -65,6 +66,11 @@ fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
         drop(writeln!(io.err, "gatewayd: {error}"));
         return Exit::Failed.into();
     }
+    // Settings that are half replaced may not load, and their errors would hide the cause.
+    if let Some(why) = unfinished_unpack(config) {
+        drop(writeln!(io.err, "gatewayd: {why}"));
+        return Exit::BadConfiguration.into();
+    }
     let source = SettingsSource { path: config.map(Path::to_owned), files: files.clone() };
     let Ok(Some(settings)) = io.loaded(source.read()) else { return Exit::BadConfiguration.into() };
     let journal_stream = env::var_os("JOURNAL_STREAM").and_then(|stream| stream.into_string().ok());
@@ -79,7 +85,7 @@ fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
 }
 
 /// Runs a job on the gateways of `--url`, one after the other. The exit status is the highest of theirs.
-fn remotely(command: &Command, job: &Job<'_>, remote: &Remote, io: &mut Io<'_>) -> io::Result<Exit> {
+fn remotely(command: &AnyCommand, job: &Job<'_>, remote: &Remote, io: &mut Io<'_>) -> io::Result<Exit> {
     // Passwords are asked for once, before any gateway is contacted.
     let prepared = targets(job, remote, io).and_then(|targets| {
         let request = job.admin_task().map(|task| task.to_request(io)).transpose()?;
@@ -126,7 +132,7 @@ fn targets(job: &Job<'_>, remote: &Remote, io: &mut Io<'_>) -> Result<Vec<Target
 
 /// Shows something once, or with `--watch` until it is interrupted or nobody reads.
 fn repeated(
-    command: &Command,
+    command: &AnyCommand,
     io: &mut Io<'_>,
     show: impl Fn(&mut Io<'_>) -> io::Result<Exit>,
 ) -> io::Result<Exit> {

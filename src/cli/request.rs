@@ -23,6 +23,8 @@ pub struct ApiRequest {
     pub(crate) watch: bool,
     /// `--yes`: a deletion is not asked about.
     pub(crate) is_confirmed: bool,
+    /// If the gateway is stopped, its state folder is read.
+    pub(crate) is_export: bool,
     /// `--zone`, unless it is a parameter of the route.
     pub(crate) zone: Option<TimeZone>,
 }
@@ -37,7 +39,15 @@ impl ApiRequest {
     ) -> Self {
         let route = Route::of(operation);
         let target = route.target(names, parameters);
-        Self { method: route.method, target, layout, watch: false, is_confirmed: false, zone: None }
+        Self {
+            method: route.method,
+            target,
+            layout,
+            watch: false,
+            is_confirmed: false,
+            is_export: false,
+            zone: None,
+        }
     }
 
     /// The request as the gateway will read it. `None` for one that it will refuse.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use rustix::fs::{Access, CWD, RenameFlags, access, renameat_with};
 use rustix::io::Errno;
 
-use crate::backup::print_damage;
+use crate::backup::print_omissions;
 use crate::progress::Progress;
 use crate::state_folder::{refused, state_in};
 use gatewayd_base::time::calendar;
@@ -26,6 +26,8 @@ use gatewayd_host::files::{folder_of, own_like, sync_parent};
 use gatewayd_host::gateway_name::known_name;
 use gatewayd_host::settings::store_options;
 use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::transfer_hold::Hold;
+use gatewayd_store::copy::Omissions;
 use gatewayd_store::{Disk, FileDisk, NAME_FILE, StoreError, exchange};
 
 /// The arguments of `restore`.
@@ -67,13 +69,13 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
         // The archive is checked before anything is changed. A pipe can be read only once, so it is
         // checked while it is restored.
         let checked = match open(file, io.input, "checking the backup").and_then(with_name) {
-            Ok((_, source)) => restore::check(source),
+            Ok((_, source)) => restore::check_with_omissions(source),
             Err(error) => Err(StoreError::from(error).into()),
         };
         match checked {
-            Ok(contents) if command.check => {
+            Ok((contents, omissions)) if command.check => {
                 writeln!(io.out, "{file}: {}", describe(&contents))?;
-                print_damage(&contents, io.err)?;
+                print_omissions(&omissions, io.err)?;
                 return Ok(Exit::Ok);
             }
             Ok(_) => {}
@@ -87,7 +89,7 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
             }
             Ok(Exit::Ok)
         }
-        Err(exit) => Ok(exit),
+        Err(_) => Ok(Exit::Failed),
     }
 }
 
@@ -114,27 +116,34 @@ fn note_on_name(of_backup: Option<&str>, config: &Config) -> Option<String> {
     })
 }
 
+/// How far a restore has come that failed.
+pub(super) enum NotRestored {
+    Unchanged,
+    /// The new state counts, but may not be all in place or on flash.
+    Unfinished,
+}
+
 /// Replaces the state of `config` by the backup in `source`, which messages call `file`. Returns the name of the
-/// gateway that the backup is of, or else prints why nothing was restored and returns the exit status.
+/// gateway that the backup is of, or else prints what went wrong.
 pub(super) fn replace_state(
     source: &str,
     file: &str,
     force: bool,
     config: &Config,
     io: &mut Io<'_>,
-) -> io::Result<Result<Option<String>, Exit>> {
+) -> io::Result<Result<Option<String>, NotRestored>> {
     let path = &config.storage.path;
     let existing = match state_in(path) {
         Ok(existing) => existing,
         Err(error) => {
             writeln!(io.err, "state folder {}: {error}", path.display())?;
-            return Ok(Err(Exit::Failed));
+            return Ok(Err(NotRestored::Unchanged));
         }
     };
     // The old folder's lock is kept until the end, so that no gateway starts meanwhile.
     let _lock = match existing.as_ref().map(|_| FileDisk::for_maintenance(path)).transpose() {
         Ok(old) => old,
-        Err(error) => return refused(&error, io).map(Err),
+        Err(error) => return refused(&error, io).map(|_| Err(NotRestored::Unchanged)),
     };
     let old_folder = match existing {
         None => OldFolder::Missing,
@@ -147,13 +156,17 @@ pub(super) fn replace_state(
             io.err,
             "{path} is not empty: --force sets it aside under another name, and deletes nothing"
         )?;
-        return Ok(Err(Exit::Failed));
+        return Ok(Err(NotRestored::Unchanged));
     }
     match put_in_place(source, config, old_folder, io.input) {
-        Ok(Restored { contents, name, aside }) => {
-            if let Err(error) = exchange::finish(path) {
+        Ok(Restored { contents, omissions, name, aside, synced }) => {
+            if let Err(error) = synced.and_then(|()| exchange::finish(path)) {
                 writeln!(io.err, "{}: {error}; the next start finishes the restore", path.display())?;
-                return Ok(Err(Exit::Failed));
+                return Ok(Err(NotRestored::Unfinished));
+            }
+            // The hold of a handover is about the old state. It is still here if the folder had to stay in place.
+            if let Err(why) = Hold::of_state(path).release() {
+                return writeln!(io.err, "{why}").map(|()| Err(NotRestored::Unfinished));
             }
             // An empty folder is not worth keeping.
             let aside = aside.filter(|aside| fs::remove_dir(aside).is_err());
@@ -161,10 +174,10 @@ pub(super) fn replace_state(
             if let Some(aside) = aside {
                 writeln!(io.out, "what was there before is in {}", aside.display())?;
             }
-            print_damage(&contents, io.err)?;
+            print_omissions(&omissions, io.err)?;
             Ok(Ok(name))
         }
-        Err(error) => failed(file, &error, io).map(Err),
+        Err(error) => failed(file, &error, io).map(|_| Err(NotRestored::Unchanged)),
     }
 }
 
@@ -198,10 +211,13 @@ fn failed(file: &str, error: &RestoreError, io: &mut Io<'_>) -> io::Result<Exit>
 /// What a restore has put in place.
 struct Restored {
     contents: Contents,
+    omissions: Omissions,
     /// The name of the gateway that the backup is of.
     name: Option<String>,
     /// Where the old state is, if there was any.
     aside: Option<PathBuf>,
+    /// Whether the rename has reached the flash. The new state counts even if not.
+    synced: io::Result<()>,
 }
 
 /// Makes the new folder and puts it in place.
@@ -220,7 +236,7 @@ fn put_in_place(
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let source = open(file, input, "restoring").and_then(with_name);
         let (name, source) = source.map_err(StoreError::from)?;
-        let contents = restore::restore(source, &disk, &bounds)?;
+        let (contents, omissions) = restore::restore_with_omissions(source, &disk, &bounds)?;
         let aside = if is_fixed {
             own_like(&fresh, path).and_then(|()| exchange::commit(path)).map(Some)
         } else {
@@ -229,10 +245,11 @@ fn put_in_place(
         let aside = aside.map_err(|error| {
             StoreError::Io(format!("{}: {error}{}", path.display(), advice_on_rename(&error)))
         })?;
-        Ok(Restored { contents, name, aside })
+        let synced = if is_fixed { Ok(()) } else { sync_parent(path) };
+        Ok(Restored { contents, omissions, name, aside, synced })
     })();
-    if made.is_err() {
-        // Nothing uses a folder of this name, so a failure to remove it does no harm.
+    if made.as_ref().map_or(true, |restored| restored.synced.is_ok()) {
+        // This is the unfinished folder, or an empty old one. Nothing uses it, so a failure to remove it does no harm.
         drop(fs::remove_dir_all(&fresh));
     }
     made
@@ -274,7 +291,7 @@ fn begin(path: &Path) -> io::Result<PathBuf> {
     Ok(fresh)
 }
 
-/// Puts the new folder in place with one rename. Returns where the old state is, if there was any.
+/// Puts the new folder in place with one rename, which the caller syncs. Returns where the old state is, if there was any.
 fn finish(path: &Path, fresh: &Path, old_folder: OldFolder) -> io::Result<Option<PathBuf>> {
     if old_folder != OldFolder::Missing {
         keep_name(path, fresh)?;
@@ -286,13 +303,10 @@ fn finish(path: &Path, fresh: &Path, old_folder: OldFolder) -> io::Result<Option
     File::open(fresh)?.sync_all()?;
     if old_folder == OldFolder::Missing {
         fs::rename(fresh, path)?;
-        sync_parent(path)?;
         return Ok(None);
     }
     if old_folder == OldFolder::Empty {
         renameat_with(CWD, fresh, CWD, path, RenameFlags::EXCHANGE)?;
-        sync_parent(path)?;
-        fs::remove_dir_all(fresh)?;
         return Ok(None);
     }
     // The new folder first takes the name under which the old state will be kept. The old state must never
@@ -304,7 +318,6 @@ fn finish(path: &Path, fresh: &Path, old_folder: OldFolder) -> io::Result<Option
         drop(fs::rename(&aside, fresh));
         return Err(error.into());
     }
-    sync_parent(path)?;
     Ok(Some(aside))
 }
 

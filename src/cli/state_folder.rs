@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use gatewayd_config::Config;
 use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::transfer_hold::HANDED_OVER;
 use gatewayd_store::{Disk, FILES, FileDisk, FolderError, NAME_FILE, exchange};
 
 /// Files in the folder that hold nothing of the gateway's state.
-const WITHOUT_STATE: [&str; 5] =
-    ["gateway.lock", NAME_FILE, "control.sock", "lost+found", exchange::UNFINISHED];
+const WITHOUT_STATE: [&str; 6] =
+    ["gateway.lock", NAME_FILE, "control.sock", "lost+found", exchange::UNFINISHED, HANDED_OVER];
 
 /// The names in a folder that hold state; `None` when there is no folder.
 pub(super) fn state_in(path: &Path) -> io::Result<Option<Vec<String>>> {
@@ -30,7 +31,11 @@ pub(super) fn state_in(path: &Path) -> io::Result<Option<Vec<String>>> {
 
 /// Locks the state folder of a stopped gateway. If it is empty or in use, prints why and returns the exit
 /// status.
-pub(super) fn take(config: &Config, io: &mut Io<'_>) -> io::Result<Result<Arc<dyn Disk>, Exit>> {
+pub(super) fn take(
+    config: &Config,
+    lock: fn(&Path) -> Result<FileDisk, FolderError>,
+    io: &mut Io<'_>,
+) -> io::Result<Result<Arc<dyn Disk>, Exit>> {
     let path = &config.storage.path;
     match state_in(path) {
         Ok(Some(names)) if !names.is_empty() => {}
@@ -43,7 +48,7 @@ pub(super) fn take(config: &Config, io: &mut Io<'_>) -> io::Result<Result<Arc<dy
             return Ok(Err(Exit::Failed));
         }
     }
-    match FileDisk::for_maintenance(path) {
+    match lock(path) {
         Ok(disk) => Ok(Ok(Arc::new(disk))),
         Err(error) => Ok(Err(refused(&error, io)?)),
     }

@@ -1,13 +1,12 @@
-//! `storage verify` and `storage compact`: check the files of the state folder, and make them smaller.
+//! `storage verify`, `repair` and `compact`: check the files of the state folder, mend them, and make them smaller.
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::backup::SHADOW_BYTES_MAX;
 use crate::progress::Progress;
 use crate::state_folder::take;
-use gatewayd_base::ids::RowKey;
+use crate::state_view::StateView;
 use gatewayd_base::time::{Now, calendar};
 use gatewayd_broker::Recovered;
 use gatewayd_config::{Config, Files};
@@ -18,9 +17,8 @@ use gatewayd_host::files::{own_like, own_state};
 use gatewayd_host::settings::{SettingsSource, store_options};
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_series::{SeriesStore, copy as series};
-use gatewayd_store::chunk::ChunkRead;
-use gatewayd_store::shadow::Shadow;
-use gatewayd_store::{self as store, Disk, OnCorrupt, Store, StoreError, StoreOptions};
+use gatewayd_store::backend::lock_for_reading;
+use gatewayd_store::{self as store, Disk, FileDisk, OnCorrupt, Store, StoreError, StoreOptions};
 
 /// The subcommands of `storage` that work on the files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,7 +36,7 @@ const READ_BYTES: usize = 1 << 20;
 /// # Errors
 /// Writing to the terminal failed.
 pub fn verify(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
-    let disk = match take(config, io)? {
+    let disk = match take(config, lock_for_reading, io)? {
         Ok(disk) => disk,
         Err(exit) => return Ok(exit),
     };
@@ -60,10 +58,7 @@ pub fn verify(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
         writeln!(io.out, "everything verifies")?;
         return Ok(Exit::Ok);
     }
-    writeln!(
-        io.err,
-        "damaged: gatewayd storage repair, or a start, keeps what is whole; a backup is older but whole"
-    )?;
+    writeln!(io.err, "damaged: gatewayd storage repair keeps what is whole; a backup is older but whole")?;
     Ok(Exit::Failed)
 }
 
@@ -72,9 +67,10 @@ pub fn verify(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
 /// # Errors
 /// Writing to the terminal failed.
 pub fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit> {
-    let checked = restore::check(BufReader::new(Progress::new("verifying", None).of_reader(source)));
+    let checked =
+        restore::check_with_omissions(BufReader::new(Progress::new("verifying", None).of_reader(source)));
     match checked {
-        Ok(contents) => {
+        Ok((contents, omissions)) => {
             let restore::Contents { ending, rows, parts, series } = contents;
             let at = calendar::show(ending.taken_at_ms);
             writeln!(
@@ -85,10 +81,13 @@ pub fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit
                 writeln!(io.out, "everything that is live verifies")?;
                 return Ok(Exit::Ok);
             }
+            for finding in &omissions.findings {
+                writeln!(io.err, "{finding}")?;
+            }
             let count = ending.state.damaged;
             writeln!(
                 io.err,
-                "{count} entries do not verify: stop the gateway and verify again to see where"
+                "{count} entries do not verify: take a backup; gatewayd storage repair of the stopped gateway keeps what is whole"
             )?;
             Ok(Exit::Failed)
         }
@@ -101,15 +100,15 @@ pub fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit
 
 /// Reads the files as a start would, without changing them. Returns what is damaged.
 fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io::Result<Vec<String>> {
-    let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX)?);
+    let StateView { disk: shadow, lost_files: mut damage } = StateView::new(Arc::clone(disk), None)?;
     for name in store::FILES {
-        if let Some(file) = disk.open(name, false)? {
+        if let Some(file) = shadow.open(name, false)? {
             writeln!(out, "{name}: {} bytes, {} on the disk", file.len()?, file.allocated_bytes()?)?;
         }
     }
     let options = StoreOptions { on_corrupt: OnCorrupt::Quarantine, ..store_options(config) };
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(io::Error::other)?;
-    let mut damage: Vec<String> = found.damage.into_iter().chain(found.backlog_damage).collect();
+    damage.extend(found.damage.into_iter().chain(found.backlog_damage));
     if let Some(number) = found.unfinished {
         writeln!(
             out,
@@ -120,18 +119,13 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
     let report = store.replay(&mut |span, kind, body| recovered.row(span, kind, body));
     let report = report.map_err(io::Error::other)?;
     damage.extend(report.lost.iter().map(|key| format!("gateway.redb: row {key} does not verify")));
+
+    let verified = store::verify::verify(&mut store).map_err(io::Error::other)?;
+    damage.extend(verified.findings);
     let mut chunks = 0u64;
     for chunk in store.take_chunks() {
         chunks += 1;
-        let mut from = Some(RowKey(0));
-        let mut damaged = false;
-        while let Some(key) = from {
-            let read = ChunkRead { number: chunk.number, from: key, bytes_max: READ_BYTES };
-            let rows = store.fetch_chunk(read).map_err(io::Error::other)?;
-            damaged |= rows.damaged;
-            from = rows.next;
-        }
-        if damaged {
+        if verified.damaged_chunks.binary_search(&chunk.number).is_ok() {
             let of_stream = recovered.stream_of_chunk(&chunk.summary).map(|(name, offsets)| {
                 format!(": it holds offsets {} to {} of stream {name:?}", offsets.start(), offsets.end())
             });
@@ -144,6 +138,7 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
         recovered.chunk(chunk.number, chunk.charge, chunk.summary);
     }
     damage.extend(recovered.check_backlog_age(Now::default(), store.highest_chunk()));
+
     // A file whose watermarks cannot be read is reported below.
     let watermarks = SeriesStore::peek_watermarks(&shadow).unwrap_or_default();
     let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes: 0 };
@@ -156,10 +151,9 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
     for name in recovered.streams() {
         writeln!(out, "these include the stream {name:?}")?;
     }
-    if shadow.open("gateway.essentials", false)?.is_some() && store.read_essentials().is_none() {
-        damage.push("gateway.essentials does not verify".to_owned());
-    }
-    match series::verify(&shadow, READ_BYTES) {
+
+    let repaired = gatewayd_series::repair(&shadow).map(|found| damage.extend(found));
+    match repaired.and_then(|()| series::verify(&shadow, READ_BYTES)) {
         Ok((chunks, found)) => {
             writeln!(out, "{chunks} chunks of readings")?;
             damage.extend(found);
@@ -177,7 +171,7 @@ type Compact = fn(&Arc<dyn Disk>) -> Result<(), StoreError>;
 /// # Errors
 /// Writing to the terminal failed.
 pub fn compact(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
-    let disk = match take(config, io)? {
+    let disk = match take(config, FileDisk::for_maintenance, io)? {
         Ok(disk) => disk,
         Err(exit) => return Ok(exit),
     };
@@ -208,39 +202,67 @@ pub fn compact(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
 /// # Errors
 /// Writing to the terminal failed.
 pub fn refuse_repair(config: &Config, io: &mut Io<'_>) -> io::Result<Option<Exit>> {
-    Ok(take(config, io)?.err())
+    Ok(take(config, FileDisk::for_maintenance, io)?.err())
 }
 
-/// `storage repair`: recovers the files as a start does, and says what was set aside.
+/// `storage repair`: mends what `storage verify` finds, and succeeds only if that then finds nothing.
 pub(crate) fn repair(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
     let source = SettingsSource {
         path: config.map(Path::to_owned),
         files: Files { state_path: io.files.state_path() },
     };
     let Some(settings) = io.loaded(source.read())? else { return Ok(Exit::BadConfiguration) };
-    if let Some(exit) = refuse_repair(&settings.config, io)? {
-        return Ok(exit);
+    let config = &settings.config;
+    let disk = match take(config, FileDisk::for_maintenance, io)? {
+        Ok(disk) => disk,
+        Err(exit) => return Ok(exit),
+    };
+
+    // If the files cannot be checked, as those of a newer version, the start below says why.
+    let found = find_damage(&Progress::new("verifying", None).of_disk(&disk), config, &mut io::sink());
+    let is_checked = found.is_ok();
+    let mut damage = found.unwrap_or_default();
+    if is_checked
+        && !damage.is_empty()
+        && let Err(error) = gatewayd_series::repair(&disk)
+    {
+        writeln!(io.err, "series.redb: {error}")?;
     }
+    drop(disk);
+
     let repaired = gatewayd_daemon::repair_state(&settings);
-    own_state(&settings.config)?;
+    own_state(config)?;
     match repaired {
-        Ok(damage) if damage.is_empty() => {
-            writeln!(io.out, "nothing had to be set aside")?;
-            Ok(Exit::Ok)
-        }
-        Ok(damage) => {
-            for what in damage {
-                writeln!(io.out, "{what}")?;
-            }
-            writeln!(
-                io.out,
-                "repaired: what is whole was kept, damaged files are in the state folder as *.damaged-N"
-            )?;
-            Ok(Exit::Ok)
+        Ok(mut found) => {
+            found.retain(|what| !damage.contains(what));
+            damage.extend(found);
         }
         Err(error) => {
             writeln!(io.err, "{error}")?;
-            Ok(if error.exit_status() == 78 { Exit::BadConfiguration } else { Exit::Failed })
+            return Ok(if error.exit_status() == 78 { Exit::BadConfiguration } else { Exit::Failed });
         }
     }
+    if damage.is_empty() && is_checked {
+        return writeln!(io.out, "nothing had to be set aside").map(|()| Exit::Ok);
+    }
+    damage.iter().try_for_each(|what| writeln!(io.out, "{what}"))?;
+    confirm_repair(config, io)
+}
+
+/// Verifies the files again. A failing disk may not have kept the repair.
+fn confirm_repair(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
+    let disk = match take(config, lock_for_reading, io)? {
+        Ok(disk) => disk,
+        Err(exit) => return Ok(exit),
+    };
+    let left = find_damage(&Progress::new("verifying", None).of_disk(&disk), config, &mut io::sink());
+    let left = left.unwrap_or_else(|error| vec![format!("not all of it could be read: {error}")]);
+    if left.is_empty() {
+        let has_set_aside = disk.list()?.iter().any(|name| name.contains(".damaged-"));
+        let aside = if has_set_aside { ", damaged files are in the state folder as *.damaged-N" } else { "" };
+        writeln!(io.out, "repaired: what is whole was kept{aside}")?;
+        return Ok(Exit::Ok);
+    }
+    left.iter().try_for_each(|what| writeln!(io.err, "{what}"))?;
+    writeln!(io.err, "still damaged: take a backup, and restore it on another disk").map(|()| Exit::Failed)
 }

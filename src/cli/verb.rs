@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::ArgMatches;
 
 use crate::argument::{Argument, JSON, Kind, SPAN_ENDS, ZONE, ZONE_OF_SPAN, option_name, parameter};
-use crate::command::Command;
+use crate::command::{AnyCommand, Command};
 use crate::printer::Layout;
 use crate::request::{ApiRequest, Parameters};
 use gatewayd_base::invariant::Sure;
@@ -33,6 +33,8 @@ pub(super) enum Action {
     Ask(Layout),
     /// This function makes a command of its arguments.
     Read(fn(Given<'_>) -> Command),
+    /// The same, for a command that the frozen library lacks.
+    ReadAny(fn(Given<'_>) -> AnyCommand),
 }
 
 /// How a row states the arguments of its verb. [`Verb::arguments`] adds those that all verbs share.
@@ -62,6 +64,15 @@ pub(super) const fn routed(name: &'static str, operation: Operation, read: fn(Gi
 /// A verb without a route.
 pub(super) const fn local(name: &'static str, summary: &'static str, read: fn(Given<'_>) -> Command) -> Verb {
     Verb::new(name, None, Action::Read(read)).summary(summary)
+}
+
+/// A verb without a route, whose command the frozen library lacks.
+pub(super) const fn local_any(
+    name: &'static str,
+    summary: &'static str,
+    read: fn(Given<'_>) -> AnyCommand,
+) -> Verb {
+    Verb::new(name, None, Action::ReadAny(read)).summary(summary)
 }
 
 impl Verb {
@@ -217,11 +228,13 @@ impl<'a> Given<'a> {
         let mut places = self.verb.arguments();
         places.retain(|one| matches!(one.kind, Kind::Word) && one.parameter(route.parameters).is_none());
         let names: Vec<&str> = places.iter().filter_map(|place| self.text(place.name)).collect();
+        let is_export = matches!(layout, Layout::Export);
         let layout = if self.flag("json") { Layout::Raw } else { layout };
         let request = ApiRequest::new(route.operation, &names, &parameters, layout);
         let request = ApiRequest {
             watch: self.flag("watch"),
             is_confirmed: self.flag("yes"),
+            is_export,
             zone: self.value("zone"),
             ..request
         };

@@ -33,11 +33,13 @@ use super::tasks::Tasks;
 use super::uplink::PreparedUplinks;
 use crate::spawn::spawn_local;
 use gatewayd_config::OnCorrupt;
-use gatewayd_gateway::{Host, SiteSettings, StartError, Started, UplinkMode};
+use gatewayd_gateway::{Host, SiteSettings, StartError, Started, StoreAnswer, UplinkMode};
 use gatewayd_host::clock::{self, Clock};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, store_options};
+use gatewayd_host::transfer_hold;
 use gatewayd_series::SeriesStore;
-use gatewayd_store::{FileDisk, FolderError, OpenError, StoreError};
+use gatewayd_store::verify::{finish_repair, verify};
+use gatewayd_store::{Disk, FileDisk, FolderError, OpenError, StoreError};
 
 /// How long a clean stop waits for the flash.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -57,7 +59,7 @@ const EXIT_CONFIGURATION: u8 = 78;
 /// Why the daemon did not run.
 #[derive(Debug)]
 pub enum RunError {
-    /// A file has a format that this version does not read.
+    /// The state is not for this process: a file has a format that this version does not read, or a transfer holds it.
     Format {
         what: String,
         /// The version of gatewayd that opened the folder last, and so can read it.
@@ -144,7 +146,7 @@ impl RunError {
 #[doc(hidden)]
 pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<(), RunError> {
     descriptors::raise_limit();
-    let disk = wait_for_state_folder(&settings)?;
+    let disk = wait_for_state_folder(&source, &settings)?;
     let clock = Clock::start();
     notify::starting();
     // Ports come first: a start that fails here is repeated again and again, and must not wear the flash.
@@ -170,14 +172,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         }
         let tasks = Tasks::start(clock, started).map_err(RunError::System)?;
         tasks.dialer.configure(uplinks);
-        let ban_file = BanFile::load(&tasks.core, &settings.config.storage.path);
-        let http = HttpState::new(
-            Rc::clone(&tasks.rounds),
-            Rc::clone(&tasks.passwords),
-            Rc::clone(&tasks.dialer),
-            Rc::clone(&tasks.followers),
-            ban_file,
-        );
+        let http = http_state(&tasks, &settings.config.storage.path);
         let on_accept =
             accept::handler(Rc::clone(&tasks.rounds), Rc::clone(&tasks.sockets), Rc::clone(&http));
         let listeners = Listeners::new(Rc::clone(&tasks.core), reserved, on_accept);
@@ -197,6 +192,18 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
     runtime.shutdown_background();
     crate::log::report_broken_invariant();
     ran
+}
+
+/// The state of the HTTP server, which keeps its list of bans in `folder`.
+pub(super) fn http_state(tasks: &Tasks, folder: &Path) -> Rc<HttpState> {
+    let ban_file = BanFile::load(&tasks.core, folder);
+    HttpState::new(
+        Rc::clone(&tasks.rounds),
+        Rc::clone(&tasks.passwords),
+        Rc::clone(&tasks.dialer),
+        Rc::clone(&tasks.followers),
+        ban_file,
+    )
 }
 
 /// Runs the gateway on a copy of the state, without listeners and uplinks. Returns true when the file `mark`
@@ -233,13 +240,21 @@ fn rehearse(
 /// Opens the state folder and takes its lock. It waits for a verb that has the folder, such as a backup, but
 /// not for another gateway.
 #[expect(clippy::disallowed_methods, reason = "nothing else runs before the folder is locked")]
-fn wait_for_state_folder(settings: &LoadedSettings) -> Result<FileDisk, RunError> {
+fn wait_for_state_folder(source: &SettingsSource, settings: &LoadedSettings) -> Result<FileDisk, RunError> {
     let path = &settings.config.storage.path;
     let mut is_logged = false;
     loop {
         // A verb may end or begin during the attempt, so its mark is looked for before and after.
         let was_in_maintenance = FileDisk::is_in_maintenance(path);
-        match FileDisk::new(path) {
+        let locked = FileDisk::new(path);
+
+        // A transfer sets its hold while it has the lock, so the hold is looked for after the attempt. There is no
+        // waiting for it: the settings that this process has read may be replaced meanwhile.
+        if let Some(what) = transfer_hold::reason(source.path.as_deref(), path) {
+            return Err(RunError::Format { what, writer: None });
+        }
+
+        match locked {
             Err(error @ FolderError::InUse { .. })
                 if was_in_maintenance || FileDisk::is_in_maintenance(path) =>
             {
@@ -270,7 +285,27 @@ pub fn repair_state(settings: &LoadedSettings) -> Result<Vec<String>, RunError> 
     let mut settings = settings.clone();
     // A repair sets damaged files aside even where the configuration says to stop.
     settings.config.storage.on_corrupt = OnCorrupt::Quarantine;
-    offline(&settings, async |_| Ok(()))
+
+    // A start reads only a part of the files, so the rest is verified before the gateway runs.
+    let clock = Clock::start();
+    let mut started = recover_offline(&settings, clock, lock_for_maintenance(&settings)?)?;
+    let repaired = started.store.with_store(|store| Ok((verify(store)?, finish_repair(store)?)));
+    let (verified, last_step) = repaired.map_err(RunError::Replay)?;
+    let needs_second_start = last_step.is_none();
+    if let Some(step) = last_step {
+        StoreAnswer::Repaired(step).deliver(&mut started.gateway, clock.now());
+    }
+
+    let mut damage = without_listeners(clock, started, async |_| Ok(()))?;
+    damage.extend(verified.findings);
+    if needs_second_start {
+        damage.extend(offline(&settings, async |_| Ok(()))?);
+    }
+    Ok(damage)
+}
+
+fn lock_for_maintenance(settings: &LoadedSettings) -> Result<FileDisk, RunError> {
+    FileDisk::for_maintenance(&settings.config.storage.path).map_err(|error| folder_error(settings, error))
 }
 
 /// Starts the gateway without listeners, does `work`, and stops cleanly. Returns what was damaged.
@@ -279,9 +314,7 @@ pub(super) fn offline(
     work: impl AsyncFnOnce(&Rounds) -> io::Result<()>,
 ) -> Result<Vec<String>, RunError> {
     let clock = Clock::start();
-    let disk = FileDisk::for_maintenance(&settings.config.storage.path);
-    let disk = disk.map_err(|error| folder_error(settings, error))?;
-    let started = recover_offline(settings, clock, disk)?;
+    let started = recover_offline(settings, clock, lock_for_maintenance(settings)?)?;
     without_listeners(clock, started, async |tasks| work(&tasks.rounds).await)
 }
 
@@ -321,30 +354,40 @@ fn recover(
 ) -> Result<(Started, Option<UnsavedName>), RunError> {
     let random = random_seed().map_err(RunError::System)?;
     let mut unsaved_name = None;
+    let started = recover_on(site, clock, Arc::new(disk), &mut || {
+        let (name, unsaved) = identity::gateway_id(site.config, random);
+        unsaved_name = unsaved;
+        name
+    })?;
+    Ok((started, unsaved_name))
+}
+
+/// As [`recover`], on any disk and under the given name.
+pub(super) fn recover_on(
+    site: SiteSettings<'_>,
+    clock: Clock,
+    disk: Arc<dyn Disk>,
+    name: &mut dyn FnMut() -> String,
+) -> Result<Started, RunError> {
     let host = Host {
-        disk: Arc::new(disk),
+        disk,
         store_options: store_options(site.config),
         quota_bytes_max: u64::MAX,
         clock: &|| clock.now(),
         system_boot: clock::system_boot(),
         began_ms: clock.began_system_ms(),
-        name: &mut || {
-            let (name, unsaved) = identity::gateway_id(site.config, random);
-            unsaved_name = unsaved;
-            name
-        },
+        name,
         seed: random_seed().map_err(RunError::System)?,
     };
     let mut lines = Vec::new();
     let started = gatewayd_gateway::start(host, site, &mut lines);
     notices::log(lines);
-    let started = started.map_err(|error| match error {
+    started.map_err(|error| match error {
         StartError::Format { what, writer } => RunError::Format { what, writer },
         StartError::Open(error) => RunError::Open(error),
         StartError::Replay(error) => RunError::Replay(error),
         StartError::Series(error) => RunError::Series(error),
-    })?;
-    Ok((started, unsaved_name))
+    })
 }
 
 /// Opens the listeners and the control socket, and serves until a signal comes. Returns the control socket,
@@ -379,10 +422,7 @@ async fn serve(
     core.begin_serving();
     reloader.start().map_err(RunError::System)?;
     http.set_reloader(&reloader);
-    // The control socket has a limit of its own, so that clients of the listeners cannot keep the operator
-    // out.
-    let control_permits = Arc::new(Semaphore::new(CONTROL_CONNECTIONS_MAX));
-    spawn_local(accept_control(Rc::clone(http), Rc::clone(&control), control_permits));
+    spawn_local(accept_control(Rc::clone(http), Rc::clone(&control)));
     core.request_round();
     notify::ready();
     tokio::select! {
@@ -393,7 +433,7 @@ async fn serve(
 }
 
 /// Binds the control socket, for the daemon's own user and group.
-fn bind_control(path: &Path) -> Result<SocketPath, RunError> {
+pub(super) fn bind_control(path: &Path) -> Result<SocketPath, RunError> {
     let failed = |error| RunError::Control { path: path.to_owned(), error };
     if let Some(folder) = path.parent() {
         fs::DirBuilder::new().recursive(true).mode(0o755).create(folder).map_err(failed)?;
@@ -404,7 +444,10 @@ fn bind_control(path: &Path) -> Result<SocketPath, RunError> {
     Ok(socket)
 }
 
-async fn accept_control(state: Rc<HttpState>, socket: Rc<SocketPath>, permits: Arc<Semaphore>) {
+pub(super) async fn accept_control(state: Rc<HttpState>, socket: Rc<SocketPath>) {
+    // The control socket has a limit of its own, so that clients of the listeners cannot keep the operator
+    // out.
+    let permits = Arc::new(Semaphore::new(CONTROL_CONNECTIONS_MAX));
     while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
         match socket.listener.accept().await {
             Ok((stream, _)) => {

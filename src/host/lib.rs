@@ -19,3 +19,4 @@ pub mod settings;
 pub mod terminal;
 mod time_sync;
 pub mod tls;
+pub mod transfer_hold;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::{fmt, process};
 
 use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, statvfs};
+use rustix::io::Errno;
 
 use super::disk::{Disk, File};
 use super::exchange;
@@ -26,7 +27,9 @@ const READ_AHEAD_BYTES: usize = 1 << 20;
 pub struct FileDisk {
     path: PathBuf,
     folder: StdFile,
-    lock: StdFile,
+    /// `None` only in a folder that is read, and whose lock file is lost.
+    lock: Option<StdFile>,
+    is_read_only: bool,
     /// The folder itself with a shared lock, which tells a start that this holder will finish.
     maintenance_mark: Option<StdFile>,
 }
@@ -80,16 +83,7 @@ impl FileDisk {
         // Root must not empty a file that a link of the gateway's user leads to.
         let no_link = OFlags::NOFOLLOW.bits().cast_signed();
         let mut lock = options().custom_flags(no_link).create(true).open(path.join(LOCK)).map_err(failed)?;
-        match lock.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                let mut text = String::new();
-                let read = lock.read_to_string(&mut text);
-                let process = read.ok().and_then(|_| text.trim().parse().ok());
-                return Err(FolderError::InUse { path: path.to_owned(), process });
-            }
-            Err(TryLockError::Error(error)) => return Err(failed(error)),
-        }
+        take_lock(&mut lock, path)?;
         if is_new && rustix::process::geteuid().is_root() {
             // A lock that root has made would keep the gateway's user out. Some file systems have no owners.
             drop(folder.metadata().and_then(|owner| fchown(&lock, Some(owner.uid()), Some(owner.gid()))));
@@ -97,7 +91,13 @@ impl FileDisk {
         // The number only improves a message: a full disk is no reason not to start.
         drop(lock.set_len(0).and_then(|()| lock.write_all(format!("{}\n", process::id()).as_bytes())));
         exchange::finish(path).map_err(failed)?;
-        Ok(Self { path: path.to_owned(), folder, lock, maintenance_mark: None })
+        Ok(Self {
+            path: path.to_owned(),
+            folder,
+            lock: Some(lock),
+            is_read_only: false,
+            maintenance_mark: None,
+        })
     }
 
     /// Takes the folder for a task that ends by itself, such as a backup. A start waits for such a task.
@@ -105,12 +105,10 @@ impl FileDisk {
     /// # Errors
     /// As [`Self::new`].
     pub fn for_maintenance(path: &Path) -> Result<Self, FolderError> {
-        // Without the mark a start fails instead of waiting, which is no reason to refuse the task.
-        let mark = || StdFile::open(path).ok().filter(|folder| folder.try_lock_shared().is_ok());
         // The mark comes first, so that no start finds the lock without it. A new folder is marked afterwards.
-        let early_mark = mark();
+        let early_mark = maintenance_mark(path);
         let mut disk = Self::new(path)?;
-        disk.maintenance_mark = early_mark.or_else(mark);
+        disk.maintenance_mark = early_mark.or_else(|| maintenance_mark(path));
         Ok(disk)
     }
 
@@ -127,18 +125,88 @@ impl FileDisk {
     }
 }
 
+/// As [`FileDisk::for_maintenance`], for a task that only reads. It also works on a disk that takes no writes.
+///
+/// # Errors
+/// Another process has the folder, or it cannot be read.
+pub fn lock_for_reading(path: &Path) -> Result<FileDisk, FolderError> {
+    let failed = |error| FolderError::Io { path: path.to_owned(), error };
+    let folder = StdFile::open(path).map_err(failed)?;
+    let write_error = match FileDisk::for_maintenance(path) {
+        Ok(mut disk) => {
+            disk.is_read_only = true;
+            return Ok(disk);
+        }
+        Err(FolderError::Io { error, .. }) => error,
+        Err(in_use) => return Err(in_use),
+    };
+
+    let maintenance_mark = maintenance_mark(path);
+    let mut lock = match StdFile::open(path.join(LOCK)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Err(failed(error)),
+        // No gateway can start without that file either.
+        opened => opened.ok(),
+    };
+    if let Some(lock) = &mut lock {
+        take_lock(lock, path)?;
+    }
+
+    // This only reads, unless a restore was cut off. The folder then has a mix of old and new files.
+    exchange::finish(path).map_err(|_| {
+        failed(io::Error::other(format!("{write_error}; copy the folder to a disk that works, and use that")))
+    })?;
+    Ok(FileDisk { path: path.to_owned(), folder, lock, is_read_only: true, maintenance_mark })
+}
+
+/// Makes a file without a name in `folder`. Its blocks are freed when it is dropped.
+///
+/// # Errors
+/// Any error of the file system.
+pub fn temporary_file(folder: &Path) -> io::Result<Arc<dyn File>> {
+    // FAT, as on most USB sticks, has no O_TMPFILE.
+    let path = folder.join(format!(".gatewayd-{}.tmp", process::id()));
+    let file = options().create_new(true).open(&path)?;
+    fs::remove_file(path)?;
+    Ok(Arc::new(FolderFile { file, is_read_only: false }))
+}
+
+fn take_lock(lock: &mut StdFile, path: &Path) -> Result<(), FolderError> {
+    lock.try_lock().map_err(|error| match error {
+        TryLockError::WouldBlock => {
+            let mut text = String::new();
+            let process = lock.read_to_string(&mut text).ok().and_then(|_| text.trim().parse().ok());
+            FolderError::InUse { path: path.to_owned(), process }
+        }
+        TryLockError::Error(error) => FolderError::Io { path: path.to_owned(), error },
+    })
+}
+
+/// Without the mark a start fails instead of waiting, which is no reason to refuse a task.
+fn maintenance_mark(path: &Path) -> Option<StdFile> {
+    StdFile::open(path).ok().filter(|folder| folder.try_lock_shared().is_ok())
+}
+
 impl Drop for FileDisk {
     fn drop(&mut self) {
         // Closing the file releases the lock in any case.
-        drop(self.lock.unlock());
+        drop(self.lock.as_ref().map(StdFile::unlock));
     }
 }
 
 impl Disk for FileDisk {
     fn open(&self, name: &str, create: bool) -> io::Result<Option<Arc<dyn File>>> {
-        match options().create(create).open(self.path.join(name)) {
-            Ok(file) => Ok(Some(Arc::new(FolderFile(file)))),
+        let path = self.path.join(name);
+        let writable =
+            if self.is_read_only { Err(Errno::ROFS.into()) } else { options().create(create).open(&path) };
+
+        // A file system turns read-only after errors. What it holds must stay readable.
+        let is_read_only =
+            writable.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem);
+        let opened = if is_read_only { StdFile::open(&path) } else { writable };
+        match opened {
+            Ok(file) => Ok(Some(Arc::new(FolderFile { file, is_read_only }))),
             Err(error) if error.kind() == io::ErrorKind::NotFound && !create => Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::NotFound && is_read_only => Err(Errno::ROFS.into()),
             Err(error) => Err(error),
         }
     }
@@ -170,45 +238,55 @@ impl Disk for FileDisk {
 
 /// An open file of the folder.
 #[derive(Debug)]
-struct FolderFile(StdFile);
+struct FolderFile {
+    file: StdFile,
+    is_read_only: bool,
+}
+
+impl FolderFile {
+    /// The system's own error for such a write, "bad file descriptor", would hide the cause.
+    fn writable(&self) -> io::Result<&StdFile> {
+        if self.is_read_only { Err(Errno::ROFS.into()) } else { Ok(&self.file) }
+    }
+}
 
 impl File for FolderFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.read_exact_at(out, offset)
+        self.file.read_exact_at(out, offset)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(data, offset)
+        self.writable()?.write_all_at(data, offset)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        self.writable()?.set_len(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.writable()?.sync_data()
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        Ok(fallocate(&self.0, FallocateFlags::KEEP_SIZE, 0, len)?)
+        Ok(fallocate(self.writable()?, FallocateFlags::KEEP_SIZE, 0, len)?)
     }
 
     fn allocated_bytes(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.blocks().saturating_mul(512))
+        Ok(self.file.metadata()?.blocks().saturating_mul(512))
     }
 
     fn drop_cache(&self) -> io::Result<()> {
-        Ok(fadvise(&self.0, 0, None, Advice::DontNeed)?)
+        Ok(fadvise(&self.file, 0, None, Advice::DontNeed)?)
     }
 
     fn read_ahead(&self) {
         let mut chunk = vec![0; READ_AHEAD_BYTES];
         let mut at = 0;
-        while let Ok(read @ 1..) = self.0.read_at(&mut chunk, at) {
+        while let Ok(read @ 1..) = self.file.read_at(&mut chunk, at) {
             at += read as u64;
         }
     }
@@ -218,7 +296,7 @@ impl File for FolderFile {
     }
 
     fn try_lock(&self) -> io::Result<bool> {
-        match self.0.try_lock() {
+        match self.file.try_lock() {
             Ok(()) => Ok(true),
             Err(TryLockError::WouldBlock) => Ok(false),
             Err(TryLockError::Error(error)) => Err(error),
@@ -226,7 +304,7 @@ impl File for FolderFile {
     }
 
     fn unlock(&self) -> io::Result<()> {
-        self.0.unlock()
+        self.file.unlock()
     }
 }
 

@@ -12,6 +12,7 @@ import pytest
 from helpers.clients import Mqtt
 from helpers.gateway import PATIENCE, ROOT, same
 from test_setup import enters, etc, on_a_machine_of_its_own, open_site, strict  # noqa: F401
+from test_site_authority import ahead
 
 PASSWORD = "a long enough password"
 
@@ -187,3 +188,45 @@ def test_one_command_on_each_side_keeps_the_name_and_a_restore_says_that_it_does
     assert f"the gateway's name changes from {name} to gw-" in said, said
     said = machine("b", f"{password} transfer unpack --force plant --password-stdin; gatewayd status --json; gatewayd user ls")
     assert "the gateway runs" in said and f'"id":"{name}"' in said.replace(" ", "") and "ann" in said, said
+
+
+def test_every_unit_that_starts_the_service_is_stopped_and_comes_back(gateway, etc):  # noqa: F811
+    # This stands in for systemd. A unit is active unless it has a file in /run.
+    Path("systemctl").write_text(
+        """#!/bin/sh
+        action=$1; shift
+        case $action in
+        show) echo gatewayd.socket gatewayd-https.socket spare.socket ;;
+        is-enabled) [ "$1" != spare.socket ] && echo enabled ;;
+        is-active) [ ! -e "/run/$1" ] ;;
+        stop) echo "stop $*" >>calls; cd /run; touch "$@"; [ -z "$SIGNAL" ] || kill "-$SIGNAL" $PPID ;;
+        start) echo "start $*" >>calls; cd /run; rm -f "$@" ;;
+        esac
+        """
+    )
+    os.chmod("systemctl", 0o755)
+    script = f"""exec 2>&1; set -e; mkdir -p /run/systemd/system; touch /run/spare.socket; cd {gateway.folder}
+        gatewayd 2>/dev/null & until gatewayd status >/dev/null 2>&1; do sleep 0.05; done; kill $!; wait
+        transfer() {{ echo {PASSWORD} | env "$1" SIGNAL=$2 gatewayd transfer $3 plant --password-stdin; }}
+        transfer --default-signal HUP "pack --stop" || test ! -e plant
+        transfer --ignore-signal=HUP HUP "pack --stop"
+        timeout 20 gatewayd || echo "exit $?"
+        gatewayd transfer cancel
+        transfer --default-signal "" "unpack --force"
+    """
+    said = on_a_machine_of_its_own(gateway, script)
+    assert "the service was started again" in said and "exit 78" in said, said
+    sockets = "gatewayd.socket gatewayd-https.socket"
+    same(Path("calls").read_text(), f"stop {sockets}\nstop gatewayd.service\nstart {sockets} gatewayd.service\n" * 3)
+
+
+@pytest.mark.release
+def test_the_owner_who_prevents_a_renewal_is_named(gateway, etc):  # noqa: F811
+    on_a_machine_of_its_own(gateway, f"echo {PASSWORD} | gatewayd setup --admin ann --password-stdin")
+    # Like the timer's unit, the root of that machine has no power over this user's files.
+    for path in [etc / "gateway/certs", etc / "gateway/certs/ca.key"]:
+        os.chown(path, 991, 991)
+    (etc / "passwd").write_text("root:x:0:0::/root:/bin/sh\nstranger:x:65534:65534::/:/bin/false\n")
+    for command in [" ".join([*ahead(800), "gatewayd cert renew"]), "gatewayd doctor"]:
+        said = on_a_machine_of_its_own(gateway, f"mkdir -p /run/systemd/system; cd {gateway.folder}; {command} 2>&1", status=1)
+        assert "ca.key is stranger and not root" in said and "run chown root" in said and "use sudo" not in said, said

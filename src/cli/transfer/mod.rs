@@ -3,7 +3,9 @@
 //! The file is a sealed stream (`backup::sealed`). In it are one line of JSON with the files of the settings, and
 //! then a backup, which has the gateway's name.
 
+mod cancel;
 mod files;
+mod outage;
 mod pack;
 mod systemd;
 mod unpack;
@@ -12,6 +14,7 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use cancel::cancel;
 pub(crate) use pack::{Pack, pack};
 pub(super) use unpack::{Unpack, unpack};
 
@@ -19,6 +22,7 @@ use files::{Entry, FILES_BYTES_MAX};
 use gatewayd_host::backup::archive::with_name;
 use gatewayd_host::backup::restore::{self, Contents};
 use gatewayd_host::backup::sealed::{Key, Opener};
+use gatewayd_store::copy::Omissions;
 
 /// What precedes the backup.
 #[derive(Serialize, Deserialize)]
@@ -33,6 +37,7 @@ struct Packed {
     manifest: Manifest,
     name: Option<String>,
     contents: Contents,
+    omissions: Omissions,
 }
 
 /// Decrypts a file. Returns its first line, and the backup that follows.
@@ -50,8 +55,8 @@ fn check(source: impl Read, key: &Key) -> io::Result<Packed> {
     let manifest: Manifest =
         serde_json::from_slice(&line).map_err(|_| io::Error::other("its list of files cannot be read"))?;
     let (name, mut backup) = with_name(backup)?;
-    let contents = restore::check(&mut backup).map_err(io::Error::other)?;
+    let (contents, omissions) = restore::check_with_omissions(&mut backup).map_err(io::Error::other)?;
     io::copy(&mut backup, &mut io::sink())?;
     let name = name.or_else(|| manifest.name.clone());
-    Ok(Packed { manifest, name, contents })
+    Ok(Packed { manifest, name, contents, omissions })
 }

@@ -4,16 +4,19 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use super::files::Location;
-use super::systemd::Units;
+use super::outage::Outage;
 use super::{Manifest, Packed, check};
-use crate::backup::{Destination, Online, print_damage, write_archive};
+use crate::backup::{Destination, Online, print_omissions, write_archive};
 use gatewayd_base::time::calendar;
 use gatewayd_config::{Config, SiteConfig};
+use gatewayd_daemon::stop_signals::{Interruptible, StopSignals};
 use gatewayd_host::admin::user;
 use gatewayd_host::backup::sealed::{Key, SALT_BYTES, Sealer};
 use gatewayd_host::gateway_name::known_name;
 use gatewayd_host::named_files::named_by;
 use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::transfer_hold::{Hold, unfinished_unpack};
+use gatewayd_store::copy::Omissions;
 
 /// Whoever has the file can try passwords without a limit.
 const PASSWORD_CHARS_MIN: usize = 12;
@@ -36,25 +39,33 @@ pub(crate) fn pack(arguments: Pack<'_>, online: &mut Online<'_>, io: &mut Io<'_>
     let Some(config) = &io.loaded(SiteConfig::load(named, io.files))? else {
         return Ok(Exit::BadConfiguration);
     };
-    let prepared = prepare(named, config, file, password_stdin, io)
-        .and_then(|(manifest, key)| Ok((manifest, key, stop.then(|| stop_service(named)).transpose()?)));
-    let (manifest, key, units) = match prepared {
+    let (manifest, password) = match prepare(named, config, file, password_stdin, io) {
         Ok(prepared) => prepared,
         Err(why) => return writeln!(io.err, "{why}").map(|()| Exit::Failed),
     };
-    let written = write(file, &manifest, &key, config, online, io);
-    let packed = match written {
+
+    let state = &config.storage.path;
+    let mut outage = stop.then(|| Outage::new(named, Hold::of_state(state))).transpose()?;
+    let written = match &mut outage {
+        None => write(file, &manifest, &password, config, online, None, io),
+        Some(outage) => hand_over(outage, state, file, io.err).and_then(|()| {
+            // A gateway that answers now would go on acknowledging, so only the files count.
+            let offline: &mut Online<'_> = &mut |_| Err(io::ErrorKind::NotConnected.into());
+            write(file, &manifest, &password, config, offline, Some(&outage.signals), io)
+        }),
+    };
+    let (packed, omissions) = match written {
         Ok(Ok(packed)) => packed,
         failure => {
+            // After SIGHUP nothing can be printed, and the service must start all the same.
             if let Err(error) = &failure {
-                writeln!(io.err, "{file}: {error}")?;
+                drop(writeln!(io.err, "{file}: {error}"));
             }
-            if let Some(Err(why)) = units.map(|units| units.resume()) {
-                writeln!(io.err, "{why}")?;
-            }
+            outage.map_or(Ok(()), |outage| outage.undo(io.err))?;
             return Ok(failure.ok().and_then(Result::err).unwrap_or(Exit::Failed));
         }
     };
+
     if let Some(Packed { name, contents, .. }) = packed {
         let at = calendar::show(contents.ending.taken_at_ms);
         let count = manifest.entries.iter().filter(|entry| entry.content.is_some()).count();
@@ -64,8 +75,8 @@ pub(crate) fn pack(arguments: Pack<'_>, online: &mut Online<'_>, io: &mut Io<'_>
             io.err,
             "it holds the state, and {count} files with settings, users, certificates and private keys"
         )?;
-        print_damage(&contents, io.err)?;
     }
+    print_omissions(&omissions, io.err)?;
     for secret in named_by(config).1 {
         writeln!(io.err, "warning: the {secret} is not in the file; give it to the new machine yourself")?;
     }
@@ -74,7 +85,11 @@ pub(crate) fn pack(arguments: Pack<'_>, online: &mut Online<'_>, io: &mut Io<'_>
     } else {
         "what this gateway takes from now on is not in the file; switch it off before its successor starts"
     };
-    writeln!(io.err, "{then}").map(|()| Exit::Ok)
+    writeln!(io.err, "{then}")?;
+    if outage.is_some_and(|outage| outage.hold.is_set()) {
+        writeln!(io.err, "it does not start here again, unless you run `gatewayd transfer cancel`")?;
+    }
+    Ok(Exit::Ok)
 }
 
 /// Reads the files, and asks for the password.
@@ -84,7 +99,12 @@ fn prepare(
     file: &str,
     password_stdin: bool,
     io: &mut Io<'_>,
-) -> Result<(Manifest, Key), String> {
+) -> Result<(Manifest, String), String> {
+    if unfinished_unpack(named).is_some() {
+        return Err(
+            "nothing is packed, because the settings and the state may be of different gateways".to_owned()
+        );
+    }
     let location = Location::new(named, io.files);
     let mut entries = location.collect(&named_by(config).0, &config.storage.path, file)?;
     for entry in &mut entries {
@@ -96,41 +116,59 @@ fn prepare(
             "the password guards the site's private keys: use at least {PASSWORD_CHARS_MIN} characters"
         ));
     }
-    let mut salt = [0; SALT_BYTES];
-    getrandom::fill(&mut salt).map_err(|error| format!("the system has no random numbers: {error}"))?;
-    let key = Key::derive(&password, salt).map_err(|error| error.to_string())?;
-    Ok((Manifest { entries, name: known_name(config) }, key))
+    Ok((Manifest { entries, name: known_name(config) }, password))
 }
 
-fn stop_service(named: Option<&Path>) -> Result<Units, String> {
-    let mut units = Units::of(named)
-        .ok_or("--stop is for the gateway that systemd runs: stop this one yourself, and leave it out")?;
-    units.stop().map(|()| units)
+fn fresh_key(password: &str) -> io::Result<Key> {
+    let mut salt = [0; SALT_BYTES];
+    getrandom::fill(&mut salt)
+        .map_err(|error| io::Error::other(format!("the system has no random numbers: {error}")))?;
+    Key::derive(password, salt)
+}
+
+/// Stops the gateway for good. The hold is on flash before the first byte of the file is written.
+fn hand_over(outage: &mut Outage, state: &Path, file: &str, err: &mut dyn Write) -> io::Result<()> {
+    let locks = outage.stop(&[state]).map_err(io::Error::other)?;
+    // A disk that takes no more writes is a common reason for a transfer, and must not prevent it.
+    if !locks.is_empty()
+        && let Err(why) = outage.hold.set(file)
+    {
+        writeln!(err, "warning: {why}; nothing keeps this gateway from starting once the disk takes writes")?;
+    }
+    Ok(())
 }
 
 /// Writes the file and reads it back, unless it is standard output. An exit status comes with its message printed.
 fn write(
     file: &str,
     manifest: &Manifest,
-    key: &Key,
+    password: &str,
     config: &Config,
     online: &mut Online<'_>,
+    signals: Option<&StopSignals>,
     io: &mut Io<'_>,
-) -> io::Result<Result<Option<Packed>, Exit>> {
+) -> io::Result<Result<(Option<Packed>, Omissions), Exit>> {
+    let mut key = fresh_key(password)?;
+    let mut is_key_used = false;
     let mut destination = Destination::open(file, io.out)?;
-    let written = (|| {
-        let mut sealer = Sealer::new(&mut destination, key)?;
+    let written = destination.fill(|inner| {
+        // The blocks of an earlier attempt may stay on the disk, and two streams must never share a key.
+        if std::mem::replace(&mut is_key_used, true) {
+            key = fresh_key(password)?;
+        }
+        let mut sealer = Sealer::new(Interruptible { inner, signals }, &key)?;
         serde_json::to_writer(&mut sealer, manifest)?;
         sealer.write_all(b"\n")?;
         match write_archive(Some(config), file, online, &mut sealer, io.err)? {
-            Exit::Ok => sealer.finish().map(Ok),
-            exit => Ok(Err(exit)),
+            Ok(omissions) => sealer.finish().map(|()| Ok(omissions)),
+            failure => Ok(failure),
         }
-    })();
-    if !matches!(written, Ok(Ok(()))) {
+    });
+    let Ok(Ok(omissions)) = written else {
         destination.discard();
-        return written.map(|outcome| outcome.map(|()| None));
-    }
-    let checked = destination.finish(|written| check(written, key).map_err(|error| error.to_string()));
-    checked.map(Ok).map_err(io::Error::other)
+        return written.map(|failure| failure.map(|omissions| (None, omissions)));
+    };
+    let checked = destination
+        .finish(|inner| check(Interruptible { inner, signals }, &key).map_err(|error| error.to_string()));
+    checked.map(|packed| Ok((packed, omissions))).map_err(io::Error::other)
 }

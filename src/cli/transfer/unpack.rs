@@ -1,8 +1,8 @@
 //! `transfer unpack`: makes this machine the gateway that the file is of.
 //!
-//! The whole file is checked before anything changes. The settings are written before the state, because a start
-//! on the new state with the old settings would apply their limits to it. If the state cannot be restored, the old
-//! settings are put back. After a power cut, the verb is run again.
+//! The whole file is checked before anything changes. A hold keeps the gateway from starting from before the first
+//! change until the settings and the state are both on flash. If the state cannot be restored, the old settings are put
+//! back. After a kill or a power cut the hold remains, and the verb is run again.
 
 use std::fs::{DirBuilder, File};
 use std::io::{self, BufReader, Read};
@@ -10,13 +10,14 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use super::files::{Content, Entry, Location, Place, Preview};
-use super::systemd::Units;
+use super::outage::Outage;
 use super::{Packed, check, open};
-use crate::backup::print_damage;
+use crate::backup::print_omissions;
 use crate::progress::Progress;
-use crate::restore::{beside, describe, replace_state};
+use crate::restore::{NotRestored, beside, describe, replace_state};
 use crate::state_folder::state_in;
 use gatewayd_config::{Config, ConfigSource, GatewayId, SiteConfig};
+use gatewayd_daemon::stop_signals::Interruptible;
 use gatewayd_host::admin::user;
 use gatewayd_host::backup::sealed::{Key, read_salt};
 use gatewayd_host::files::{PRIVATE, PUBLIC, create_folder, read, refusal, write};
@@ -24,7 +25,7 @@ use gatewayd_host::named_files::{named_by, normal};
 use gatewayd_host::service::Service;
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_host::tls::SYSTEM_ROOTS;
-use gatewayd_store::FileDisk;
+use gatewayd_host::transfer_hold::{Hold, unfinished_unpack};
 
 /// The drop-in that keeps the name. It sorts last, so that it overrides an `id = "auto"`.
 const NAME_DROP_IN: &str = "gateway.d/zz-name.toml";
@@ -35,6 +36,8 @@ enum Failure {
     Refused(String),
     /// The reason is printed.
     Printed(Exit),
+    /// The reason is printed, and the settings may not fit the state.
+    Unfinished,
     Terminal(io::Error),
 }
 
@@ -84,6 +87,9 @@ pub(crate) fn unpack(arguments: Unpack<'_>, io: &mut Io<'_>) -> io::Result<Exit>
         Ok(()) => Ok(Exit::Ok),
         Err(Failure::Refused(why)) => writeln!(io.err, "{why}; nothing has changed").map(|()| Exit::Failed),
         Err(Failure::Printed(exit)) => Ok(exit),
+        Err(Failure::Unfinished) => {
+            writeln!(io.err, "{}", unfinished_unpack(named).unwrap_or_default()).map(|()| Exit::Failed)
+        }
         Err(Failure::Terminal(error)) => Err(error),
     }
 }
@@ -110,7 +116,7 @@ fn list(file: &str, packed: &Packed, location: &Location, io: &mut Io<'_>) -> io
     for entry in packed.manifest.entries.iter().filter(|entry| entry.content.is_some()) {
         writeln!(io.out, "{:04o} {}", entry.mode, location.path_of(&entry.place).display())?;
     }
-    print_damage(&packed.contents, io.err)
+    print_omissions(&packed.omissions, io.err)
 }
 
 /// What an unpacking will change.
@@ -216,15 +222,33 @@ impl<'a> Plan<'a> {
     }
 
     fn carry_out(&self, file: &str, key: &Key, io: &mut Io<'_>) -> Result<(), Failure> {
-        let mut units = Units::of(self.named);
-        let stopped = units.as_mut().map_or(Ok(()), Units::stop);
-        let replaced = stopped.map_err(Failure::from).and_then(|()| self.replace_all(file, key, io));
-        if replaced.is_err() {
-            if let Some(Err(why)) = units.map(|units| units.resume()) {
-                writeln!(io.err, "{why}")?;
+        let mut outage = Outage::new(self.named, Hold::of_settings(self.named))?;
+
+        // The terminal may be gone, as after SIGHUP. That must not decide what becomes of the gateway, so the messages
+        // wait until it runs again.
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut buffered =
+            Io { out: &mut out, err: &mut err, input: &mut io::empty(), ask: None, files: io.files };
+        let outcome = match self.replace_all(file, key, &mut outage, &mut buffered) {
+            Ok(()) => self.finish(&outage, &mut buffered),
+            Err(Failure::Unfinished) => Err(Failure::Unfinished),
+            Err(failure) => {
+                outage.undo(buffered.err)?;
+                Err(failure)
             }
-            return replaced;
+        };
+        io.out.write_all(&out)?;
+        io.err.write_all(&err)?;
+        outcome
+    }
+
+    /// Releases the hold, says what is left to do, and starts the service.
+    fn finish(&self, outage: &Outage, io: &mut Io<'_>) -> Result<(), Failure> {
+        if let Err(why) = outage.hold.release() {
+            writeln!(io.err, "{why}")?;
+            return Err(Failure::Unfinished);
         }
+
         let count = self.new.iter().filter(|entry| entry.content.is_some()).count();
         writeln!(io.out, "wrote {count} files with settings, users and certificates")?;
         if let GatewayId::Fixed(name) = &self.config.gateway.id {
@@ -237,7 +261,7 @@ impl<'a> Plan<'a> {
             writeln!(io.err, "{}\nmend that, and then start the gateway", errors.join("\n"))?;
             return Err(Failure::Printed(Exit::BadConfiguration));
         }
-        match units.map(|units| units.start()) {
+        match outage.units.as_ref().map(|units| units.start()) {
             None => writeln!(io.out, "start the gateway now")?,
             Some(Ok(())) => writeln!(io.out, "the gateway runs")?,
             Some(Err(why)) => {
@@ -249,23 +273,30 @@ impl<'a> Plan<'a> {
     }
 
     /// Replaces the settings and the state, or neither.
-    fn replace_all(&self, file: &str, key: &Key, io: &mut Io<'_>) -> Result<(), Failure> {
-        let opened = File::open(file).and_then(|source| open(source, key));
+    fn replace_all(
+        &self,
+        file: &str,
+        key: &Key,
+        outage: &mut Outage,
+        io: &mut Io<'_>,
+    ) -> Result<(), Failure> {
+        let states = self.old_state.iter().chain([&self.config.storage.path]);
+        let locks = outage.stop(&states.map(PathBuf::as_path).collect::<Vec<_>>())?;
+        outage.hold.set(file)?;
+        drop(locks);
+
+        let signals = Some(&outage.signals);
+        let opened = File::open(file).and_then(|inner| open(Interruptible { inner, signals }, key));
         let (_, mut backup) = opened.map_err(|error| format!("{file}: {error}"))?;
-        let mut states: Vec<_> = self.old_state.iter().chain([&self.config.storage.path]).collect();
-        states.retain(|state| state.exists());
-        for state in states {
-            FileDisk::for_maintenance(state).map_err(|error| format!("{error}; stop the gateway first"))?;
-        }
         let aside = self.set_aside()?;
         let replaced = self.location.replace(&self.old, &self.new).map_err(Failure::from);
         let replaced = replaced.and_then(|()| self.restore(file, &mut backup, io));
-        if replaced.is_err()
+        if matches!(replaced, Err(Failure::Refused(_) | Failure::Printed(_)))
             && let Err(why) = self.location.replace(&self.new, &self.old)
         {
             let copy = aside.map(|aside| format!("; a copy is in {}", aside.display())).unwrap_or_default();
             writeln!(io.err, "the old settings were not all put back: {why}{copy}")?;
-            return Err(Failure::Printed(Exit::Failed));
+            return Err(Failure::Unfinished);
         }
         replaced?;
         if let Some(aside) = aside {
@@ -276,7 +307,10 @@ impl<'a> Plan<'a> {
 
     fn restore(&self, file: &str, backup: &mut dyn Read, io: &mut Io<'_>) -> Result<(), Failure> {
         let mut io = Io { out: &mut *io.out, err: &mut *io.err, input: backup, ask: None, files: io.files };
-        replace_state("-", file, true, &self.config, &mut io)?.map(drop).map_err(Failure::Printed)
+        replace_state("-", file, true, &self.config, &mut io)?.map(drop).map_err(|failure| match failure {
+            NotRestored::Unchanged => Failure::Printed(Exit::Failed),
+            NotRestored::Unfinished => Failure::Unfinished,
+        })
     }
 
     /// Copies the files that would be lost into a new folder, and returns that.

@@ -3,10 +3,10 @@
 use super::access::PASSWORD_STDIN;
 use crate::argument::{Kind, ZONE, option, word};
 use crate::collection;
-use crate::command::Command;
+use crate::command::{AnyCommand, Command};
 use crate::restore::Restore;
 use crate::storage::StorageCommand;
-use crate::verb::{Given, Verb, group, local, routed};
+use crate::verb::{Given, Verb, group, local, local_any, routed};
 use gatewayd_http::routes::Operation;
 
 pub(super) const STORAGE: Verb = group(
@@ -43,7 +43,11 @@ pub(super) const TRANSFER: Verb = group(
         local("pack", "Write the whole gateway into a file, encrypted with a password", pack)
             .with(&[
                 word("FILE", "File to write, in place of one of this name; - for standard output"),
-                option("stop", Kind::Flag, "Stop the service first, so that the file lacks no message"),
+                option(
+                    "stop",
+                    Kind::Flag,
+                    "Stop the gateway for good first, so that the file lacks no message",
+                ),
                 PASSWORD_STDIN,
             ])
             .examples(&["gatewayd transfer pack --stop plant.transfer"]),
@@ -59,6 +63,8 @@ pub(super) const TRANSFER: Verb = group(
                 ),
             ])
             .examples(&["gatewayd transfer unpack --force plant.transfer"]),
+        local_any("cancel", "Undo transfer pack --stop, so that the gateway runs here again", cancel)
+            .examples(&["gatewayd transfer cancel"]),
     ],
 );
 
@@ -79,6 +85,10 @@ fn unpack(given: Given<'_>) -> Command {
         force: given.flag("force"),
         check: given.flag("check"),
     }
+}
+
+fn cancel(given: Given<'_>) -> AnyCommand {
+    AnyCommand::CancelTransfer { config: given.config() }
 }
 
 fn storage(given: Given<'_>) -> Command {

@@ -24,9 +24,9 @@ use super::store_thread::CopyStep;
 use crate::core::Core;
 use crate::rounds::Rounds;
 use crate::spawn::spawn_local;
-use gatewayd_host::backup::archive::{Ending, begin_archive};
-use gatewayd_series::copy::SeriesEntry;
-use gatewayd_store::copy::CopiedEntry;
+use gatewayd_host::backup::archive::{Ending, begin_archive, finish_archive};
+use gatewayd_series::copy::{SeriesEntry, damage_message};
+use gatewayd_store::copy::{CopiedEntry, Omissions};
 
 /// The media type of the archive.
 pub(crate) const MEDIA_TYPE: &str = "application/x-tar";
@@ -37,6 +37,8 @@ const COPY_PAGE_BYTES: usize = 128 << 10;
 const PIECE_BYTES: usize = 64 << 10;
 /// How long a backup waits for the readings in memory to be stored first.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a step of the copy may take. A dying card needs seconds for each read that fails.
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The most passes over the stores before the rest is copied in one step.
 const PASSES_MAX: u32 = 4;
 
@@ -44,7 +46,7 @@ const PASSES_MAX: u32 = 4;
 enum Part {
     Store(Vec<CopiedEntry>),
     Series(Vec<SeriesEntry>),
-    End(Ending),
+    End(Ending, Omissions),
     Failed(CopyError),
 }
 
@@ -63,7 +65,7 @@ enum CopyError {
     /// The client that asked for the backup no longer reads it.
     ClientGone,
     Request(RequestError),
-    /// The series thread stopped waiting before the row log was copied.
+    /// A step took too long, or the series thread stopped waiting before the row log was copied.
     TooSlow,
     /// The last step of the row log's copy did not say what it was taken of.
     NoEnd,
@@ -130,13 +132,13 @@ async fn copy(rounds: &Rounds, parts: &mpsc::Sender<Part>) -> Result<(), CopyErr
     // Readings whose route has an interval are acknowledged at once and wait in memory. If the flash does not
     // take them now, the backup lacks them, as the state would after a power cut.
     drop(timeout(FLUSH_TIMEOUT, collections::flush(rounds)).await);
-    core.series().copy(SeriesStep::Begin).await?;
-    core.store().copy(CopyStep::Begin).await?;
-    let mut damaged = 0;
+    in_time(core.series().copy(SeriesStep::Begin)).await?;
+    in_time(core.store().copy(CopyStep::Begin)).await?;
+    let mut of_series = Omissions::default();
     for _ in 0..PASSES_MAX {
         loop {
-            let page = core.series().copy(SeriesStep::Next(COPY_PAGE_BYTES)).await?;
-            damaged += page.damaged.len() as u64;
+            let page = in_time(core.series().copy(SeriesStep::Next(COPY_PAGE_BYTES))).await?;
+            of_series.add(page.damaged.iter().map(|key| damage_message(key)));
             send(parts, Part::Series(page.entries)).await?;
             if page.caught_up {
                 break;
@@ -144,7 +146,7 @@ async fn copy(rounds: &Rounds, parts: &mpsc::Sender<Part>) -> Result<(), CopyErr
         }
         let mut pages = 0u32;
         loop {
-            let copied = core.store().copy(CopyStep::Next(COPY_PAGE_BYTES)).await?;
+            let copied = in_time(core.store().copy(CopyStep::Next(COPY_PAGE_BYTES))).await?;
             send(parts, Part::Store(copied.page.entries)).await?;
             if copied.page.caught_up {
                 break;
@@ -155,18 +157,33 @@ async fn copy(rounds: &Rounds, parts: &mpsc::Sender<Part>) -> Result<(), CopyErr
             break;
         }
     }
+    let (report_skipped, skipped) = std::sync::mpsc::channel();
     let (release, hold) = std::sync::mpsc::channel();
-    let series = core.series().copy(SeriesStep::Last(hold)).await?;
-    let rest = core.store().copy(CopyStep::Last).await?;
+    let series = in_time(core.series().copy(SeriesStep::Last(hold, report_skipped))).await?;
+    let rest = in_time(core.store().copy(CopyStep::Last)).await?;
     // If the series thread has stopped waiting, the copy of the row log may have settled readings that the
     // other copy lacks.
     release.send(()).map_err(|_| CopyError::TooSlow)?;
-    let mut state = rest.state.ok_or(CopyError::NoEnd)?;
-    state.damaged += damaged + series.damaged.len() as u64;
+
+    let (state, mut omissions) = rest.state.ok_or(CopyError::NoEnd)?;
+    if omissions.is_window_damaged {
+        // The file may be older, or damaged too.
+        omissions.essentials = Some(core.gateway().essentials_file());
+    }
+    of_series.add(series.damaged.iter().map(|key| damage_message(key)));
+    omissions.add(skipped.try_iter().flatten());
+    omissions.add(of_series.findings);
+    omissions.unlisted += of_series.unlisted;
+
     let ending = Ending { state, clean: false, taken_at_ms: wall_ms(core) };
     send(parts, Part::Series(series.entries)).await?;
     send(parts, Part::Store(rest.page.entries)).await?;
-    send(parts, Part::End(ending)).await
+    send(parts, Part::End(ending, omissions)).await
+}
+
+/// Waits for a step of the copy, unless the disk hangs.
+async fn in_time<T>(step: impl Future<Output = Result<T, RequestError>>) -> Result<T, CopyError> {
+    Ok(timeout(STEP_TIMEOUT, step).await.map_err(|_| CopyError::TooSlow)??)
 }
 
 async fn send(parts: &mpsc::Sender<Part>, part: Part) -> Result<(), CopyError> {
@@ -185,7 +202,7 @@ fn write(mut parts: mpsc::Receiver<Part>, pieces: &mpsc::Sender<Piece>, began_at
             match part {
                 Part::Store(entries) => writer.store(&entries)?,
                 Part::Series(entries) => writer.series(&entries)?,
-                Part::End(ending) => return writer.finish(&ending)?.flush(),
+                Part::End(ending, omissions) => return finish_archive(writer, &ending, &omissions)?.flush(),
                 Part::Failed(why) => return Err(io::Error::other(why.to_string())),
             }
         }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `gatewayd-backup.json` | first: format of the backup, version of the program, when it began (milliseconds since 1970), and the gateway's name if it is known |
 //! | `00000001.rows`, `.parts`, `.summaries`, `.series` | a run of keys and values of one table, numbered from 1 in the order in which they are applied |
-//! | `end.json` | what the copy was taken of: last batch, boot, lowest key needed, whether it had been stopped cleanly, how many entries did not verify, when |
+//! | `end.json` | what the copy was taken of: last batch, boot, lowest key needed, whether it had been stopped cleanly, how many entries did not verify, when; after damage also its `omissions` |
 //! | `SHA256SUMS` | last: one line for each entry before it, as `sha256sum` writes them |
 //!
 //! A run is, until its end: key (length as a varint, bytes), then 0 when the key was removed since an earlier
@@ -22,17 +22,17 @@ use std::io::{self, Read, Write};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::sealed;
+use super::{omissions, sealed};
 use gatewayd_base::ids::{BatchNumber, RowKey};
 use gatewayd_base::message::record::{Reader as Fields, put_bytes, put_integer};
 use gatewayd_series::copy::SeriesEntry;
-use gatewayd_store::copy::{CopiedEntry, CopiedState, Table};
+use gatewayd_store::copy::{CopiedEntry, CopiedState, Omissions, Table};
 
 /// Newest format that is read, and the one that is written.
 const FORMAT: u64 = 3;
 
 /// The most bytes of an entry of the archive. The writer's runs end far below that.
-const ENTRY_BYTES_MAX: u64 = 16 << 20;
+pub(super) const ENTRY_BYTES_MAX: u64 = 16 << 20;
 
 /// Bytes after which the writer begins a new run.
 const RUN_BYTES: usize = 512 << 10;
@@ -44,7 +44,7 @@ const RUNS_MAX: u32 = 1 << 20;
 const BEGINNING_BYTES: u64 = 1024;
 
 const FIRST: &str = "gatewayd-backup.json";
-const END: &str = "end.json";
+pub(super) const END: &str = "end.json";
 const SUMS: &str = "SHA256SUMS";
 
 /// The content of `end.json`: the state of the store at the moment that the backup shows.
@@ -116,6 +116,11 @@ pub fn begin_archive<W: Write>(out: W, began_at_ms: i64, name: Option<&str>) -> 
     Ok(writer)
 }
 
+/// Ends an archive with a record of what it lacks.
+pub fn finish_archive<W: Write>(writer: Writer<W>, ending: &Ending, omissions: &Omissions) -> io::Result<W> {
+    writer.end(ending, omissions)
+}
+
 impl<W: Write> Writer<W> {
     /// Begins an archive; `began_at_ms` in milliseconds since 1970.
     ///
@@ -152,16 +157,25 @@ impl<W: Write> Writer<W> {
     ///
     /// # Errors
     /// Writing failed.
-    pub fn finish(mut self, ending: &Ending) -> io::Result<W> {
+    pub fn finish(self, ending: &Ending) -> io::Result<W> {
+        self.end(ending, &Omissions::default())
+    }
+
+    fn end(mut self, ending: &Ending, omitted: &Omissions) -> io::Result<W> {
         let Ending { state, clean, taken_at_ms } = ending;
-        let end = json!({
+        let mut end = json!({
             "last_batch": state.last_batch.0,
             "boot": state.boot,
             "min_live_key": state.min_live_key.0,
-            "damaged": state.damaged,
+            "damaged": state.damaged.max(omitted.count()),
             "clean": clean,
             "taken_at_ms": taken_at_ms,
         });
+        if omitted.count() > 0
+            && let Some(members) = end.as_object_mut()
+        {
+            members.insert(omissions::MEMBER.to_owned(), omissions::to_json(omitted));
+        }
         self.entry(END, format!("{end}\n").as_bytes())?;
         let sums = std::mem::take(&mut self.sums);
         self.entry(SUMS, sums.as_bytes())?;

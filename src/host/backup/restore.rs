@@ -5,9 +5,10 @@ use std::io::Read;
 use std::sync::Arc;
 
 use super::archive::{self, ArchiveError, Ending, Run};
+use super::omissions::OmissionsTap;
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::copy as series;
-use gatewayd_store::copy::Table;
+use gatewayd_store::copy::{Omissions, Table};
 use gatewayd_store::restore;
 use gatewayd_store::{Disk, StoreError, StoreOptions};
 
@@ -70,6 +71,11 @@ impl From<StoreError> for RestoreError {
 /// # Errors
 /// The backup cannot be restored; [`RestoreError`] says why.
 pub fn check(source: impl Read) -> Result<Contents, RestoreError> {
+    check_with_omissions(source).map(|(contents, _)| contents)
+}
+
+/// [`check`], which also tells what the backup lacks.
+pub fn check_with_omissions(source: impl Read) -> Result<(Contents, Omissions), RestoreError> {
     read(source, &mut |_| Ok(()))
 }
 
@@ -79,9 +85,18 @@ pub fn check(source: impl Read) -> Result<Contents, RestoreError> {
 /// # Errors
 /// The backup cannot be restored; [`RestoreError`] says why.
 pub fn restore(source: impl Read, disk: &Arc<dyn Disk>, bounds: &Bounds) -> Result<Contents, RestoreError> {
+    restore_with_omissions(source, disk, bounds).map(|(contents, _)| contents)
+}
+
+/// [`restore()`], which also tells what the backup lacks.
+pub fn restore_with_omissions(
+    source: impl Read,
+    disk: &Arc<dyn Disk>,
+    bounds: &Bounds,
+) -> Result<(Contents, Omissions), RestoreError> {
     let mut store = restore::Restoring::new(Arc::clone(disk), &bounds.store)?;
     let mut collections = series::Restoring::new(disk, bounds.series_bytes_max, bounds.store.reserve_free)?;
-    let contents = read(source, &mut |run| {
+    let (contents, omissions) = read(source, &mut |run| {
         match run {
             Run::Store(entries) => store.take(entries)?,
             Run::Series(entries) => collections.take(entries)?,
@@ -89,18 +104,19 @@ pub fn restore(source: impl Read, disk: &Arc<dyn Disk>, bounds: &Bounds) -> Resu
         Ok(())
     })?;
     collections.finish()?;
-    store.finish(contents.ending.state, contents.ending.clean)?;
+    restore::finish_with_omissions(store, contents.ending.state, contents.ending.clean, &omissions)?;
     disk.sync_folder().map_err(StoreError::from)?;
-    Ok(contents)
+    Ok((contents, omissions))
 }
 
 fn read(
     source: impl Read,
     take: &mut dyn FnMut(&Run) -> Result<(), RestoreError>,
-) -> Result<Contents, RestoreError> {
+) -> Result<(Contents, Omissions), RestoreError> {
+    let mut source = OmissionsTap::new(source);
     let mut contents = Contents::default();
     let mut highest = RowKey(0);
-    contents.ending = archive::read(source, &mut |run| {
+    contents.ending = archive::read(&mut source, &mut |run| {
         match &run {
             Run::Store(entries) => {
                 let rows = entries.iter().filter(|entry| entry.table == Table::Rows);
@@ -129,7 +145,7 @@ fn read(
         // The gateway would use this row's key a second time.
         return Err(RestoreError::Invalid(format!("row {highest} is of a batch after its last one, {last}")));
     }
-    Ok(contents)
+    Ok((contents, source.into_omissions()))
 }
 
 #[cfg(test)]

@@ -9,11 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use gatewayd_store::pages::DamagedRange;
 use gatewayd_store::{Disk, StoreError};
 
 use crate::encoding::chunk;
 use crate::storage::backend::Counters;
 use crate::storage::database::{Cap, FILE, SeriesFile};
+use crate::storage::gaps::Gap;
 use crate::storage::registry::{SeriesId, SeriesState, read_series};
 use crate::storage::store::{Salvaging, SeriesStore};
 use crate::storage::{keys, staging};
@@ -182,8 +184,12 @@ pub fn verify(disk: &Arc<dyn Disk>, bytes_max: usize) -> Result<(u64, Vec<String
     let mut chunks = 0;
     let mut of_series = BTreeMap::new();
     let mut expected = BTreeMap::new();
+    let mut skipped = Vec::new();
     let damaged = for_each::<StoreError>(disk, bytes_max, &mut |entries| {
         for (key, value) in &entries {
+            if key == keys::UNAUDITED {
+                skipped.extend(DamagedRange::read_all(value.as_deref().unwrap_or_default()));
+            }
             if let Some((id, ..)) = keys::read_chunk(key) {
                 chunks += 1;
                 *of_series.entry(id).or_insert(0u64) += 1;
@@ -203,12 +209,18 @@ pub fn verify(disk: &Arc<dyn Disk>, bytes_max: usize) -> Result<(u64, Vec<String
     }
     for (id, SeriesState { extent, .. }) in expected {
         let found = of_series.get(&id).copied().unwrap_or(0);
-        if found != extent.chunks {
+        let gap = skipped.iter().find_map(|range| Gap::of_keys(&range.keys, id, &extent));
+        if let Some(gap) = gap.filter(|_| found < extent.chunks) {
+            damage.push(format!("{FILE}: a chunk of series {} {} does not verify", id.0, gap.show_span()));
+        } else if found != extent.chunks {
             damage.push(format!(
                 "{FILE}: series {} has {found} chunks where {} should be",
                 id.0, extent.chunks
             ));
         }
+    }
+    if damage.is_empty() && !skipped.is_empty() {
+        damage.push(format!("{FILE}: a page does not verify"));
     }
     Ok((chunks, damage))
 }

@@ -3,16 +3,17 @@
 //! Nothing is pinned, and no batch waits longer than one call takes. An entry that is removed after it was
 //! copied comes again as removed; a new one has a higher key and comes later. So the entries, applied in
 //! order, are the store as it was when [`Store::copy_last`] answered. A failure of the store in between ends
-//! the copy.
+//! the copy. Damage does not: what cannot be read is left out, and named in the [`Omissions`].
 
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, RowKey};
 
-use crate::backlog::chunk::{BacklogChange, PartView};
-use crate::backlog::part_key;
+use crate::backlog::chunk::BacklogChange;
+use crate::backlog::walk::PartWalk;
 use crate::batch::RowSpan;
 use crate::engine::Store;
 use crate::error::StoreError;
 use crate::log::overlay::keys_of;
+use crate::recovery::Recovery;
 use crate::row::Piece;
 
 /// Which table an entry is of.
@@ -55,17 +56,58 @@ pub struct CopiedState {
     pub damaged: u64,
 }
 
+/// What a copy lacks because of damage, and what a restore needs so that the next start accounts for it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Omissions {
+    /// One sentence for each finding, up to [`FINDINGS_MAX`].
+    pub findings: Vec<String>,
+    /// The number of further findings.
+    pub unlisted: u64,
+    /// Rows of the journal or the row log are missing, or have come back.
+    pub is_window_damaged: bool,
+    pub is_backlog_damaged: bool,
+    /// The content of the essentials file, if the window is damaged.
+    pub essentials: Option<Vec<u8>>,
+}
+
+/// The most sentences that [`Omissions`] lists.
+pub const FINDINGS_MAX: usize = 200;
+
+impl Omissions {
+    pub fn add(&mut self, findings: impl IntoIterator<Item = String>) {
+        for finding in findings {
+            if self.findings.len() < FINDINGS_MAX {
+                self.findings.push(finding);
+            } else {
+                self.unlisted = self.unlisted.saturating_add(1);
+            }
+        }
+    }
+
+    /// Adds what the opening of the copied store has found.
+    pub fn add_recovery(&mut self, found: Recovery) {
+        self.is_window_damaged |= !found.damage.is_empty();
+        self.is_backlog_damaged |= !found.backlog_damage.is_empty();
+        self.essentials = self.essentials.take().or(found.essentials);
+        self.add(found.damage.into_iter().chain(found.backlog_damage));
+    }
+
+    #[must_use]
+    pub const fn count(&self) -> u64 {
+        self.unlisted.saturating_add(self.findings.len() as u64)
+    }
+}
+
 /// The progress of a copy.
 #[derive(Debug, Default)]
 pub(crate) struct Copying {
-    /// The key of the next part.
-    part: u64,
+    parts: PartWalk,
     row: RowKey,
     /// Rows that were copied and removed since.
     removed: Vec<RowSpan>,
     /// Chunks that were copied, at least in part, and removed since.
     removed_chunks: Vec<ChunkNumber>,
-    damaged: u64,
+    omissions: Omissions,
 }
 
 /// Removed rows that wait to be told; more of them end the copy.
@@ -80,25 +122,23 @@ impl Copying {
 
     /// True when the copy can go on after the backlog was changed so: chunks that come have higher numbers.
     pub(crate) fn take_change(&mut self, change: &BacklogChange) -> bool {
-        let copied = |number: ChunkNumber| part_key(number, 0) < self.part;
+        let copied = |number: ChunkNumber| self.parts.has_reached(number);
         self.removed_chunks.extend(change.remove.iter().filter(|number| copied(**number)));
         self.removed_chunks.len() <= REMOVED_MAX && !change.add.iter().any(|plan| copied(plan.number))
     }
 
-    fn push(&mut self, page: &mut CopiedPage, table: Table, key: u64, value: Vec<u8>) {
-        let verifies = match table {
-            Table::Rows => Piece::read(&value).is_some_and(|piece| piece.key.0 == key),
-            Table::Parts => {
-                PartView::read(&value).is_some_and(|part| part_key(part.number, part.index) == key)
-            }
-            Table::Summaries => true,
-        };
-        if verifies {
-            page.entries.push(CopiedEntry { table, key, value: Some(value) });
+    fn push_row(&mut self, page: &mut CopiedPage, key: RowKey, value: Vec<u8>) {
+        if Piece::read(&value).is_some_and(|piece| piece.key == key && piece.len == value.len()) {
+            page.entries.push(CopiedEntry { table: Table::Rows, key: key.0, value: Some(value) });
         } else {
-            self.damaged += 1;
+            self.omissions.is_window_damaged = true;
+            self.omissions.add([format!("gateway.redb: row {key} does not verify")]);
         }
     }
+}
+
+fn entries_of(table: Table, values: Vec<(u64, Vec<u8>)>) -> impl Iterator<Item = CopiedEntry> {
+    values.into_iter().map(move |(key, value)| CopiedEntry { table, key, value: Some(value) })
 }
 
 impl Store {
@@ -121,21 +161,17 @@ impl Store {
         self.copying = None;
     }
 
-    /// The next page of the copy, at least one entry beyond `bytes_max` unless there is nothing left.
+    /// The next page of the copy, at least one entry beyond `bytes_max` unless there is nothing left, or it meets
+    /// damage.
     ///
     /// # Errors
     /// [`StoreError::NotOpen`] when no copy is under way, or not any more; else see [`StoreError`].
     pub fn copy_next(&mut self, bytes_max: usize) -> Result<CopiedPage, StoreError> {
         let mut copying = self.copying.take().ok_or(StoreError::NotOpen)?;
         let mut page = CopiedPage::default();
-        let (parts, next) = self.backlog.parts_from(copying.part, bytes_max)?;
+        let (parts, parts_end) = copying.parts.next(&mut self.backlog, bytes_max)?;
         let mut left = parts.iter().fold(bytes_max, |left, (_, part)| left.saturating_sub(part.len()));
-        let parts_end = next.is_none();
-        copying.part =
-            next.or_else(|| parts.last().map(|(key, _)| key.saturating_add(1))).unwrap_or(copying.part);
-        for (key, part) in parts {
-            copying.push(&mut page, Table::Parts, key, part);
-        }
+        page.entries.extend(entries_of(Table::Parts, parts));
         let mut rows_end = false;
         if parts_end && left > 0 {
             let (rows, next) = self.with_files(|files, _| files.rows_from(copying.row, left))?;
@@ -144,7 +180,7 @@ impl Store {
             let after = rows.last().map(|(key, _)| RowKey(key.0.saturating_add(1)));
             copying.row = next.or(after).unwrap_or(copying.row);
             for (key, piece) in rows {
-                copying.push(&mut page, Table::Rows, key.0, piece);
+                copying.push_row(&mut page, key, piece);
             }
         }
         for span in copying.removed.drain(..) {
@@ -164,18 +200,54 @@ impl Store {
     /// # Errors
     /// As [`Store::copy_next`].
     pub fn copy_last(&mut self) -> Result<(Vec<CopiedEntry>, CopiedState), StoreError> {
-        let mut page = self.copy_next(usize::MAX)?;
-        let mut copying = self.copying.take().ok_or(StoreError::NotOpen)?;
-        for (key, summary) in self.backlog.summaries()? {
-            copying.push(&mut page, Table::Summaries, key, summary);
-        }
-        let last_batch = self.last_batch();
-        let damaged = copying.damaged;
-        let state = self.with_files(|files, boot| {
-            let min_live_key = files.log.marker().min_live_key.max(files.overlay.min_live_key());
-            let min_live_key = min_live_key.unwrap_or_default();
-            Ok(CopiedState { last_batch, boot, min_live_key, damaged })
-        })?;
-        Ok((page.entries, state))
+        finish_copy(self).map(|(entries, state, _)| (entries, state))
     }
+}
+
+/// [`Store::copy_last`], which also tells what the copy lacks.
+///
+/// # Errors
+/// As [`Store::copy_next`].
+pub fn finish_copy(store: &mut Store) -> Result<(Vec<CopiedEntry>, CopiedState, Omissions), StoreError> {
+    let mut entries = Vec::new();
+    loop {
+        let page = store.copy_next(usize::MAX)?;
+        entries.extend(page.entries);
+        if page.caught_up {
+            break;
+        }
+    }
+
+    let Copying { mut parts, mut omissions, .. } = store.copying.take().ok_or(StoreError::NotOpen)?;
+    let (summaries, finding) = parts.summaries(&mut store.backlog);
+    entries.extend(entries_of(Table::Summaries, summaries));
+    omissions.is_backlog_damaged = finding.is_some() || !parts.damaged.is_empty();
+    omissions.add(finding);
+    omissions
+        .add(parts.damaged.iter().map(|number| format!("backlog.redb: messages of chunk {number} are lost")));
+
+    // The receipts of a salvage are in the batches after it. A copy without those must pass the salvage on.
+    if store.backlog.is_salvage_unreported {
+        omissions.is_backlog_damaged = true;
+        omissions.add(["messages of backlog.redb may be missing".to_owned()]);
+    }
+    let is_window_unreported = store.with_files(|files, _| {
+        let marker = files.log.marker();
+        Ok(files.is_rewriting || marker.rebuilt && marker.applied == files.last)
+    })?;
+    if is_window_unreported {
+        omissions.is_window_damaged = true;
+        omissions.add(["recent messages of gateway.journal or gateway.redb may be missing".to_owned()]);
+    }
+    if omissions.is_window_damaged {
+        omissions.essentials = store.read_essentials();
+    }
+
+    let last_batch = store.last_batch();
+    let state = store.with_files(|files, boot| {
+        let min_live_key = files.log.marker().min_live_key.max(files.overlay.min_live_key());
+        let min_live_key = min_live_key.unwrap_or_default();
+        Ok(CopiedState { last_batch, boot, min_live_key, damaged: omissions.count() })
+    })?;
+    Ok((entries, state, omissions))
 }

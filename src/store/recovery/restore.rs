@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use gatewayd_base::ids::RowKey;
 
-use super::copy::{CopiedEntry, CopiedState, Table};
+use super::copy::{CopiedEntry, CopiedState, Omissions, Table};
+use super::essentials;
 use crate::backlog::chunk::PartView;
 use crate::backlog::{Backlog, part_key};
 use crate::batch::RowSpan;
@@ -108,15 +109,41 @@ impl Restoring {
     ///
     /// # Errors
     /// See [`StoreError`].
-    pub fn finish(mut self, state: CopiedState, clean: bool) -> Result<(), StoreError> {
+    pub fn finish(self, state: CopiedState, clean: bool) -> Result<(), StoreError> {
+        self.complete(state, clean, &Omissions::default())
+    }
+
+    /// Removes the pieces of rows that lack another piece, which every start would report anew.
+    fn drop_incomplete_rows(&mut self) -> Result<(), StoreError> {
+        // A pass names only the first piece of a broken row, and the next pass its other pieces.
+        for _ in 0..2 {
+            let lost = self.log.for_each(&Overlay::default(), &mut |_, _, _| {})?.lost;
+            let removal = |key: RowKey| CopiedEntry { table: Table::Rows, key: key.0, value: None };
+            self.take(&lost.into_iter().map(removal).collect::<Vec<_>>())?;
+        }
+        Ok(())
+    }
+
+    fn complete(mut self, state: CopiedState, clean: bool, omissions: &Omissions) -> Result<(), StoreError> {
         self.backlog.drop_parts_without_summary()?;
+        if omissions.is_backlog_damaged {
+            self.backlog.mark_unreported()?;
+        }
         self.backlog.close()?;
+
+        if omissions.is_window_damaged {
+            self.drop_incomplete_rows()?;
+        }
+        if let Some(content) = &omissions.essentials {
+            essentials::write(&*self.disk, content, state.boot, state.last_batch)?;
+        }
+
         let marker = Marker {
             applied: state.last_batch,
             min_live_key: Some(state.min_live_key).filter(|key| key.0 != 0),
             charged: 0,
             boot: state.boot,
-            rebuilt: false,
+            rebuilt: omissions.is_window_damaged,
         };
         self.log.apply(&Overlay::default(), marker, ApplyMode::Whole)?;
         let charged = self.log.marker().charged;
@@ -126,4 +153,18 @@ impl Restoring {
         Journal::create(&*self.disk, self.sizes.journal, slot, &self.counters)?;
         Ok(())
     }
+}
+
+/// [`Restoring::finish`] for a copy that may lack something. The files get the marks that a salvage leaves, so the next
+/// start reads the essentials, counts what each queue has lost, and writes the receipts.
+///
+/// # Errors
+/// See [`StoreError`].
+pub fn finish_with_omissions(
+    restoring: Restoring,
+    state: CopiedState,
+    clean: bool,
+    omissions: &Omissions,
+) -> Result<(), StoreError> {
+    restoring.complete(state, clean, omissions)
 }

@@ -3,10 +3,13 @@
 //! repair, compact.
 
 mod cut;
+mod failing_card;
+mod faults;
 mod files;
 mod fixed_folder;
 mod formats;
 mod restoration;
+mod transfer;
 
 use crate::daemon::Daemon;
 use crate::support::http;

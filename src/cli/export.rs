@@ -1,0 +1,81 @@
+//! `export` of a stopped gateway. This process runs the gateway on a view of the state and asks that, so the answer is
+//! the one that the next start would give, with the readings that still wait in the row log.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::request::ApiRequest;
+use crate::state_folder::state_in;
+use crate::state_view::{StateView, in_temporary_folder};
+use crate::target::Target;
+use gatewayd_config::{OnCorrupt, SiteConfig};
+use gatewayd_daemon::private_gateway::PrivateGateway;
+use gatewayd_host::client::Client;
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_store::FileDisk;
+use gatewayd_store::backend::lock_for_reading;
+
+/// Exports from the running gateway, or else from its state folder.
+///
+/// # Errors
+/// The state cannot be opened, or writing to the terminal failed.
+pub(crate) fn export(
+    target: &Target,
+    named: Option<&Path>,
+    request: &ApiRequest,
+    io: &mut Io<'_>,
+) -> io::Result<Exit> {
+    let Some(folder) = stopped_state(target) else { return target.ask(request, io) };
+    let Some(mut config) = io.loaded(SiteConfig::load(named, io.files))? else {
+        return Ok(Exit::BadConfiguration);
+    };
+    config.storage.on_corrupt = OnCorrupt::Quarantine;
+    writeln!(io.err, "no gateway runs: reading {}", folder.path().display())?;
+
+    let view = StateView::new(Arc::new(folder), None)?;
+    // The answer itself tells of the gaps that this leaves.
+    gatewayd_series::repair(&view.disk).map_err(io::Error::other)?;
+
+    let socket_folder = in_temporary_folder(None, PrivateFolder::create)?;
+    let socket = socket_folder.0.join("control.sock");
+    let collection = request.call().map(|call| call.name().to_owned()).unwrap_or_default();
+    let gateway = PrivateGateway::start(config, view.disk, socket.clone(), collection)?;
+
+    let mut exit = Target::new(Client::local(socket), None).ask(request, io)?;
+    for doubt in view.lost_files.iter().chain(&gateway.doubts) {
+        writeln!(io.err, "warning: readings may be missing: {doubt}")?;
+        exit = exit.max(Exit::Failed);
+    }
+    Ok(exit)
+}
+
+/// The locked state folder, if the target is a gateway of this machine that does not run.
+fn stopped_state(target: &Target) -> Option<FileDisk> {
+    let path = &target.config.as_ref()?.storage.path;
+    let has_state = !state_in(path).ok()??.is_empty();
+    if has_state && target.client.get("/healthz").is_err() { lock_for_reading(path).ok() } else { None }
+}
+
+/// A temporary folder that only this user can enter.
+struct PrivateFolder(PathBuf);
+
+impl PrivateFolder {
+    fn create(parent: &Path) -> io::Result<Self> {
+        // The path of a socket has at most 107 bytes.
+        if parent.as_os_str().len() > 70 {
+            return Err(io::ErrorKind::InvalidFilename.into());
+        }
+        let random = getrandom::u32().map_err(|error| io::Error::other(error.to_string()))?;
+        let path = parent.join(format!("gatewayd-{random:08x}"));
+        DirBuilder::new().mode(0o700).create(&path).map(|()| Self(path))
+    }
+}
+
+impl Drop for PrivateFolder {
+    fn drop(&mut self) {
+        drop(fs::remove_dir_all(&self.0));
+    }
+}
