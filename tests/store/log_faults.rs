@@ -212,7 +212,7 @@ fn a_persisted_batch_that_is_gone_at_reopening_is_damage() {
         store.append(builder.finish()).unwrap();
     }
     let journal = disk.content("gateway.journal").unwrap();
-    let last = journal.rchunks(4096).position(|page| page.iter().any(|byte| *byte != 0)).unwrap();
+    let last = journal.rchunks(4096).position(|page| page.starts_with(b"GWJP")).unwrap();
     disk.flip("gateway.journal", (journal.len() - 4096 * (last + 1) + 60) as u64, 1);
     assert_eq!(store.reopen().unwrap(), None);
     let salvaged = store.salvaged().unwrap();
@@ -234,7 +234,7 @@ fn a_start_reports_damage_until_the_rewrite_has_ended() {
         let mut store = open(&disk);
         (0..3).for_each(|_| append(&mut store, None));
         let journal = disk.content("gateway.journal").unwrap();
-        let last = journal.rchunks(4096).position(|page| page.iter().any(|byte| *byte != 0)).unwrap();
+        let last = journal.rchunks(4096).position(|page| page.starts_with(b"GWJP")).unwrap();
         disk.flip("gateway.journal", (journal.len() - 4096 * (last + 1) + 60) as u64, 1);
         assert_eq!(store.reopen().unwrap(), None);
         store.salvaged().unwrap();

@@ -94,7 +94,8 @@ fn thousands_of_deleted_values_stay_deleted_when_salvage_finds_their_rows() {
         publish(&mut world, &some[3], body(1, 0), true);
     }
     let mut checkpoint = world.broker.close_batch_now().unwrap();
-    assert_eq!(std::mem::take(&mut checkpoint.deletes).len(), topics.len());
+    // Some taker sets go with their messages.
+    assert!(std::mem::take(&mut checkpoint.deletes).len() >= topics.len());
     world.store.append(checkpoint).unwrap();
     world.restart();
     for (number, topic) in topics.iter().enumerate() {
@@ -126,15 +127,18 @@ fn salvage_is_told_to_keep_a_taker_set_that_only_a_later_message_needs() {
     let mut world = roomy_world();
     let queue = world.declare("a", QueueSettings::default());
     world.declare("b", QueueSettings::default());
-    world.send("a", body(1, 300_000));
+    let large = world.declare("c", QueueSettings::default());
+    world.send("a", body(1, 0));
     world.send("b", body(2, 0));
     world.send("a", body(3, 0));
+    world.send("c", body(4, 300_000));
     let batch = world.broker.close_batch_now().unwrap();
     let set_of_a = batch.pieces[0].0;
     let persisted = world.store.append(batch).unwrap();
     world.broker.persisted(world.now, persisted);
-    // The row of the first message is large enough for a checkpoint.
     world.get(queue, true).unwrap();
+    // This row is large enough for a checkpoint.
+    world.get(large, true).unwrap();
     assert_eq!(world.broker.close_batch_now().unwrap().min_live_key, Some(set_of_a));
 }
 
