@@ -277,15 +277,16 @@ impl Store {
             && self.open.as_ref().is_some_and(|files| !files.should_apply(pages, batch.charged()))
     }
 
-    /// Call when there is nothing else to do: applies the journal when more than half of it is used. Returns
-    /// whether it did.
+    /// Call when there is nothing else to do: applies the journal when more than half of it is used, or when it has
+    /// the receipts for damage. Returns whether it did.
     ///
     /// # Errors
     /// See [`StoreError`].
     pub fn apply_if_idle(&mut self) -> Result<bool, StoreError> {
         let before = self.counters.bytes();
         let applied = self.with_files(|files, boot| {
-            let worth_it = files.journal.used_bytes() > files.journal.file_bytes() / 2;
+            let worth_it =
+                files.journal.used_bytes() > files.journal.file_bytes() / 2 || files.is_damage_reported();
             if worth_it {
                 files.apply(boot)?;
             }
@@ -546,6 +547,11 @@ impl Files {
         if self.is_applied() { Ok(()) } else { self.apply(boot) }
     }
 
+    /// True when the marker notes damage whose receipts are on flash. An apply keeps later starts from repeating them.
+    fn is_damage_reported(&self) -> bool {
+        self.log.marker().rebuilt && !self.is_rewriting && !self.is_applied()
+    }
+
     fn is_applied(&self) -> bool {
         self.log.marker().applied == self.last && self.overlay.is_empty()
     }
@@ -595,6 +601,7 @@ impl Files {
         let reserve = self.journal.capacity_pages() / RESERVE_SHARE;
         self.journal.room_pages() < pages.saturating_add(reserve)
             || self.overlay.delete_count() > DELETES_MAX
+            || self.is_damage_reported()
             || !self.fits_log(charged)
     }
 

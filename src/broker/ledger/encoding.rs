@@ -20,6 +20,10 @@ const TAKERS_IN_A_ROW: usize = limits::ROW_BYTES_MAX / 16;
 /// The bytes that a row usually takes beside its message's charge, and the rows of a batch beside its messages.
 const ROW_OVERHEAD_BYTES: usize = 40;
 const OTHER_ROWS: usize = 8;
+/// A message whose taker set is lost belongs to no queue. So sets are written again after this many bytes of rows,
+/// unless they would take more than one part in [`SETS_SHARE`].
+const SETS_REACH_BYTES: u64 = 32 << 10;
+const SETS_SHARE: u64 = 128;
 /// A snapshot also names former retained values whose rows are deleted, since salvage may find those again. Beyond
 /// this many it names only live rows and the values that were deleted last.
 const UNRETAINED_KEYS_MAX: usize = 1024;
@@ -32,6 +36,7 @@ impl Ledger {
         let rows = self.pending.len().saturating_sub(self.settled_pending);
         let bytes = if later.is_empty() { self.pending_bytes } else { 0 };
         builder.reserve(rows + OTHER_ROWS, bytes + (rows + OTHER_ROWS) * ROW_OVERHEAD_BYTES);
+        let mut sets_end_bytes = self.live_bytes + SETS_REACH_BYTES;
         for held in std::mem::replace(&mut self.pending, later) {
             if let Some(span) = self.replaced.pop_front().filter(|span| span.pieces > 0) {
                 builder.delete(span);
@@ -42,6 +47,11 @@ impl Ledger {
                 self.elided += 1;
                 continue;
             }
+
+            if self.live_bytes > sets_end_bytes {
+                self.sets.extend(std::mem::take(&mut sets).into_values().map(|set| (set.span.key, set)));
+                sets_end_bytes = self.live_bytes + SETS_REACH_BYTES;
+            }
             takers.sort_unstable();
             let set = match sets.get_mut(&*takers) {
                 Some(set) => set,
@@ -51,6 +61,7 @@ impl Ledger {
                     let span = push(builder, RowKind::TakerSet, &row);
                     let bytes = stored_bytes(row.len());
                     self.live_bytes += bytes;
+                    sets_end_bytes += SETS_SHARE * bytes;
                     sets.entry(takers.into_vec()).or_insert(TakerSet { span, bytes, messages: 0 })
                 }
             };

@@ -71,6 +71,8 @@ pub(crate) struct Schedule {
     scrub_interval: Option<Duration>,
     /// By [`ScrubTarget`].
     scrubs: [ScrubPacer; 2],
+    /// The last slice of the store could not be read at all.
+    is_disk_unreadable: bool,
     trouble: Option<BacklogTrouble>,
     repair_at: Option<Mono>,
     is_repair_awaited: bool,
@@ -86,6 +88,7 @@ impl Schedule {
             history: DamageHistory::default(),
             scrub_interval: None,
             scrubs: [now; 2].map(ScrubPacer::new),
+            is_disk_unreadable: false,
             trouble: None,
             repair_at: None,
             is_repair_awaited: false,
@@ -99,6 +102,7 @@ impl Schedule {
 
     pub const fn set_scrub_interval(&mut self, interval: Option<Duration>) {
         self.scrub_interval = interval;
+        self.is_disk_unreadable &= interval.is_some();
         self.wake();
     }
 
@@ -149,7 +153,11 @@ impl Schedule {
                 "check the free space and the kernel log; whole messages are still delivered",
             ),
         });
-        of_backlog.into_iter().chain(self.history.problem(now.wall))
+        let of_disk = self.is_disk_unreadable.then(|| {
+            ProblemKind::FlashUnreadable
+                .of_gateway("the scrub cannot read the flash".to_owned(), "check the card and the kernel log")
+        });
+        of_backlog.into_iter().chain(of_disk).chain(self.history.problem(now.wall))
     }
 
     /// The row for the essentials.
@@ -189,6 +197,9 @@ impl Maintenance for Gateway {
     }
 
     fn scrubbed(&mut self, now: Now, target: ScrubTarget, scrubbed: Scrubbed) {
+        if target == ScrubTarget::Store {
+            self.insight.maintenance.is_disk_unreadable = scrubbed.bytes_read == 0 && self.is_healthy();
+        }
         let schedule = &mut self.insight.maintenance;
         schedule.scrubs[target as usize].take(now, schedule.scrub_interval, scrubbed);
         schedule.wake();

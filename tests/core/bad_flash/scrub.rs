@@ -1,7 +1,7 @@
 //! The scrub finds damage that no client has met, and repeated damage asks for a new card.
 
 use gatewayd_gateway::{Maintenance, ScrubTarget};
-use gatewayd_test_support::disk::PAGE;
+use gatewayd_test_support::disk::{Fault, PAGE};
 use gatewayd_test_support::live_pages::{journal_records, redb_pages};
 
 use super::*;
@@ -40,6 +40,17 @@ fn damage_in_any_file_is_found_once_and_mended() {
             assert_eq!(found, (expected, MESSAGES - expected, 1), "{damage:?} in {name}");
         }
     }
+}
+
+#[test]
+fn a_disk_that_cannot_be_read_is_a_problem_for_as_long_as_that_lasts() {
+    let mut world = with_backlog();
+    let first = world.disk.reads();
+    (first..first + 300).for_each(|read| world.disk.fail_read_at(read, Fault::Io));
+    pass_s(&mut world, 601);
+    assert_eq!(problems(&world)[0], "flash_unreadable");
+    idle_hours(&mut world, 3);
+    assert_eq!(problems(&world), [""; 0]);
 }
 
 #[test]

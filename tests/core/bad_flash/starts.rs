@@ -16,11 +16,27 @@ fn a_destroyed_end_of_the_journal_has_a_receipt() {
             for page in journal_records(&disk).iter().rev().take(records).flatten() {
                 disk.damage(JOURNAL, page * PAGE, damage);
             }
-            let world = World::resume(whole.setup.clone(), disk, whole.now.wall);
+            let mut world = World::resume(whole.setup.clone(), disk, whole.now.wall);
             assert_eq!(world.recovery.queued, 20 - records);
             assert_eq!(problems(&world), ["loss"], "{damage:?}");
+
+            pass_s(&mut world, 2);
+            world.cut_power();
+            assert!(world.damage.is_empty() && problems(&world) == ["loss"], "it is reported once");
         }
     }
+}
+
+#[test]
+fn a_lost_taker_set_does_not_cost_its_whole_batch() {
+    let mut world = with_session();
+    publish(&mut world, 0..MESSAGES);
+    world.shut_down();
+    for at in world.disk.find(LOG, b"t/00000") {
+        world.disk.damage(LOG, at, Damage::Zeros);
+    }
+    let left = fork(&world).recovery.queued as u64;
+    assert!((MESSAGES - 12..MESSAGES - 1).contains(&left), "{left}");
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn a_failing_flash_acknowledges_nothing_until_it_works_again() {
 
 #[test]
 fn the_backlog_is_delivered_while_the_flash_fails() {
-    let mut board = board("flash-delivers", &[]);
+    let board = board("flash-delivers", &[]);
     let bodies: Vec<_> = (0..20).map(|number| format!("{number:02}").repeat(50_000)).collect();
     for body in &bodies {
         mqtt::publish(&board.daemon, "log/a", body);
@@ -92,7 +92,6 @@ fn the_backlog_is_delivered_while_the_flash_fails() {
     for file in ["state/backlog.redb", "state/gateway.essentials"] {
         board.wait_until(file, |board| board.daemon.folder().join(file).exists());
     }
-    board.cut_power(0);
 
     board.set("fails");
     let mut waiting = begin_publish(&board);
