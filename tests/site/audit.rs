@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd_auth::Identity;
+use gatewayd_base::interface::Interface;
 use gatewayd_documents::{Problem, Selection};
 use gatewayd_gateway::{Inspector, Listing, ProblemKind};
 use gatewayd_http::metrics::{self, ProcessFigures};
@@ -13,9 +14,10 @@ use gatewayd_test_support::driver::World;
 
 use crate::books::{End, Place};
 use crate::finding::Check;
+use crate::pairs::Feature;
 use crate::settings::MIB;
 use crate::site::Site;
-use crate::story::{Class, Step, Traffic};
+use crate::story::{Class, Step, Traffic, Via};
 
 /// The heap that the manual allows beside `limits.memory_max`: for the tables of a small site, and for each session.
 const TABLES_BYTES: u64 = 2 * MIB;
@@ -40,11 +42,13 @@ impl Site {
                 line.far.gateway.broker().loss_receipts(),
                 now,
                 &mut self.findings,
+                &mut self.pairs,
             );
         }
-        self.books.note_retained(self.near.figure("retained.count"));
+        self.books.note_retained(self.near.gateway.broker().status().retained as u64);
         let receipts = self.near.gateway.broker().loss_receipts();
-        let has_lost = self.books.take_receipts(End::Near, receipts, now, &mut self.findings);
+        let has_lost =
+            self.books.take_receipts(End::Near, receipts, now, &mut self.findings, &mut self.pairs);
         let status = self.near.gateway.view().status(self.near.now);
         if has_lost && status.lost.unacknowledged == 0 {
             self.findings
@@ -133,6 +137,7 @@ impl Site {
         let is_spool_empty = self.spooled().is_none_or(|waiting| waiting == 0);
         if is_spool_empty {
             self.books.note_empty(Place::Spool);
+            self.pairs.forwarded_below = self.books.sent.len();
         }
         for end in [End::Near, End::Far] {
             let broker = self.world(end).map(|world| world.gateway.broker());
@@ -148,12 +153,23 @@ impl Site {
         let World { gateway, now, .. } = &self.near;
         let traffic = gateway.view().status(*now).traffic;
         let scrape = metrics::render(gateway, *now, None, ProcessFigures::default(), false);
+        let messages: Vec<_> = scrape.lines().filter(|line| line.starts_with("gatewayd_messages_")).collect();
         let total = |family: &str| -> u64 {
-            let samples = scrape.lines().filter(|line| line.starts_with(family));
+            let samples = messages.iter().filter(|line| line.starts_with(family));
             samples.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
         };
+        for interface in Via::ALL.map(Via::interface) {
+            let (name, published) = (interface.name(), self.published[interface]);
+            let counted = total(&format!("gatewayd_messages_received_total{{protocol=\"{name}\""));
+            if published != counted {
+                let text = format!("{published} were published over {name}, and the metrics have {counted}");
+                self.findings.note(Check::Disagreement, text);
+            }
+        }
         for (what, one, other) in [
-            ("published by the devices", self.published, traffic.published_mqtt),
+            ("published over MQTT", self.published[Interface::Mqtt], traffic.published_mqtt),
+            ("published over AMQP", self.published[Interface::Amqp], traffic.published_amqp),
+            ("published over HTTP", self.published[Interface::Http], traffic.published_http),
             ("received, in the metrics", total("gatewayd_messages_received_total"), traffic.published),
             ("sent, in the metrics", total("gatewayd_messages_sent_total"), traffic.delivered),
         ] {
@@ -268,19 +284,26 @@ impl Site {
         payloads.into_inner()
     }
 
-    /// The checks after the calm.
-    pub fn close_books(&mut self) {
-        let now = self.moment();
+    /// Enters in the books what the collections hold.
+    pub fn read_collections(&mut self) {
         for (end, collection, place) in [
             (End::Near, "readings", Place::Readings(End::Near)),
             (End::Near, "copies", Place::Copies),
             (End::Far, "readings", Place::Readings(End::Far)),
         ] {
             for payload in self.stored(end, collection) {
-                let payload = if place == Place::Copies { crate::binary::as_sent(payload) } else { payload };
-                self.books.arrive(place, &payload, now, &mut self.findings);
+                if place == Place::Copies {
+                    self.arrive(place, Feature::Rule, &crate::binary::as_sent(payload));
+                } else {
+                    self.arrive(place, Feature::Collection, &payload);
+                }
             }
         }
+    }
+
+    /// The checks after the calm.
+    pub fn close_books(&mut self) {
+        self.read_collections();
         let stream = self.near.gateway.broker().queue_status().find_map(|queue| queue.stream);
         self.books.arrive_in_stream(
             stream.map_or(0, |stream| stream.next_offset - stream.first_offset),

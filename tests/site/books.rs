@@ -2,14 +2,17 @@
 //!
 //! They are kept from the settings and from what clients see, never from the gateway's insides.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use gatewayd_broker::{LossReason, LossReceipt};
 use gatewayd_test_support::disk::Random;
 
 use crate::finding::{Check, Findings};
+use crate::pairs::{Feature, Pairs};
+use crate::protocols::Delivery;
 use crate::settings::Settings;
-use crate::story::{Class, HOUR_S};
+use crate::story::{Class, HOUR_S, Via};
 
 /// What a stored copy may be charged beyond its payload and topic.
 const COPY_OVERHEAD_BYTES: u64 = 256;
@@ -25,6 +28,8 @@ pub enum End {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Place {
     Session(u32),
+    /// The client of Redis, which is connected whenever the gateway runs.
+    Subscriber,
     Queue(End),
     Stream,
     Readings(End),
@@ -39,7 +44,8 @@ impl Place {
     /// The place that a loss receipt of a gateway names.
     pub fn of_receipt(end: End, name: &str) -> Option<Self> {
         match name {
-            "work" => Some(Self::Queue(end)),
+            // A poll counts the readings that the queue has rejected.
+            "work" | "poll.meters" => Some(Self::Queue(end)),
             "readings" => Some(Self::Readings(end)),
             "events" => Some(Self::Stream),
             "amq.retained" => Some(Self::Retained),
@@ -60,7 +66,7 @@ impl Place {
 
     /// Whether a restart or a broken connection may bring it a message again.
     const fn may_repeat(self) -> bool {
-        !matches!(self, Self::Readings(End::Near) | Self::Copies | Self::Stream)
+        !matches!(self, Self::Readings(End::Near) | Self::Copies | Self::Stream | Self::Subscriber)
     }
 }
 
@@ -88,12 +94,19 @@ impl Moment {
 
 #[derive(Debug)]
 pub struct Sent {
+    pub via: Via,
     pub class: Class,
     pub device: u32,
     pub padding_bytes: u16,
     pub expiry_s: Option<u32>,
+    pub priority: u8,
     pub at: Moment,
     pub is_acknowledged: bool,
+}
+
+/// The field `value` of a message.
+pub const fn value_of(number: usize) -> usize {
+    number % 31
 }
 
 impl Sent {
@@ -104,12 +117,23 @@ impl Sent {
             Class::Broadcast => "cmd/all".to_owned(),
             Class::State => format!("state/{}", self.device),
             Class::Secret => format!("secret/{}", self.device),
+            Class::Point => "influx/readings".to_owned(),
         }
+    }
+
+    /// A point in line protocol. Its nanoseconds keep it from revising another one.
+    pub fn line(&self, number: usize) -> String {
+        let time_ns = self.at.true_ms * 1_000_000 + number as u64 % 1_000_000;
+        format!("probe,device={} n={number}i,value={}i {time_ns}", self.device, value_of(number))
     }
 
     /// Devices differ in their noise, so that their series fill chunks at different paces.
     pub fn payload(&self, number: usize) -> String {
-        let value = number % 31;
+        let value = value_of(number);
+        if self.via == Via::Poll || self.class == Class::Point {
+            return format!("{{\"n\":{number},\"value\":{value}}}");
+        }
+
         let noise = format!("{:016x}", Random::new(number as u64).next());
         let digits = 16 - self.device as usize % 16;
         // The padding begins with noise too, which no chunk can compress.
@@ -125,6 +149,8 @@ impl Sent {
 struct Account {
     /// How often each message that is meant for the place has arrived, by its number.
     copies: BTreeMap<usize, u32>,
+    /// The messages that a worker has given back, each with the disruptions until then.
+    requeued: BTreeMap<usize, u32>,
     /// The most messages and bytes that can be waiting there.
     waiting: u64,
     waiting_bytes: u64,
@@ -168,7 +194,7 @@ impl Books {
         let Settings { sessions, queue, has_stream, has_copy_rule, link, .. } = self.settings;
         let all_sessions = (0..sessions).map(Place::Session);
         let queue = queue.map(|_| Place::Queue(End::Near));
-        match sent.class {
+        let mut places = match sent.class {
             Class::Reading => {
                 let mut places = vec![Place::Readings(End::Near)];
                 places.extend(queue);
@@ -183,8 +209,14 @@ impl Books {
             Class::Command => Vec::from_iter((sent.device < sessions).then_some(Place::Session(sent.device))),
             Class::Broadcast => all_sessions.collect(),
             Class::Secret => all_sessions.take(1).chain(queue).collect(),
-            Class::State => Vec::new(),
-        }
+            Class::State => return Vec::new(),
+            Class::Point => {
+                let copies = has_copy_rule.then_some(Place::Copies);
+                return copies.into_iter().chain([Place::Readings(End::Near)]).collect();
+            }
+        };
+        places.extend(self.settings.has_subscriber.then_some(Place::Subscriber));
+        places
     }
 
     /// The number of the message that has this payload, if it is unchanged.
@@ -193,17 +225,93 @@ impl Books {
         (self.sent.get(number).map(|sent: &Sent| sent.payload(number))? == payload).then_some(number)
     }
 
-    /// A client has taken a message from a place, or a query has found it there.
-    pub fn arrive(&mut self, place: Place, payload: &str, now: Moment, findings: &mut Findings) {
+    /// A client has taken a message from a place, or a query has found it there. Returns its number.
+    pub fn arrive(
+        &mut self,
+        place: Place,
+        payload: &str,
+        now: Moment,
+        findings: &mut Findings,
+    ) -> Option<usize> {
+        let number = self.check_delivery(place, payload, now, findings)?;
+        let account = self.accounts.entry(place).or_default();
+        *account.copies.entry(number).or_default() += 1;
+        account.requeued.remove(&number);
+        Some(number)
+    }
+
+    /// A worker was given a message and gives it back, so it is still owed.
+    pub fn requeue(&mut self, place: Place, payload: &str, now: Moment, findings: &mut Findings) {
+        if let Some(number) = self.check_delivery(place, payload, now, findings) {
+            self.accounts.entry(place).or_default().requeued.insert(number, now.disruptions);
+        }
+    }
+
+    /// A message that was given back must say so when it comes again in the same run.
+    pub fn check_redelivery(&self, place: Place, delivery: &Delivery, now: Moment, findings: &mut Findings) {
+        // The far queue may hold a second copy, which nobody has seen yet.
+        if place == Place::Queue(End::Near)
+            && !delivery.is_redelivered
+            && let Some(number) = self.number_of(&delivery.payload)
+            && self.accounts[&place].requeued.get(&number) == Some(&now.disruptions)
+        {
+            findings.note(Check::Order, format!("message {number} comes again, and is not marked"));
+        }
+    }
+
+    /// The near queue has delivered these messages in one batch.
+    pub fn check_order(&self, numbers: &[usize], findings: &mut Findings) {
+        let highest = if self.settings.has_priorities { Settings::PRIORITY_MAX } else { 0 };
+        let rank = |number: usize| (Reverse(self.sent[number].priority.min(highest)), number);
+        if let Some(&[first, second]) = numbers.windows(2).find(|pair| rank(pair[0]) > rank(pair[1])) {
+            let priorities = [first, second].map(|number| self.sent[number].priority);
+            let text =
+                format!("message {first} comes before {second}, and their priorities are {priorities:?}");
+            findings.note(Check::Order, text);
+        }
+    }
+
+    /// A refused message is owed nowhere, so a gateway must not get by with refusing all.
+    pub fn check_refusal(&self, number: usize, now: Moment, findings: &mut Findings) {
+        let sent = &self.sent[number];
+        let has_reason = |place: Place| {
+            let is_at = |limit| self.is_needed(place, limit, 1, now);
+            let rejects =
+                place == Place::Queue(End::Near) && self.settings.queue.is_some_and(|queue| queue.rejects);
+            rejects && is_at(LossReason::QueueBound)
+                || is_at(LossReason::MemoryBound)
+                || is_at(LossReason::FlashQuota)
+        };
+        let cannot_retain =
+            sent.class.is_retained() && self.is_needed(Place::Retained, LossReason::QueueBound, 1, now);
+        if !cannot_retain && !self.places_of(sent).into_iter().any(has_reason) {
+            let text = format!("message {number} is refused via {:?}, and no limit was reached", sent.via);
+            findings.note(Check::Needless, text);
+        }
+    }
+
+    /// The power goes, which may take the readings that were polled since this time.
+    pub fn excuse_polls_since(&mut self, true_ms: u64) {
+        let recent = self.sent.iter_mut().rev().take_while(|sent| sent.at.true_ms >= true_ms);
+        recent.filter(|sent| sent.via == Via::Poll).for_each(|sent| sent.is_acknowledged = false);
+    }
+
+    /// Checks that the place may hand out this message now. Returns its number, if it was sent there.
+    fn check_delivery(
+        &mut self,
+        place: Place,
+        payload: &str,
+        now: Moment,
+        findings: &mut Findings,
+    ) -> Option<usize> {
         let number = self.number_of(payload);
         let account = self.accounts.entry(place).or_default();
         let Some((number, copies)) =
-            number.and_then(|number| Some((number, account.copies.get_mut(&number)?)))
+            number.and_then(|number| Some((number, account.copies.get(&number)? + 1)))
         else {
-            return findings
-                .note(Check::Surplus, format!("{place:?} has {payload:.80}, which was not sent to it"));
+            findings.note(Check::Surplus, format!("{place:?} has {payload:.80}, which was not sent to it"));
+            return None;
         };
-        *copies += 1;
         if number < account.removed_below {
             findings.note(
                 Check::Surplus,
@@ -212,7 +320,7 @@ impl Books {
         }
         let sent = &self.sent[number];
         let repeats_max = if place.may_repeat() { now.disruptions - sent.at.disruptions } else { 0 };
-        if *copies > 1 + repeats_max {
+        if copies > 1 + repeats_max {
             let text =
                 format!("{place:?} has message {number} {copies} times, after {repeats_max} disruptions");
             findings.note(Check::Surplus, text);
@@ -237,6 +345,7 @@ impl Books {
             );
             findings.note(Check::Lifetime, text);
         }
+        Some(number)
     }
 
     /// A stream has no consumer that takes its messages, so it counts as having its newest `count`.
@@ -321,6 +430,7 @@ impl Books {
         receipts: impl Iterator<Item = &'r LossReceipt>,
         now: Moment,
         findings: &mut Findings,
+        pairs: &mut Pairs,
     ) -> bool {
         let mut totals: BTreeMap<(Place, LossReason), u64> = BTreeMap::new();
         for LossReceipt { queue, reason, messages, .. } in receipts {
@@ -342,6 +452,11 @@ impl Books {
                     reason.name()
                 );
                 findings.note(Check::Needless, text);
+            }
+            match reason {
+                LossReason::Expired => pairs.note_event(Feature::Expiry, Some(place), self.sent.len()),
+                LossReason::QueueBound => pairs.note_event(Feature::Overflow, Some(place), self.sent.len()),
+                _ => {}
             }
             let is_aged_spool = place == Place::Spool && count - known > self.expired(place, None, now);
             is_unasked |= reason != LossReason::Expired || is_aged_spool;
@@ -418,7 +533,7 @@ impl Books {
                 link.and_then(|link| link.far_queue).map(|queue| (queue.messages_max, 64 << 20))
             }
             Place::Spool => link.map(|link| (link.messages_max, 256 << 20)),
-            Place::Stream | Place::Readings(_) | Place::Copies | Place::Retained => None,
+            Place::Stream | Place::Readings(_) | Place::Copies | Place::Retained | Place::Subscriber => None,
         };
         limits.map_or((u64::MAX, u64::MAX), |(messages, bytes)| (messages.into(), bytes))
     }
@@ -429,32 +544,37 @@ impl Books {
             Place::Readings(End::Near) => self.settings.retention_s,
             Place::Readings(End::Far) => self.settings.link?.far_retention_s,
             Place::Spool => self.settings.link.map(|link| link.age_max_s),
-            Place::Session(_) | Place::Queue(_) | Place::Copies | Place::Retained => None,
+            Place::Session(_) | Place::Queue(_) | Place::Copies | Place::Retained | Place::Subscriber => None,
         }
     }
 
     /// Checks that the receipts of each place count what is missing there. A secret may have been withheld.
     pub fn balance(&self, findings: &mut Findings) {
-        for (place, account) in self.accounts.iter().filter(|(place, _)| **place != Place::Spool) {
-            let is_owed = |number: usize| {
-                let sent = &self.sent[number];
-                sent.is_acknowledged && sent.class != Class::Secret && number >= account.removed_below
-            };
-            let missing: Vec<_> =
-                account.copies.iter().filter(|(number, copies)| **copies == 0 && is_owed(**number)).collect();
-            let mut counted: u64 =
-                self.lost_at(*place) + place.upstream().map_or(0, |upstream| self.lost_at(upstream));
-            if *place == Place::Copies {
-                // A reading is copied long before its retention ends.
-                counted -=
-                    self.accounts[&Place::Readings(End::Near)].lost.get(&LossReason::Expired).unwrap_or(&0);
-            }
-            if missing.len() as u64 > counted {
-                let (count, first) = (missing.len(), missing[0].0);
-                let text =
-                    format!("{place:?} lacks {count} messages from {first} on, and receipts count {counted}");
-                findings.note(Check::Missing, text);
-            }
+        for place in self.accounts.keys().filter(|place| **place != Place::Spool) {
+            self.balance_place(*place, findings);
+        }
+    }
+
+    pub fn balance_place(&self, place: Place, findings: &mut Findings) {
+        let account = &self.accounts[&place];
+        let is_owed = |number: usize| {
+            let sent = &self.sent[number];
+            sent.is_acknowledged && sent.class != Class::Secret && number >= account.removed_below
+        };
+        let missing: Vec<_> =
+            account.copies.iter().filter(|(number, copies)| **copies == 0 && is_owed(**number)).collect();
+        let mut counted: u64 =
+            self.lost_at(place) + place.upstream().map_or(0, |upstream| self.lost_at(upstream));
+        if place == Place::Copies {
+            // A reading is copied long before its retention ends.
+            counted -=
+                self.accounts[&Place::Readings(End::Near)].lost.get(&LossReason::Expired).unwrap_or(&0);
+        }
+        if missing.len() as u64 > counted {
+            let (count, first) = (missing.len(), missing[0].0);
+            let text =
+                format!("{place:?} lacks {count} messages from {first} on, and receipts count {counted}");
+            findings.note(Check::Missing, text);
         }
     }
 }

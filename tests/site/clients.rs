@@ -1,72 +1,59 @@
-//! The site's clients: devices that publish, persistent sessions that take commands, and workers on the queues.
+//! What all clients share, and the subscribers: persistent MQTT sessions, and one client of Redis.
 
 use std::time::Duration;
 
-use gatewayd_gateway::{Verdict, WorkSource};
-use gatewayd_test_support::packet::quote;
-
-use crate::books::{End, Place, Sent};
+use crate::books::{End, Place};
 use crate::finding::Check;
+use crate::pairs::Feature;
+use crate::protocols::{Client, Request};
 use crate::site::Site;
-use crate::story::{Class, Traffic};
+use crate::story::Via;
 
-/// The connection over which all devices publish.
-const DEVICES: &str = "devices";
-/// The most publishes that wait for their acknowledgements.
-const WINDOW: usize = 500;
 /// For about twice this long clients wait for an answer. The smallest flash budget has a commit every six minutes.
-const PATIENCE: Duration = Duration::from_secs(600);
+pub const PATIENCE: Duration = Duration::from_secs(600);
 
 impl Site {
-    pub fn publish(&mut self, traffic: Traffic) {
-        for _ in 0..traffic.rounds {
-            self.publish_round(traffic);
-            if traffic.period_s > 0 {
-                self.await_acknowledgements();
-                self.pass(Duration::from_secs(traffic.period_s));
-            }
-        }
-        self.await_acknowledgements();
+    /// Ends the connection of the publisher or worker.
+    pub fn hang_up(&mut self) {
+        let Some(client) = self.client.take() else { return };
+        let world = self.world(client.end).unwrap();
+        client.hang_up(world);
+        world.settle();
     }
 
-    /// Each device sends a message.
-    pub fn publish_round(&mut self, Traffic { class, devices, padding_bytes, expiry_s, .. }: Traffic) {
-        let expiry_s = if self.settings.has_old_devices { None } else { expiry_s };
-        for device in 0..devices {
-            if self.unacknowledged.len() >= WINDOW {
-                self.await_acknowledgements();
-            }
-            if !self.near.is_connected(DEVICES) {
-                let version = if self.settings.has_old_devices { "" } else { " version=5" };
-                self.near.send(DEVICES, &format!("CONNECT{version} client={DEVICES} keep_alive=0"));
-            }
-            let sent =
-                Sent { class, device, padding_bytes, expiry_s, at: self.moment(), is_acknowledged: false };
-            let number = self.books.send(sent);
-            let sent = &self.books.sent[number];
-            let id = number % 65_535 + 1;
-            let retain = u8::from(matches!(class, Class::State | Class::Secret));
-            let expiry = expiry_s.map(|seconds| format!(" message_expiry={seconds}")).unwrap_or_default();
-            let (topic, payload) = (sent.topic(), quote(sent.payload(number).as_bytes(), true));
-            let packet =
-                format!("PUBLISH topic={topic} qos=1 id={id} retain={retain}{expiry} payload={payload}");
-            self.near.queue(DEVICES, &packet);
-            self.unacknowledged.push_back(number);
-            self.published += u64::from(class != Class::Secret || !self.settings.denies_secrets);
+    pub fn connect_subscriber(&mut self) {
+        if self.settings.has_subscriber {
+            let client = Client::connect(&mut self.near, End::Near, Via::Redis);
+            self.subscriber.insert(client).request(Request::Subscribe);
+            let has_subscribed = |site: &Self| site.subscriber.iter().all(|client| client.inbox.is_consuming);
+            self.wait_for(has_subscribed, "the Redis subscriber gets no answer");
         }
     }
 
-    pub fn await_acknowledgements(&mut self) {
-        let is_over = |site: &Self| site.unacknowledged.is_empty() || site.near.disk.power_is_off();
-        self.wait_for(is_over, "a message is not acknowledged");
-        if !is_over(self) {
-            self.near.reset(DEVICES);
-            self.settle();
+    /// Serves the clients of all protocols but MQTT. True when any byte moved.
+    pub fn exchange_bytes(&mut self) -> bool {
+        let mut has_moved = false;
+        if let Some(mut client) = self.client.take() {
+            let world = self.world(client.end).unwrap();
+            while client.exchange(world) {
+                world.settle();
+                has_moved = true;
+            }
+            self.client = Some(client);
         }
+        self.take_answers();
+
+        if let Some(subscriber) = &mut self.subscriber {
+            has_moved |= subscriber.exchange(&mut self.near);
+            for delivery in std::mem::take(&mut subscriber.inbox.deliveries) {
+                self.take(Place::Subscriber, Via::Redis, &delivery.topic, &delivery.payload);
+            }
+        }
+        has_moved
     }
 
     /// Lets time pass until something has happened, or the clients' patience is over.
-    fn wait_for(&mut self, has_happened: impl Fn(&Self) -> bool, complaint: &str) {
+    pub fn wait_for(&mut self, has_happened: impl Fn(&Self) -> bool, complaint: &str) {
         self.settle();
         let mut pause = Duration::from_millis(10);
         while !has_happened(self) {
@@ -91,24 +78,12 @@ impl Site {
         !lines.is_empty()
     }
 
-    fn answer_as_devices(&mut self, packet: &str) {
-        if packet.starts_with("closed") {
-            self.unacknowledged.clear();
-        } else if packet.starts_with("PUBACK") {
-            let number = self.unacknowledged.pop_front().unwrap();
-            // The codes that refuse are shown in hexadecimal.
-            let is_refused = field(packet, "code").is_some_and(|code| code.starts_with("0x"));
-            self.books.sent[number].is_acknowledged = !is_refused;
-            self.readings += u64::from(self.books.sent[number].class == Class::Reading);
-        }
-    }
-
     fn answer_as_session(&mut self, session: u32, packet: &str) {
         let name = format!("session{session}");
         if packet.starts_with("PUBLISH") {
             let quoted = packet.split_once(" payload=\"").unwrap().1.strip_suffix('"').unwrap();
             let payload = quoted.replace("\\\"", "\"");
-            self.take(Place::Session(session), field(packet, "topic").unwrap(), &payload);
+            self.take(Place::Session(session), Via::Mqtt, field(packet, "topic").unwrap(), &payload);
             if self.near.is_connected(&name) {
                 self.near.queue(&name, &format!("PUBACK id={}", field(packet, "id").unwrap()));
             }
@@ -158,39 +133,20 @@ impl Site {
         self.settle();
     }
 
-    /// A worker takes and acknowledges messages of a gateway's queue until none is left.
-    pub fn work(&mut self, end: End) {
-        let lease = Duration::from_secs(30);
-        loop {
-            let Some(world) = self.world(end) else { return };
-            let begun = world.gateway.with_services(world.now, |services, context| {
-                services.workers.begin_take(context, None, WorkSource::Queue("work"), 500)
-            });
-            let Ok(take) = begun else { return };
-            world.settle();
-            let taken = world.gateway.with_services(world.now, |services, context| {
-                let taken = services.workers.finish_take(context, take, lease).unwrap();
-                let receipts: Vec<_> = taken.iter().map(|message| message.receipt.as_str()).collect();
-                services.workers.settle_receipts(context, None, &receipts, Verdict::Acknowledge).unwrap();
-                taken
-            });
-            self.settle();
-            if taken.is_empty() {
-                return;
-            }
-            taken.iter().for_each(|message| self.take(Place::Queue(end), &message.topic, &message.payload));
-        }
+    /// A client was given a message, and keeps it.
+    pub fn take(&mut self, place: Place, via: Via, topic: &str, payload: &str) {
+        self.note_shown(topic, &format!("{place:?}"));
+        self.arrive(place, Feature::Consumer(via), payload);
     }
 
-    /// A client was given a message.
-    fn take(&mut self, place: Place, topic: &str, payload: &str) {
-        self.note_shown(topic, &format!("{place:?}"));
-        let now = self.moment();
-        self.books.arrive(place, payload, now, &mut self.findings);
+    pub fn arrive(&mut self, place: Place, destination: Feature, payload: &str) {
+        if let Some(number) = self.books.arrive(place, payload, self.moment(), &mut self.findings) {
+            self.pairs.note_arrival(destination, place, number, &self.books.sent[number]);
+        }
     }
 }
 
 /// The value of a field in the text of a packet.
-fn field<'p>(packet: &'p str, name: &str) -> Option<&'p str> {
+pub fn field<'p>(packet: &'p str, name: &str) -> Option<&'p str> {
     packet.split(' ').find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
 }

@@ -9,8 +9,10 @@ pub enum Check {
     Missing,
     /// No place has a message more often than the manual allows, nor one that is not meant for it or is changed.
     Surplus,
-    /// The limit that a loss receipt names was reached.
+    /// The limit that a loss receipt names was reached, and so was one for each refusal.
     Needless,
+    /// The queue delivers by priority and then by age, and marks what a worker has given back.
+    Order,
     /// No message and no session outlives the time that the gateway can know to have passed, or ends before its own.
     Lifetime,
     /// Two ways of asking give one answer.
@@ -33,6 +35,7 @@ impl Check {
             Self::Missing => "missing",
             Self::Surplus => "surplus",
             Self::Needless => "needless",
+            Self::Order => "order",
             Self::Lifetime => "lifetime",
             Self::Disagreement => "disagreement",
             Self::Rights => "rights",

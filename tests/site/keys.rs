@@ -45,7 +45,7 @@ const NOT_TUNED: [(&str, &[&str]); 8] = [
         "only the shell reads it: sockets, TLS and files",
         &["listener", "tls", "auth.password_file", "auth.acl_file", "storage.path", "storage.reserve_free"],
     ),
-    ("tests/sim/modbus has the devices that it needs, and draws it", &["bus", "poll"]),
+    ("a story's traffic sets it, and tests/sim/modbus draws the rest", &["bus", "poll"]),
     (
         "it names the site, a user, or something at the far end",
         &[

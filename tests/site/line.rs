@@ -4,15 +4,17 @@ use std::io::IoSlice;
 
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::output::OutputBuffer;
-use gatewayd_gateway::{Accept, Protocol};
+use gatewayd_config::ListenerProtocol;
 use gatewayd_test_support::driver::World;
 use gatewayd_uplink::link::Step;
 use gatewayd_uplink::{Dial, DialEvent, UplinkOutput, Uplinks};
 
+use crate::protocols::accept;
+
 /// The far gateway, and the way to it.
 pub struct Line {
     pub far: World,
-    protocol: Protocol,
+    protocol: ListenerProtocol,
     pub is_up: bool,
     connection: Option<(Dial, ConnectionId)>,
     /// Connections that have ended.
@@ -20,7 +22,7 @@ pub struct Line {
 }
 
 impl Line {
-    pub const fn new(far: World, protocol: Protocol) -> Self {
+    pub const fn new(far: World, protocol: ListenerProtocol) -> Self {
         Self { far, protocol, is_up: true, connection: None, breaks: 0 }
     }
 
@@ -43,15 +45,16 @@ impl Line {
         if !up.is_empty() && self.far.gateway.wants_read(id) {
             tell(near, dial, DialEvent::Sent(up.len()));
             self.far.gateway.receive(self.far.now, id, &up);
+            self.far.settle();
             has_moved = true;
         }
-        self.far.settle();
         let Some(down) = self.far.gateway.output(id).map(|output| first_piece(output)) else {
             self.cut(near);
             return true;
         };
         if !down.is_empty() {
             self.far.gateway.sent(self.far.now, id, down.len());
+            self.far.settle();
             tell(near, dial, DialEvent::Received(&down));
             has_moved = true;
         }
@@ -79,8 +82,7 @@ impl Line {
         if !self.is_up {
             return tell(near, dial, DialEvent::Failed("no route to the host"));
         }
-        let accept = Accept { allow_anonymous: true, peer: "site".into(), ..Accept::default() };
-        self.connection = Some((dial, self.far.gateway.accept(self.far.now, self.protocol, accept).unwrap()));
+        self.connection = Some((dial, accept(&mut self.far, self.protocol)));
         tell(near, dial, DialEvent::Reached(Step::Login));
     }
 }

@@ -5,15 +5,18 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `story`, `settings`, `keys` | what a seed draws |
-//! | `site`, `line`, `clients` | playing a story |
+//! | `story`, `mixture`, `settings`, `keys` | what a seed draws |
+//! | `site`, `line` | playing a story |
+//! | `clients`, `publishers`, `polls`, `workers`, `protocols` | publishing and consuming through every protocol |
 //! | `books`, `audit`, `finding` | what is owed to each place, and the checks |
+//! | `sabotage` | losses that those checks must notice |
+//! | `pairs` | which features have met |
 //! | `shrink` | the shortest story that still fails |
 //! | `heap` | what a burst leaves on the heap, without a large story |
 //!
 //! ```text
 //! SEED=17 cargo test --profile sim --test site fresh -- --nocapture              one seed, shrunk if it fails
-//! SEEDS=500 cargo test --profile sim --test site fresh -- --nocapture            many seeds
+//! SEEDS=500 cargo test --profile sim --test site fresh -- --nocapture            many, and the pairs that never met
 //! SITE_STEP=exports cargo test --profile sim --test site fresh -- --nocapture    only stories with a step that says so
 //! SITE_EFFORT_MAX=100000 cargo test --profile sim --test site                    with the large stories
 //! ```
@@ -32,53 +35,75 @@ mod finding;
 mod heap;
 mod keys;
 mod line;
+mod mixture;
+mod pairs;
+mod polls;
+mod protocols;
+mod publishers;
+mod sabotage;
 mod settings;
 mod shrink;
 mod site;
 mod story;
+mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use gatewayd_test_support::effort;
-use gatewayd_test_support::seeds::{Seeds, is_replay, number};
+use gatewayd_test_support::seeds::{Seeds, is_long_run, is_replay, number};
 
+use pairs::{Coverage, Pairs};
 use story::Story;
 
-/// The seeds of `seeds.txt`, each with the names of the checks that it is known to fail.
-fn listed() -> BTreeMap<u64, BTreeSet<&'static str>> {
+/// A run of so many stories fails if two features that can meet have not.
+const COVERING_STORIES: u64 = 300;
+
+/// A line of `seeds.txt`.
+struct Listed {
+    is_unmixed: bool,
+    /// The names of the checks that the story is known to fail.
+    known: BTreeSet<&'static str>,
+}
+
+fn listed() -> BTreeMap<u64, Listed> {
     let rows = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#'));
     let row = |line: &'static str| {
-        let mut words = line.split_whitespace();
+        let mut words = line.split_whitespace().peekable();
         let seed = words.next()?.parse().unwrap();
+        let is_unmixed = words.next_if_eq(&"unmixed").is_some();
         let known = words.next()?.strip_prefix("known:");
-        Some((seed, known.into_iter().flat_map(|checks| checks.split(',')).collect()))
+        let known = known.into_iter().flat_map(|checks| checks.split(',')).collect();
+        Some((seed, Listed { is_unmixed, known }))
     };
     rows.filter_map(row).collect()
 }
 
-/// Plays the stories. Each must fail exactly the checks that the list knows of it.
-fn hold(seeds: Seeds) {
-    let listed = listed();
-    seeds.run(|seed| {
-        let story = Story::draw(seed);
+fn story_of(seed: u64) -> Story {
+    let story = Story::draw(seed);
+    if listed().get(&seed).is_some_and(|line| line.is_unmixed) { story } else { mixture::mixed(story) }
+}
+
+/// Plays a story, which must fail exactly the checks that the list knows of it.
+fn hold(seed: u64) -> Pairs {
+    let story = story_of(seed);
+    if is_replay() {
+        eprintln!("{story}");
+    }
+
+    let site::Outcome { findings, pairs } = site::play(&story);
+    for finding in &findings {
+        eprintln!("story {seed}: {finding}");
         if is_replay() {
-            eprintln!("{story}");
+            let (story, finding) = shrink::shrunk(story.clone(), finding.clone());
+            eprintln!("\n{story}\n=> {finding}");
         }
+    }
 
-        let findings = site::play(&story);
-        for finding in &findings {
-            eprintln!("story {seed}: {finding}");
-            if is_replay() {
-                let (story, finding) = shrink::shrunk(story.clone(), finding.clone());
-                eprintln!("\n{story}\n=> {finding}");
-            }
-        }
-
-        let failed: BTreeSet<_> = findings.iter().map(|finding| finding.check.name()).collect();
-        let known = listed.get(&seed).cloned().unwrap_or_default();
-        assert!(failed == known, "the story fails {failed:?}, and seeds.txt lists {known:?}");
-    });
+    let failed: BTreeSet<_> = findings.iter().map(|finding| finding.check.name()).collect();
+    let known = listed().remove(&seed).map(|line| line.known).unwrap_or_default();
+    assert!(failed == known, "the story fails {failed:?}, and seeds.txt lists {known:?}");
+    pairs
 }
 
 /// The efforts of the stories that are played. The tiers leave the large ones to an optimized build.
@@ -87,24 +112,37 @@ fn efforts() -> RangeInclusive<u64> {
 }
 
 fn is_affordable(seed: &u64) -> bool {
-    efforts().contains(&Story::draw(*seed).effort())
+    efforts().contains(&story_of(*seed).effort())
 }
 
 #[test]
 fn stories_of_the_list_fail_as_listed() {
-    hold(Seeds::listed(listed().into_keys().filter(|seed| is_replay() || is_affordable(seed))));
+    Seeds::listed(listed().into_keys().filter(|seed| is_replay() || is_affordable(seed))).run(hold);
 }
 
 #[test]
 fn fresh_stories_hold() {
     let wanted = std::env::var("SITE_STEP").unwrap_or_default();
-    let has_step =
-        |seed: &u64| Story::draw(*seed).steps.iter().any(|step| step.to_string().contains(&wanted));
-    hold(Seeds::matching(0..effort(12, 40), |seed| is_affordable(seed) && has_step(seed)));
+    let has_step = |seed: &u64| story_of(*seed).steps.iter().any(|step| step.to_string().contains(&wanted));
+
+    let mut coverage = Coverage::default();
+    Seeds::matching(0..effort(12, 40), |seed| is_affordable(seed) && has_step(seed)).run(|seed| {
+        // The test of the list plays its own stories.
+        if is_replay() || !listed().contains_key(&seed) {
+            coverage.add(&hold(seed));
+        }
+    });
+
+    if is_long_run() {
+        eprintln!("{coverage}");
+    }
+    if number("SEEDS") >= Some(COVERING_STORIES) && wanted.is_empty() {
+        assert_eq!(coverage.never_met(), [], "these pairs of features never met");
+    }
 }
 
 #[test]
 fn a_year_of_a_hundred_devices_balances() {
     let days = number("SITE_DAYS").map_or_else(|| effort(1, 3), |days| days.try_into().unwrap());
-    assert_eq!(site::play(&Story::steady(100, days)), []);
+    assert_eq!(site::play(&Story::steady(100, days)).findings, []);
 }

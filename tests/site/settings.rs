@@ -5,8 +5,9 @@ use std::fmt::Write as _;
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::setup::parse_config;
 
+use crate::books::End;
 use crate::keys::tuning;
-use crate::story::{DAY_S, pick};
+use crate::story::{Class, DAY_S, Traffic, Via, pick};
 
 pub const MIB: u64 = 1 << 20;
 
@@ -19,6 +20,14 @@ pub struct Settings {
     pub session_expiry_s: u64,
     /// The queue `work` takes `sensors/#` and `secret/#`.
     pub queue: Option<Queue>,
+    /// That queue has priorities up to [`Self::PRIORITY_MAX`].
+    pub has_priorities: bool,
+    /// The protocol of the workers in the calm at the end.
+    pub last_worker: Via,
+    /// A client of Redis takes `sensors/#`, `cmd/#` and `secret/#`.
+    pub has_subscriber: bool,
+    /// What is published again and again until the power goes in a write.
+    pub traffic_at_cuts: Traffic,
     /// The stream `events` keeps `sensors/#` for 90 days.
     pub has_stream: bool,
     /// The limit of `[queue.default]`.
@@ -72,6 +81,10 @@ impl Settings {
         session_messages_max: 4096,
         session_expiry_s: 7 * DAY_S,
         queue: None,
+        has_priorities: false,
+        last_worker: Via::Http,
+        has_subscriber: false,
+        traffic_at_cuts: Traffic::readings(3),
         has_stream: false,
         default_messages_max: 100_000,
         retention_s: None,
@@ -88,6 +101,7 @@ impl Settings {
         tuning_seed: None,
         denies_secrets: false,
     };
+    pub const PRIORITY_MAX: u8 = 5;
     pub const WINDOW_BYTES: u64 = 17 * MIB;
     pub const BACKLOG_BYTES: u64 = 512 * MIB;
     pub const STREAM_AGE_S: u64 = 90 * DAY_S;
@@ -124,8 +138,7 @@ impl Settings {
             link: (!random.one_in(3)).then_some(link),
             has_old_devices: random.one_in(4),
             tuning_seed: random.one_in(2).then(|| random.next()),
-            denies_secrets: false,
-            drops_unknown_ages: false,
+            ..Self::PLAIN
         };
         Self { drops_unknown_ages: drawn.tuning_seed.is_some_and(|seed| seed.is_multiple_of(2)), ..drawn }
     }
@@ -149,7 +162,7 @@ impl Settings {
         file.table("queue.default", &format!("messages_max = {}", self.default_messages_max));
         file.table("queue.session", &format!("messages_max = {}", self.session_messages_max));
         file.readings(self.retention_s);
-        file.queue(self.queue);
+        file.queue(self.queue, self.has_priorities);
         if self.has_stream {
             file.table(
                 "queue.events",
@@ -189,6 +202,17 @@ impl Settings {
         format!("{denial}topic #\nqueue *\n")
     }
 
+    pub fn denies(&self, class: Class) -> bool {
+        self.denies_secrets && class == Class::Secret
+    }
+
+    pub fn queue_at(&self, end: End) -> Option<Queue> {
+        match end {
+            End::Near => self.queue,
+            End::Far => self.link?.far_queue,
+        }
+    }
+
     /// Whether the alarm names a field that no device sends.
     pub fn has_blind_rule(&self) -> bool {
         self.alarm_field.is_some_and(|field| field != "value")
@@ -200,7 +224,7 @@ impl Link {
     pub fn far_toml(self) -> String {
         let mut file = File::default();
         file.readings(self.far_retention_s);
-        file.queue(self.far_queue);
+        file.queue(self.far_queue, false);
         file.table("ingest.losses", "topics = ['gateway/+/loss']");
         file.table("collection.losses", "retention = ''");
         file.tuned(None)
@@ -228,11 +252,15 @@ impl File {
         self.table("collection.readings", &format!("retention = '{retention}'"));
     }
 
-    fn queue(&mut self, queue: Option<Queue>) {
+    fn queue(&mut self, queue: Option<Queue>, has_priorities: bool) {
         let Some(Queue { messages_max, rejects }) = queue else { return };
         let overflow = if rejects { "reject" } else { "drop_oldest" };
         let bind = bind(&["sensors.#", "secret.#"]);
-        self.table("queue.work", &format!("messages_max = {messages_max}\noverflow = '{overflow}'\n{bind}"));
+        let mut lines = format!("messages_max = {messages_max}\noverflow = '{overflow}'\n{bind}");
+        if has_priorities {
+            write!(lines, "\narguments.x-max-priority = {}", Settings::PRIORITY_MAX).unwrap();
+        }
+        self.table("queue.work", &lines);
     }
 
     fn link(&mut self, Link { protocol, batch_messages, messages_max, age_max_s, .. }: Link) {

@@ -3,10 +3,10 @@
 use crate::finding::Finding;
 use crate::settings::{Link, Settings};
 use crate::site::play;
-use crate::story::{Step, Story, Traffic};
+use crate::story::{Class, Step, Story, Traffic, Via};
 
 /// Ways to leave out a part of the settings.
-const PLAINER_SETTINGS: [fn(&mut Settings); 14] = [
+const PLAINER_SETTINGS: [fn(&mut Settings); 18] = [
     |settings| settings.tuning_seed = None,
     |settings| settings.link = None,
     |settings| settings.link = settings.link.map(|link| Link { far_queue: None, ..link }),
@@ -21,14 +21,28 @@ const PLAINER_SETTINGS: [fn(&mut Settings); 14] = [
     |settings| settings.has_presence = false,
     |settings| settings.publishes_health = false,
     |settings| settings.has_old_devices = false,
+    |settings| settings.has_priorities = false,
+    |settings| settings.has_subscriber = false,
+    |settings| settings.last_worker = Via::Http,
+    |settings| settings.traffic_at_cuts = Settings::PLAIN.traffic_at_cuts,
 ];
 
 /// Ways to make traffic smaller. Each is repeated while it helps.
-const SMALLER_TRAFFIC: [fn(Traffic) -> Option<Traffic>; 4] = [
+const SMALLER_TRAFFIC: [fn(Traffic) -> Option<Traffic>; 6] = [
     |traffic| (traffic.rounds > 1).then_some(Traffic { rounds: traffic.rounds / 2, ..traffic }),
     |traffic| (traffic.devices > 1).then_some(Traffic { devices: traffic.devices / 2, ..traffic }),
     |traffic| (traffic.padding_bytes > 0).then_some(Traffic { padding_bytes: 0, ..traffic }),
     |traffic| traffic.expiry_s.map(|_| Traffic { expiry_s: None, ..traffic }),
+    |traffic| traffic.has_priorities.then_some(Traffic { has_priorities: false, ..traffic }),
+    |traffic| {
+        let class = if traffic.class == Class::Point { Class::Reading } else { traffic.class };
+        (traffic.via != Via::Mqtt).then_some(Traffic {
+            via: Via::Mqtt,
+            class,
+            has_priorities: false,
+            ..traffic
+        })
+    },
 ];
 
 /// The shortest story that was found, with its finding.
@@ -47,7 +61,24 @@ pub fn shrunk(story: Story, finding: Finding) -> (Story, Finding) {
             && best.keep_if_failing(|story| story.steps[at] = step)
         {}
     }
+    for (at, plainer) in (0..best.story.steps.len())
+        .flat_map(|at| [over_http, with_half_the_batch].map(|plainer| (at, plainer)))
+    {
+        while let Some(step) = plainer(best.story.steps[at])
+            && best.keep_if_failing(|story| story.steps[at] = step)
+        {}
+    }
     (best.story, best.finding)
+}
+
+fn over_http(mut step: Step) -> Option<Step> {
+    let (Step::Work(via) | Step::Batch { via, .. }) = &mut step else { return None };
+    (std::mem::replace(via, Via::Http) != Via::Http).then_some(step)
+}
+
+fn with_half_the_batch(step: Step) -> Option<Step> {
+    let Step::Batch { via, count, settlement } = step else { return None };
+    (count > 1).then_some(Step::Batch { via, count: count / 2, settlement })
 }
 
 fn with_traffic(step: Step, change: fn(Traffic) -> Option<Traffic>) -> Option<Step> {
@@ -68,7 +99,7 @@ impl Best {
     fn keep_if_failing(&mut self, change: impl FnOnce(&mut Story)) -> bool {
         let mut story = self.story.clone();
         change(&mut story);
-        let finding = play(&story).into_iter().find(|finding| finding.check == self.finding.check);
+        let finding = play(&story).findings.into_iter().find(|finding| finding.check == self.finding.check);
         finding.map(|finding| *self = Self { story, finding }).is_some()
     }
 }

@@ -1,16 +1,19 @@
 //! Plays a story: the daemon's own start, workers and reload on simulated disks, and a clock that jumps from one
 //! deadline to the next.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use gatewayd_auth::Acl;
+use gatewayd_base::interface::ByInterface;
 use gatewayd_base::time::Mono;
-use gatewayd_gateway::Protocol;
+use gatewayd_config::ListenerProtocol;
+use gatewayd_gateway::Ticket;
 use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::SimDisk;
 use gatewayd_test_support::driver::World;
+use gatewayd_test_support::seeds::panic_text;
 use gatewayd_test_support::setup::{Setup, parse_config};
 use gatewayd_uplink::Order;
 
@@ -18,8 +21,10 @@ use crate::audit::{BLIND_TOPIC, query};
 use crate::books::{Books, End, Moment, Place};
 use crate::finding::{Check, Finding, Findings};
 use crate::line::Line;
+use crate::pairs::{Feature, Pairs};
+use crate::protocols::{Client, Request};
 use crate::settings::Settings;
-use crate::story::{BootClock, DAY_S, HOUR_S, Step, Stop, Story, Traffic};
+use crate::story::{BootClock, DAY_S, HOUR_S, Step, Stop, Story, Via};
 
 /// Every step ends with this pause, in which the gateway writes what nobody waits for.
 const PAUSE: Duration = Duration::from_secs(3);
@@ -27,19 +32,29 @@ const PAUSE: Duration = Duration::from_secs(3);
 const COMMIT_MAX: Duration = Duration::from_secs(900);
 /// The daemon runs a round at least once a minute without any deadline, and its hourly retention relies on that.
 const SLEEP_MS_MAX: u64 = HOUR_S * 1000;
+/// The gateway closes a connection of AMQP 1.0 after 60 silent seconds.
+const HEARTBEAT_MS: u64 = 20_000;
 /// The calm at the end has at most so many rounds in which nothing leaves the spool.
 const IDLE_ROUNDS_MAX: u32 = 12;
 
 pub struct Site {
     pub settings: Settings,
+    /// The text of those settings.
+    pub toml: String,
     pub near: World,
     pub line: Option<Line>,
     pub books: Books,
     pub findings: Findings,
+    pub pairs: Pairs,
+    /// The publisher or worker that is connected over AMQP or Redis.
+    pub client: Option<Client>,
+    pub subscriber: Option<Client>,
+    /// The publishes over HTTP that wait for their answers, with the numbers of their messages.
+    pub http_requests: Vec<(Ticket, usize)>,
     /// The messages whose acknowledgements the devices wait for, by their numbers.
-    pub unacknowledged: VecDeque<usize>,
+    pub unacknowledged: BTreeSet<usize>,
     /// The messages that the devices were allowed to publish since the gateway's start.
-    pub published: u64,
+    pub published: ByInterface,
     /// The readings that were acknowledged since the gateway's start.
     pub readings: u64,
     /// The topics on which `health.publish` would have raised an alarm at some time.
@@ -58,10 +73,16 @@ pub struct Site {
     last_write: (u64, u64),
 }
 
-/// The findings of a story; none when all its checks hold.
-pub fn play(story: &Story) -> Vec<Finding> {
+pub struct Outcome {
+    /// Empty when all checks hold.
+    pub findings: Vec<Finding>,
+    pub pairs: Pairs,
+}
+
+pub fn play(story: &Story) -> Outcome {
     let mut site = Site::new(story);
     let played = catch_unwind(AssertUnwindSafe(|| {
+        site.connect_subscriber();
         site.connect_sessions();
         site.has_subscribed = true;
         story.steps.iter().for_each(|step| site.step(*step));
@@ -69,11 +90,9 @@ pub fn play(story: &Story) -> Vec<Finding> {
         site.close_books();
     }));
     if let Err(panic) = played {
-        let text =
-            panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
-        site.findings.note(Check::Panic, text.unwrap_or_default().to_owned());
+        site.findings.note(Check::Panic, panic_text(&*panic).to_owned());
     }
-    site.findings.0
+    Outcome { findings: site.findings.0, pairs: site.pairs }
 }
 
 fn setup(toml: &str, seed: u64) -> Setup {
@@ -92,19 +111,29 @@ fn acl(settings: &Settings) -> Option<Acl> {
 }
 
 impl Site {
-    fn new(Story { seed, settings, .. }: &Story) -> Self {
-        let near = World::new(Setup { acl: acl(settings), ..setup(&settings.toml(), *seed) });
+    pub fn new(Story { seed, settings, .. }: &Story) -> Self {
+        let toml = settings.toml();
+        let near = World::new(Setup { acl: acl(settings), ..setup(&toml, *seed) });
         let line = settings.link.map(|link| {
-            let protocol = if link.protocol.starts_with("mqtt") { Protocol::Mqtt } else { Protocol::Amqp };
+            let protocol = if link.protocol.starts_with("mqtt") {
+                ListenerProtocol::Mqtt
+            } else {
+                ListenerProtocol::Amqp
+            };
             Line::new(World::new(setup(&link.far_toml(), !seed)), protocol)
         });
         Self {
             settings: settings.clone(),
+            toml,
             line,
             books: Books::new(settings.clone()),
             findings: Findings::default(),
-            unacknowledged: VecDeque::new(),
-            published: 0,
+            pairs: Pairs::default(),
+            client: None,
+            subscriber: None,
+            http_requests: Vec::new(),
+            unacknowledged: BTreeSet::new(),
+            published: ByInterface::default(),
             readings: 0,
             health_topics: BTreeSet::new(),
             has_inherited_blind_alarm: false,
@@ -124,7 +153,12 @@ impl Site {
             Step::Wait { seconds } => self.pass(Duration::from_secs(seconds)),
             Step::SessionsLeave => self.disconnect_sessions(),
             Step::SessionsReturn => self.connect_sessions(),
-            Step::Work => [End::Near, End::Far].into_iter().for_each(|end| self.work(end)),
+            Step::Work(via) => [End::Near, End::Far].into_iter().for_each(|end| self.work(end, via)),
+            Step::Batch { via, count, settlement } => {
+                for end in [End::Near, End::Far] {
+                    self.work_on_batch(end, via, count, settlement);
+                }
+            }
             Step::LineFails => {
                 if let Some(line) = &mut self.line {
                     line.is_up = false;
@@ -141,7 +175,7 @@ impl Site {
                 self.settings.tuning_seed = self.settings.tuning_seed.map(|_| tuning_seed);
                 self.settings.denies_secrets = denies_secrets;
                 self.near.setup.acl = acl(&self.settings);
-                self.near.reload(parse_config(&self.settings.toml()).unwrap());
+                self.reload();
             }
             Step::AcknowledgeLosses => _ = self.near.gateway.acknowledge_losses(self.near.now, None),
             Step::SlowExport(traffic) => self.export_slowly(traffic),
@@ -157,11 +191,21 @@ impl Site {
                 }
                 self.settings =
                     Settings { alarm_field, has_presence, publishes_health, ..self.settings.clone() };
-                self.near.reload(parse_config(&self.settings.toml()).unwrap());
+                self.reload();
             }
         }
         self.pass(PAUSE);
         self.audit();
+    }
+
+    fn reload(&mut self) {
+        self.toml = self.settings.toml();
+        self.near.reload(parse_config(&self.toml).unwrap());
+        self.note_event(Feature::Reload);
+    }
+
+    fn note_event(&mut self, feature: Feature) {
+        self.pairs.note_event(feature, None, self.books.sent.len());
     }
 
     /// As the daemon does it: readings that wait in the row log are stored first.
@@ -187,7 +231,7 @@ impl Site {
                 self.near.disk.power_cut_at(self.near.disk.operations() + operation);
                 // Readings come, and are flushed, until the disk is at that operation.
                 while !self.near.disk.power_is_off() {
-                    self.publish(Traffic::readings(3));
+                    self.publish(self.settings.traffic_at_cuts);
                     self.near.gateway.want_series_flush();
                     self.settle();
                 }
@@ -196,11 +240,24 @@ impl Site {
         if stop != Stop::Clean {
             self.clock.run_ms = self.last_write.1;
             self.near.disk.cut_power();
+            let unsafe_ms = self.has_run_ms().min(COMMIT_MAX.as_secs() * 1000);
+            self.books.excuse_polls_since(self.clock.true_ms - unsafe_ms);
         }
+
+        self.note_event(match stop {
+            Stop::Clean => Feature::CleanRestart,
+            Stop::PowerCut | Stop::PowerCutInWrite(_) => Feature::PowerCut,
+            Stop::Replaced => Feature::Restore,
+        });
+        if clock != BootClock::Synchronised {
+            self.note_event(Feature::WrongClock);
+        }
+
         self.weigh_gateway();
         self.books.note_restart();
         self.unacknowledged.clear();
-        self.published = 0;
+        self.http_requests.clear();
+        self.published = ByInterface::default();
         self.readings = 0;
         self.clock.disruptions += 1;
         self.clock.true_ms += u64::try_from(off.as_millis()).unwrap();
@@ -218,6 +275,7 @@ impl Site {
         self.near.restart_on(new_disk.unwrap_or_else(|| self.near.disk.reboot()));
         self.started = self.near.now.mono;
         self.has_inherited_blind_alarm = self.is_raised(BLIND_TOPIC);
+        self.connect_subscriber();
         if self.are_sessions_online {
             self.connect_sessions();
         }
@@ -225,8 +283,9 @@ impl Site {
 
     /// Everybody returns, and the operator helps, until nothing waits for the far gateway.
     fn calm(&mut self) {
+        let work = Step::Work(self.settings.last_worker);
         let secrets = Step::Reload { tuning_seed: 0, denies_secrets: false };
-        for step in [Step::SynchroniseClock, Step::LineReturns, Step::SessionsReturn, secrets, Step::Work] {
+        for step in [Step::SynchroniseClock, Step::LineReturns, Step::SessionsReturn, secrets, work] {
             self.step(step);
         }
         let mut idle_rounds = 0;
@@ -244,10 +303,10 @@ impl Site {
                 .gateway
                 .with_uplinks(self.near.now, |uplinks, context| uplinks.order(context, "cloud", flush));
             self.step(Step::Wait { seconds: idle_rounds.into() });
-            self.step(Step::Work);
+            self.step(work);
         }
         self.step(Step::Wait { seconds: HOUR_S });
-        self.step(Step::Work);
+        self.step(work);
     }
 
     /// The messages that wait for the far gateway, parked ones included.
@@ -277,7 +336,7 @@ impl Site {
     pub fn settle(&mut self) {
         loop {
             self.near.settle();
-            let has_answered = self.answer_packets();
+            let has_answered = self.answer_packets() | self.exchange_bytes();
             let operations = self.near.disk.operations();
             let has_carried = self.line.as_mut().is_some_and(|line| line.carry(&mut self.near));
             if operations != self.last_write.0 {
@@ -293,6 +352,12 @@ impl Site {
         let mut left_ms = u64::try_from(time.as_millis()).unwrap();
         self.settle();
         while left_ms > 0 {
+            let mut sleep_ms_max = SLEEP_MS_MAX;
+            if let Some(client) = self.client.as_mut().filter(|client| client.via == Via::Amqp10) {
+                client.request(Request::Heartbeat);
+                sleep_ms_max = HEARTBEAT_MS;
+            }
+
             let worlds = [Some(&mut self.near), self.line.as_mut().map(|line| &mut line.far)];
             let mut worlds: Vec<_> = worlds.into_iter().flatten().collect();
             let due_ms = |world: &World| {
@@ -302,7 +367,7 @@ impl Site {
                 .iter()
                 .filter_map(|world| due_ms(world))
                 .fold(left_ms, u64::min)
-                .clamp(1, SLEEP_MS_MAX);
+                .clamp(1, sleep_ms_max);
             for world in &mut worlds {
                 world.now.mono.0 += step_ms * 1000;
                 world.now.wall.0 += step_ms;

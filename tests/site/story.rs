@@ -5,6 +5,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use gatewayd_base::interface::Interface;
 use gatewayd_base::units::show_duration;
 use gatewayd_test_support::disk::Random;
 
@@ -22,6 +23,43 @@ pub struct Story {
     pub steps: Vec<Step>,
 }
 
+/// The protocol of a publisher or consumer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Via {
+    Mqtt,
+    Amqp091,
+    Amqp10,
+    Redis,
+    Http,
+    /// The gateway reads the devices over Modbus.
+    Poll,
+}
+
+impl Via {
+    pub const ALL: [Self; 6] = [Self::Mqtt, Self::Amqp091, Self::Amqp10, Self::Redis, Self::Http, Self::Poll];
+    /// Those that can consume a named queue.
+    pub const WORKERS: [Self; 3] = [Self::Amqp091, Self::Amqp10, Self::Http];
+
+    pub const fn interface(self) -> Interface {
+        match self {
+            Self::Mqtt => Interface::Mqtt,
+            Self::Amqp091 | Self::Amqp10 => Interface::Amqp,
+            Self::Redis => Interface::Redis,
+            Self::Http => Interface::Http,
+            Self::Poll => Interface::Poll,
+        }
+    }
+}
+
+/// What a worker does with its deliveries.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Settlement {
+    Acknowledge,
+    Requeue,
+    /// It hangs up, or lets its lease end.
+    Abandon,
+}
+
 /// The topics of a [`Traffic`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Class {
@@ -33,13 +71,22 @@ pub enum Class {
     Broadcast,
     /// `state/DEVICE`, retained.
     State,
-    /// `secret/DEVICE`, retained.
+    /// `secret/DEVICE`, retained if the protocol can ask for that.
     Secret,
+    /// A write in line protocol to the collection `readings`.
+    Point,
+}
+
+impl Class {
+    pub const fn is_retained(self) -> bool {
+        matches!(self, Self::State | Self::Secret)
+    }
 }
 
 /// Each device publishes one message in each round.
 #[derive(Clone, Copy, Debug)]
 pub struct Traffic {
+    pub via: Via,
     pub class: Class,
     pub devices: u32,
     pub rounds: u32,
@@ -47,6 +94,7 @@ pub struct Traffic {
     pub period_s: u64,
     pub padding_bytes: u16,
     pub expiry_s: Option<u32>,
+    pub has_priorities: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,7 +126,13 @@ pub enum Step {
     SessionsLeave,
     SessionsReturn,
     /// Workers empty the queues of both gateways.
-    Work,
+    Work(Via),
+    /// Workers take up to `count` messages from each queue.
+    Batch {
+        via: Via,
+        count: u16,
+        settlement: Settlement,
+    },
     LineFails,
     LineReturns,
     Restart {
@@ -109,6 +163,7 @@ pub fn pick<T: Clone>(random: &mut Random, choices: &[T]) -> T {
 }
 
 impl Story {
+    /// A story whose devices speak MQTT, and whose workers HTTP.
     pub fn draw(seed: u64) -> Self {
         let random = &mut Random::new(seed);
         // Most stories are short, and a few are large enough for what only size can show.
@@ -142,7 +197,7 @@ impl Story {
             // Secrets wait in queues, and then the right to them is taken away.
             steps.push(Step::Publish(Traffic { class: Class::Secret, ..Traffic::readings(2) }));
             steps.push(Step::Reload { tuning_seed: 0, denies_secrets: true });
-            steps.extend([Step::SessionsReturn, Step::Work]);
+            steps.extend([Step::SessionsReturn, Step::Work(Via::Http)]);
         }
         Self { seed, settings, steps }
     }
@@ -183,7 +238,16 @@ impl Story {
 impl Traffic {
     /// One small reading from each device.
     pub const fn readings(devices: u32) -> Self {
-        Self { class: Class::Reading, devices, rounds: 1, period_s: 0, padding_bytes: 0, expiry_s: None }
+        Self {
+            via: Via::Mqtt,
+            class: Class::Reading,
+            devices,
+            rounds: 1,
+            period_s: 0,
+            padding_bytes: 0,
+            expiry_s: None,
+            has_priorities: false,
+        }
     }
 }
 
@@ -239,7 +303,7 @@ impl Scale {
             }
             5 => Step::Wait { seconds: self.time_s(random) },
             6 => Step::SessionsLeave,
-            7 => pick(random, &[Step::SessionsReturn, Step::Work]),
+            7 => pick(random, &[Step::SessionsReturn, Step::Work(Via::Http)]),
             8 => Step::LineFails,
             9 => Step::LineReturns,
             10 | 11 => {
@@ -274,7 +338,7 @@ impl Scale {
         let period_s = pick(random, &[0, 0, MINUTE_S, 15 * MINUTE_S, slowest_s]).min(slowest_s);
         let padding_bytes = pick(random, &[0, 0, 100, 1000]);
         let expiry_s = pick(random, &[None, None, None, Some(600), Some(86_400)]);
-        Traffic { class, devices, rounds, period_s, padding_bytes, expiry_s }
+        Traffic { class, rounds, period_s, padding_bytes, expiry_s, ..Traffic::readings(devices) }
     }
 
     fn time_s(self, random: &mut Random) -> u64 {
@@ -288,8 +352,15 @@ fn shown(seconds: u64) -> String {
 
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { class, devices, rounds, period_s, padding_bytes, expiry_s } = *self;
-        write!(f, "{devices} devices each publish {rounds} of {class:?}, {} apart", shown(period_s))?;
+        let Self { via, class, devices, rounds, period_s, padding_bytes, expiry_s, has_priorities } = *self;
+        write!(
+            f,
+            "{devices} devices each publish {rounds} of {class:?} via {via:?}, {} apart",
+            shown(period_s)
+        )?;
+        if has_priorities {
+            f.write_str(", with priorities")?;
+        }
         if padding_bytes > 0 {
             write!(f, ", padded by {padding_bytes} bytes")?;
         }
@@ -304,7 +375,10 @@ impl fmt::Display for Step {
             Self::Wait { seconds } => write!(f, "{} pass", shown(seconds)),
             Self::SessionsLeave => f.write_str("the sessions' clients leave"),
             Self::SessionsReturn => f.write_str("the sessions' clients return"),
-            Self::Work => f.write_str("workers empty the queues"),
+            Self::Work(via) => write!(f, "workers empty the queues via {via:?}"),
+            Self::Batch { via, count, settlement } => {
+                write!(f, "workers take {count} messages via {via:?}, and {settlement:?} them")
+            }
             Self::LineFails => f.write_str("the line fails"),
             Self::LineReturns => f.write_str("the line returns"),
             Self::Restart { stop, off_s, clock } => {
@@ -342,7 +416,12 @@ impl fmt::Display for Story {
             writeln!(f, "# The far gateway\n{}", link.far_toml())?;
         }
         let version = if has_old_devices { "3.1.1" } else { "5" };
-        writeln!(f, "{sessions} persistent sessions have subscribed, and the devices speak MQTT {version}.")?;
+        writeln!(f, "{sessions} persistent sessions have subscribed, and MQTT devices speak {version}.")?;
+        if self.settings.has_subscriber {
+            writeln!(f, "A client of Redis has subscribed.")?;
+        }
+        writeln!(f, "Before a power cut in a write, {}.", self.settings.traffic_at_cuts)?;
+        writeln!(f, "At the end, {}.", Step::Work(self.settings.last_worker))?;
         (1..).zip(&self.steps).try_for_each(|(number, step)| writeln!(f, "{number}. {step}"))
     }
 }
