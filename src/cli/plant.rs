@@ -107,12 +107,11 @@ fn tiles_text(answer: &[u8]) -> serde_json::Result<String> {
     let Tiles { now_ms, total, tiles, .. } = serde_json::from_slice(answer)?;
     let row = |tile: &Tile| {
         let time_ms = tile.main.as_ref().map_or(tile.last_at_ms, |main| main.time_ms);
-        let state = if tile.stale {
-            "stale"
-        } else if tile.incomplete {
-            "incomplete"
-        } else {
-            ""
+        let state = match (tile.stale, tile.incomplete) {
+            (true, true) => "stale, incomplete",
+            (true, false) => "stale",
+            (false, true) => "incomplete",
+            (false, false) => "",
         };
         json!({
             "group": tile.group,

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{LatestReading, Page, Selection};
-use gatewayd_series::{Allowed, Item, Origin, SeriesStore, put_json};
+use gatewayd_series::{Allowed, Gaps, Item, Origin, SeriesStore, put_json};
 use serde_json::Value;
 
 /// A larger payload is named by its size alone.
@@ -56,6 +56,12 @@ impl Latest {
             && self.selection.matches(&[topic])
             && self.allowed.as_ref().is_none_or(|allowed| allowed.takes(topic))
     }
+}
+
+/// The gaps because of which a row of any page may be outdated or missing.
+#[must_use]
+pub fn gaps(latest: &Latest, store: &SeriesStore) -> Gaps {
+    Gaps::after_newest(store, &latest.collection, &|topic| latest.wants(topic))
 }
 
 fn reading(origin: &Origin, time: i64, payload: &[u8]) -> Option<Value> {

@@ -45,7 +45,7 @@ pub(super) async fn answer(
         Operation::Status => status(core, caller.allowed.as_ref()).await,
         Operation::Queues => lists::queues(core, call),
         Operation::QueueHistory => lists::history(core, call)?,
-        Operation::LatestReadings => collections::latest(core, call, caller).await?,
+        Operation::LatestReadings => return collections::latest(core, call, caller).await,
         Operation::AcknowledgeLosses => lists::acknowledge_losses(core, call).await?,
         Operation::DeclareQueue => workers::declare(core, call, &caller).await?,
         Operation::DeleteQueue => workers::delete(core, call, &caller).await?,

@@ -5,9 +5,9 @@ use hyper::{HeaderMap, Request};
 
 use super::caller::Caller;
 use super::error::ApiError;
-use super::gaps::with_query_gaps;
+use super::gaps::{with_gaps, with_query_gaps};
 use super::messages::read_body;
-use super::response::{HttpResponse, ok, stream, stream_after_first_piece};
+use super::response::{HttpResponse, ok, stream, stream_after_first_piece, whole};
 use super::state::HttpState;
 use crate::core::Core;
 use crate::stores::collections::flush_received;
@@ -42,7 +42,7 @@ pub(super) async fn one(core: &Core, call: &Call, caller: &Caller) -> Result<Res
     Ok(ok(&shown))
 }
 
-pub(super) async fn latest(core: &Core, call: &Call, caller: Caller) -> Result<Response, ApiError> {
+pub(super) async fn latest(core: &Core, call: &Call, caller: Caller) -> Result<HttpResponse, ApiError> {
     let may_list = caller.may_list(core);
     let latest = Latest {
         collection: call.name().to_owned(),
@@ -51,7 +51,7 @@ pub(super) async fn latest(core: &Core, call: &Call, caller: Caller) -> Result<R
         allowed: caller.allowed,
     };
     match core.series().latest(latest).await {
-        Some(page) => Ok(Response::page(&page)),
+        Some((page, gaps)) => Ok(with_gaps(whole(Response::page(&page)), &gaps)),
         None => Err(no_collection(core, call, may_list).await),
     }
 }

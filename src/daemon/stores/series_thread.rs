@@ -17,12 +17,12 @@ use gatewayd_documents::{Collection, LatestReading, Page};
 use gatewayd_gateway::{CollectionHealth, SeriesAnswer, SeriesBatch, SeriesSettings, SeriesWorker};
 use gatewayd_host::clock::Clock;
 use gatewayd_http::metrics::SeriesFigures;
-use gatewayd_ingest::last_values::Latest;
+use gatewayd_ingest::last_values::{self, Latest};
 use gatewayd_ingest::overview;
 use gatewayd_series::copy::{CopyPage, last_page};
 use gatewayd_series::{
-    ExactPage, Margins, Query, QueryError, Reading, SeriesStore, Snapshot, StreamPage, StreamStart, put_json,
-    wants,
+    ExactPage, Gaps, Margins, Query, QueryError, Reading, SeriesStore, Snapshot, StreamPage, StreamStart,
+    put_json, wants,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::ScrubSlice;
@@ -58,7 +58,7 @@ enum Request {
     Reconfigure(SeriesSettings, oneshot::Sender<Vec<String>>),
     Preview(ProposedLimits, oneshot::Sender<Vec<String>>),
     Overview(String, oneshot::Sender<Option<Collection>>),
-    Latest(Latest, oneshot::Sender<Option<Page<LatestReading>>>),
+    Latest(Latest, oneshot::Sender<Option<(Page<LatestReading>, Gaps)>>),
     Figures(oneshot::Sender<(SeriesFigures, CollectionHealth)>),
     Delete(Box<Query>, Margins, oneshot::Sender<Result<u64, RequestError>>),
     Copy(SeriesStep, oneshot::Sender<Result<CopyPage, RequestError>>),
@@ -179,7 +179,7 @@ impl SeriesThread {
     }
 
     /// The newest readings of a collection's topics.
-    pub async fn latest(&self, latest: Latest) -> Option<Page<LatestReading>> {
+    pub async fn latest(&self, latest: Latest) -> Option<(Page<LatestReading>, Gaps)> {
         let (reply, answer) = oneshot::channel();
         self.send(Request::Latest(latest, reply));
         answer.await.ok().flatten()
@@ -352,7 +352,7 @@ impl SeriesServer {
             }
             Request::Latest(latest, reply) => {
                 let Some(store) = worker.readable_store() else { return };
-                drop(reply.send(latest.page(store)));
+                drop(reply.send(latest.page(store).map(|page| (page, last_values::gaps(&latest, store)))));
             }
             Request::Figures(reply) => {
                 let Some(store) = worker.readable_store() else { return };

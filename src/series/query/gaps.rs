@@ -17,6 +17,7 @@ use gatewayd_documents::{Incomplete, ReadingsGap};
 use crate::query::memory::Charge;
 use crate::query::snapshot::{Member, Snapshot};
 use crate::query::{Query, QueryError, Source};
+use crate::storage::store::SeriesStore;
 use crate::terms::origin::Origin;
 
 /// The gaps that are told apart. Further ones are merged into one that names no series.
@@ -114,6 +115,25 @@ impl Gaps {
         WatchedSource { adds_known: true, ..self.watch(source) }
     }
 
+    /// The known gaps that may hide the newest reading of a series, among the wanted topics of a collection.
+    #[must_use]
+    pub fn after_newest(store: &SeriesStore, collection: &str, is_wanted: &dyn Fn(&str) -> bool) -> Self {
+        let gaps = Self::default();
+        if !store.file().is_some_and(|file| file.has_gaps()) {
+            return gaps;
+        }
+
+        let snapshot = store.snapshot(&Query { collection: collection.into(), ..Query::default() });
+        let members = snapshot.iter().flatten().flat_map(Snapshot::members);
+        for member in members.filter(|member| member.origin().is_some_and(|origin| is_wanted(&origin.topic)))
+        {
+            let extent = member.extent();
+            let later = member.gaps.iter().filter(|gap| extent.readings == 0 || gap.times.1 >= extent.last);
+            later.for_each(|gap| gaps.add(SeriesGap::of(member, gap.times, gap.cause)));
+        }
+        gaps
+    }
+
     pub(super) fn add(&self, gap: SeriesGap) {
         gap.merge_into(&mut self.lock());
     }
@@ -182,8 +202,23 @@ impl Source for WatchedSource<'_> {
     fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
         let Some(mut snapshot) = self.source.snapshot(query)? else { return Ok(None) };
         snapshot.file.watchers.push(self.gaps.clone());
+        let span = query.span().start.ms..query.span().end.ms;
+        // No walk meets these. A query with a limit may end before them, and has the gaps of its own series.
+        if query.limit.is_none() || snapshot.members.is_empty() {
+            let gap = |times| SeriesGap {
+                collection: Box::default(),
+                origin: None,
+                times,
+                cause: GapCause::Damage,
+            };
+            snapshot
+                .file
+                .nameless_gaps()
+                .map(gap)
+                .filter(|gap| gap.overlaps(&span))
+                .for_each(|gap| self.gaps.add(gap));
+        }
         if self.adds_known {
-            let span = query.span().start.ms..query.span().end.ms;
             for member in &snapshot.members {
                 let known = member.gaps.iter().map(|gap| SeriesGap::of(member, gap.times, gap.cause));
                 known.filter(|gap| gap.overlaps(&span)).for_each(|gap| self.gaps.add(gap));

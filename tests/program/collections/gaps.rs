@@ -17,6 +17,7 @@ use crate::support::mqtt::Client;
 use crate::support::verbs::{done, printed, rows, run};
 
 const QUERY: &str = "/api/v1/collections/readings/query";
+const LATEST: &str = "/api/v1/collections/readings/latest";
 const ROUTE: &str = "[ingest.readings]\ntopics = 'sensors/#'\ntime = 'ts'\n";
 const WARNING: &str = "readings of sensors/a are missing from";
 const HOUR_MS: u64 = 3_600_000;
@@ -27,8 +28,8 @@ const MARKED: u64 = 1200;
 const MARK: &str = "on_the_bad_page";
 
 /// A gateway with 20 hours of `sensors/a` and `sensors/b`, and the time of their first readings.
-fn filled(extra: &str) -> (Daemon, u64) {
-    let daemon = Daemon::started("gaps", &format!("{ROUTE}{extra}"));
+fn filled() -> (Daemon, u64) {
+    let daemon = Daemon::started("gaps", ROUTE);
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() * 1000;
     let first_ms = (now_ms / HOUR_MS - 21) * HOUR_MS;
     let mut sensor = Client::new(&daemon);
@@ -47,11 +48,12 @@ fn filled(extra: &str) -> (Daemon, u64) {
     (daemon, first_ms)
 }
 
-fn damage(daemon: &mut Daemon) {
+/// Restarts the gateway with zeros in each page that has this text.
+fn damage(daemon: &mut Daemon, mark: &str) {
     daemon.terminate();
     let path = daemon.state().join("series.redb");
     let mut file = fs::read(&path).unwrap();
-    for page in file.chunks_mut(4096).filter(|page| String::from_utf8_lossy(page).contains(MARK)) {
+    for page in file.chunks_mut(4096).filter(|page| String::from_utf8_lossy(page).contains(mark)) {
         page.fill(0);
     }
     fs::write(path, file).unwrap();
@@ -86,7 +88,7 @@ fn export(daemon: &Daemon) -> (Option<i32>, BTreeSet<String>, String) {
 
 #[test]
 fn every_answer_names_the_gaps_that_it_overlaps_and_the_others_do_not_change() {
-    let (mut daemon, first_ms) = filled("");
+    let (mut daemon, first_ms) = filled();
     let untouched = [
         format!("{QUERY}?topic=sensors/b&format=csv"),
         format!("{QUERY}?until={}", first_ms + HOUR_MS),
@@ -100,7 +102,7 @@ fn every_answer_names_the_gaps_that_it_overlaps_and_the_others_do_not_change() {
     ];
     let before = untouched.each_ref().map(|target| get(&daemon, target).body);
     let (_, all, _) = export(&daemon);
-    damage(&mut daemon);
+    damage(&mut daemon, MARK);
 
     // The export has begun long before it meets the page.
     let (code, left, said) = export(&daemon);
@@ -138,6 +140,7 @@ fn every_answer_names_the_gaps_that_it_overlaps_and_the_others_do_not_change() {
 
     let (code, plot, said) = run(&daemon, &["query", "readings", "--every", "1h", "--agg", "avg", "--plot"]);
     assert!(code == Some(1) && !plot.is_empty() && said.contains(WARNING), "{said}");
+    assert_eq!(gaps(&get(&daemon, LATEST)), None);
     let tiles = get(&daemon, "/api/v1/tiles").json();
     assert_eq!([0, 1].map(|at| tiles["tiles"][at].get("incomplete")), [Some(&json!(true)), None]);
 
@@ -151,8 +154,8 @@ fn every_answer_names_the_gaps_that_it_overlaps_and_the_others_do_not_change() {
 
 #[test]
 fn a_long_answer_that_finds_damage_breaks_off_after_its_last_reading_unless_it_may_have_a_trailer() {
-    let (mut daemon, first_ms) = filled("");
-    damage(&mut daemon);
+    let (mut daemon, first_ms) = filled();
+    damage(&mut daemon, MARK);
     let mut socket = TcpStream::connect(daemon.http()).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     write!(socket, "GET {QUERY} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
@@ -166,9 +169,31 @@ fn a_long_answer_that_finds_damage_breaks_off_after_its_last_reading_unless_it_m
 }
 
 #[test]
+fn an_older_value_does_not_pass_for_the_newest() {
+    let (mut daemon, first_ms) = filled();
+    let mut sensor = Client::new(&daemon);
+    for (n, field) in [(READINGS, "on_the_last_page"), (READINGS + 1, "value")] {
+        sensor.publish("sensors/a", &json!({"ts": first_ms + n * STEP_MS, field: n}).to_string());
+    }
+    damage(&mut daemon, "on_the_last_page");
+    assert!(gaps(&get(&daemon, &format!("{QUERY}?agg=count"))).is_some());
+    restart_after_repair(&mut daemon);
+
+    for target in [LATEST, &format!("{QUERY}?agg=last&by=topic"), &format!("{QUERY}?newest=1")] {
+        assert_eq!(gaps(&get(&daemon, target)).expect(target)[0]["topic"], "sensors/a");
+    }
+    assert!(
+        get(&daemon, &format!("{QUERY}?format=prometheus"))
+            .body
+            .contains("\ngatewayd_reading_incomplete 1\n")
+    );
+    assert!(done(&daemon, &["tile", "ls"]).contains("incomplete"));
+}
+
+#[test]
 fn influxql_marks_the_statements_that_are_partial() {
-    let (mut daemon, _) = filled("");
-    damage(&mut daemon);
+    let (mut daemon, _) = filled();
+    damage(&mut daemon, MARK);
     let count = "SELECT count(value) FROM readings";
     let statements = format!("{count}; SELECT max(count) FROM ({count}); {count} WHERE topic = 'sensors/b'");
     let results = get(&daemon, &influx(&statements)).json()["results"].take();
@@ -188,7 +213,7 @@ fn influxql_marks_the_statements_that_are_partial() {
 
 #[test]
 fn kept_summaries_outlive_their_readings_and_replays_warn() {
-    let (mut daemon, first_ms) = filled("");
+    let (mut daemon, first_ms) = filled();
     daemon.configure(&format!(
         "{ROUTE}[rule.hourly]\nevery = '1h'\nkeep = '3650d'\nwait = '0s'\n\
          fields = {{ n = 'count(value)', used = 'increase(value)' }}\n\
@@ -206,7 +231,7 @@ fn kept_summaries_outlive_their_readings_and_replays_warn() {
     wait_until("the summaries are kept", || kept(&daemon).lines().count() == 40);
     let before = kept(&daemon);
 
-    damage(&mut daemon);
+    damage(&mut daemon, MARK);
     assert!(replay(&daemon).contains(WARNING));
     restart_after_repair(&mut daemon);
     assert!(replay(&daemon).contains(WARNING));
@@ -221,6 +246,9 @@ fn kept_summaries_outlive_their_readings_and_replays_warn() {
     let revised = rows(&daemon, &["query", "hourly", "--where", "revision > 2"]).len();
     assert!((32..39).contains(&revised), "{revised} windows are whole");
 
-    assert!(done(&daemon, &["replay", "readings", "--uplink", "cloud"]).contains(WARNING));
+    // Nobody listens at the far end, so the replay ends only if one page holds it.
+    let since = (first_ms + MARKED * STEP_MS).to_string();
+    let resend = ["replay", "readings", "--uplink", "cloud", "--topic", "sensors/a", "--since", &since];
+    assert!(done(&daemon, &resend).contains(WARNING));
     assert!(daemon.wait_for_log("the replay is incomplete").contains(WARNING));
 }
