@@ -2,7 +2,7 @@
 //!
 //! If the start finds no damage, nothing may be gone, and the run goes on with all its checks. If it finds
 //! some, nobody can name the lost messages. The run then ends with the check that the damage has a receipt,
-//! whenever the power goes again.
+//! whenever the power goes again. The trials of `bad_flash` go on from there.
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_broker::LossReason;

@@ -1,7 +1,8 @@
 //! Asks for the readings in three ways. Each answer must be right, and complete unless it says otherwise.
 
 use gatewayd_series::{
-    Aggregate, Bucket, Gaps, Item, Query, QueryError, SeriesGap, Sink, StreamPage, StreamStart, Value, run,
+    Aggregate, Bucket, GapCause, Gaps, Item, Query, QueryError, SeriesGap, Sink, StreamPage, StreamStart,
+    Value, run,
 };
 use gatewayd_store::StoreError;
 
@@ -110,6 +111,9 @@ impl Trial {
         let mut answer = Answer { oracle: &mut self.oracle, seen, count: 0.0 };
         let gaps = Gaps::default();
         run(query, &mut gaps.watch(&mut store), &mut answer)?;
+        if self.hit.place.is_empty() && gaps.list().iter().any(|gap| gap.cause == GapCause::Damage) {
+            answer.oracle.report(Violation::FalseAlarm, format!("{:?}", gaps.list()));
+        }
         Ok((answer, gaps.list()))
     }
 

@@ -20,19 +20,17 @@ mod trial;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use gatewayd_test_support::effort;
-use gatewayd_test_support::seeds::{Seeds, panic_text};
+use gatewayd_test_support::seeds::{Seeds, is_replay, panic_text};
+use gatewayd_test_support::workers::SERIES_FILE;
 
 use crate::disk::Damage;
 use oracle::{Receiver, State, Violation};
 use table::{Outcome, Table};
-use target::FILES;
+use target::{BACKLOG_FILE, FILES, LOG_FILE, pick};
 use trial::{Moment, Trial};
 
 /// The lengths of the three lists have no common factor, so 312 consecutive seeds try each combination.
 fn case_of(seed: u64) -> (&'static str, Damage, Moment) {
-    fn pick<T: Copy>(list: &[T], seed: u64) -> T {
-        list[usize::try_from(seed % list.len() as u64).unwrap()]
-    }
     let moments = [Moment::Running, Moment::AfterStop, Moment::AfterPowerCut];
     (pick(&FILES, seed), pick(&Damage::ALL, seed), pick(&moments, seed))
 }
@@ -71,6 +69,46 @@ fn run(seed: u64, table: &mut Table) {
 fn damage_costs_what_it_hit_and_is_reported() {
     let mut table = Table::default();
     Seeds::new(0..effort(16, 312)).run(|seed| run(seed, &mut table));
+}
+
+#[test]
+fn a_salvage_survives_damage_to_its_own_files() {
+    let hits = Seeds::new(0..effort(2, 48)).run(|seed| {
+        let (file, damage) = (pick(&[LOG_FILE, SERIES_FILE, BACKLOG_FILE], seed), pick(&Damage::ALL, seed));
+        let mut trial = Trial::new(seed);
+        let further = trial.damage_salvage(file, damage);
+        trial.go_on();
+        trial.audit(Some(file));
+        let (place, violations) = (trial.hit.place, trial.oracle.violations);
+        assert!(
+            violations.is_empty(),
+            "seed {seed}: {file} {damage:?}, {place}, then {further:?}: {violations:?}"
+        );
+        further
+    });
+    assert!(is_replay() || hits.iter().any(Option::is_some), "no salvage was cut off");
+}
+
+#[test]
+fn readings_stay_readable_while_their_salvage_has_no_room() {
+    Seeds::new(1..1 + effort(1, 24)).run(|seed| {
+        let mut trial = Trial::new(seed);
+        let damage = pick(&Damage::ALL, seed);
+        trial.damage(SERIES_FILE, damage, Moment::Running);
+        trial.restart_without_room();
+        drop(trial.list_readings());
+        trial.traffic();
+        trial.pass_ms(90_000);
+        trial.collect_readings(Trial::list_readings);
+        trial.oracle.check_size(trial.hit.loss_bytes_max);
+        // The salvage may still bring these back. The audit finds those that stay lost.
+        trial.oracle.lost.clear();
+
+        trial.site.world.disk.set_capacity(u64::MAX);
+        trial.audit(Some(SERIES_FILE));
+        let (place, violations) = (trial.hit.place, trial.oracle.violations);
+        assert!(violations.is_empty(), "seed {seed}: {damage:?}, {place}: {violations:?}");
+    });
 }
 
 /// The control: what the other trials lose is lost to their damage.

@@ -174,6 +174,14 @@ impl Oracle {
         self.lost.iter().map(|number| &self.sent[*number])
     }
 
+    pub fn check_size(&mut self, bytes_max: u64) {
+        let bytes = self.lost_bytes();
+        if bytes > bytes_max {
+            let example = format!("{:?} lost: {bytes} bytes, above {bytes_max}", self.lost_counts());
+            self.report(Violation::ExcessiveLoss, example);
+        }
+    }
+
     /// Each queue's receipts count at least what it has lost, and each series that has lost readings is named,
     /// or else its collection.
     pub fn check_attribution(&mut self, receipts: &[LossReceipt]) {

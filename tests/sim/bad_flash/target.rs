@@ -6,7 +6,7 @@ use gatewayd_test_support::workers::SERIES_FILE;
 use crate::disk::{Damage, PAGE, Random, SimDisk};
 
 pub const BACKLOG_FILE: &str = "backlog.redb";
-const LOG_FILE: &str = "gateway.redb";
+pub const LOG_FILE: &str = "gateway.redb";
 const NAMES_FILE: &str = "series.redb.names";
 const ESSENTIALS_FILE: &str = "gateway.essentials";
 
@@ -34,6 +34,7 @@ const JOURNAL_HEAD_BYTES: usize = 40;
 /// Damage that was done.
 #[derive(Debug, Default)]
 pub struct Hit {
+    /// Empty while the disk is whole.
     pub place: String,
     /// The most bytes of bodies that it may cost.
     pub loss_bytes_max: u64,
@@ -63,7 +64,7 @@ pub fn strike(disk: &SimDisk, file: &str, damage: Damage, random: &mut Random) -
         2..7 if !data.is_empty() => ("data", data.clone()),
         _ => ("structure", structure),
     };
-    let page = pages[usize::try_from(random.below(pages.len() as u64)).unwrap()];
+    let page = pick(&pages, random.next());
     let used_bytes = disk.page(file, page).iter().rposition(|byte| *byte != 0).unwrap_or(0) as u64 + 1;
     let is_aligned = damage == Damage::Truncation && random.one_in(2);
     let byte = if is_aligned { 0 } else { random.below(used_bytes) };
@@ -78,6 +79,28 @@ pub fn strike(disk: &SimDisk, file: &str, damage: Damage, random: &mut Random) -
         loss_bytes_max: loss_bytes_max(file, data_pages),
         newest_record: newest.iter().any(|page| hit.contains(page)).then(|| content.concat()),
     }
+}
+
+/// Damages one page of a file that exists only during a salvage. Says which and how, if there is such a file.
+pub fn strike_working_file(disk: &SimDisk, random: &mut Random) -> Option<String> {
+    let is_working_file = |name: &String| {
+        !FILES.contains(&&**name) && !name.contains(".damaged-") && !disk.written_pages(name).is_empty()
+    };
+    let name = disk.names().into_iter().find(is_working_file)?;
+    // Most files that are cut off are first drafts, which the next start removes.
+    if name.ends_with(".new") && !random.one_in(4) {
+        return None;
+    }
+
+    let start = pick(&disk.written_pages(&name), random.next()) * PAGE;
+    let damage =
+        pick(&[Damage::Bit, Damage::Zeros, Damage::Ones, Damage::Stale, Damage::Dead], random.next());
+    disk.damage(&name, start + random.below(PAGE.min(disk.len(&name) - start)), damage);
+    Some(format!("{name} {damage:?}"))
+}
+
+pub fn pick<T: Copy>(list: &[T], number: u64) -> T {
+    list[usize::try_from(number % list.len() as u64).unwrap()]
 }
 
 /// What the damaged pages held, and the units that reach into them from either side.

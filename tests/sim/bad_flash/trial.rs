@@ -11,12 +11,12 @@ use gatewayd_gateway::{Maintenance, ScrubTarget, Ticket};
 use gatewayd_series::Query;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::seeds::is_traced;
-use gatewayd_test_support::workers::SERIES_FILE;
+use gatewayd_test_support::workers::{SERIES_FILE, Workers};
 
 use super::answers::all_readings;
 use super::clients::SERIES;
 use super::oracle::{Oracle, Receiver, State, Violation};
-use super::target::{BACKLOG_FILE, FILES, Hit, strike};
+use super::target::{BACKLOG_FILE, FILES, Hit, LOG_FILE, strike, strike_working_file};
 use crate::disk::{Damage, Random, SimDisk};
 use crate::trace::show;
 use crate::uplink::site::{Site, parse};
@@ -199,6 +199,36 @@ impl Trial {
         }
     }
 
+    /// The power goes while the gateway deals with damage to `file`, and a file that the salvage has left goes bad
+    /// too. Says which and how, if there was one.
+    pub fn damage_salvage(&mut self, file: &str, damage: Damage) -> Option<String> {
+        self.damage(file, damage, Moment::Running);
+        self.pass_ms(2000);
+        let damaged = self.cut_power();
+
+        // Each attempt begins with the same disk, and the power lasts a little longer.
+        let mut operations = 0;
+        let left = (0..12).find_map(|_| {
+            operations += 1 + self.random.below(4 + operations / 2);
+            let disk = damaged.fork(self.random.next());
+            disk.power_cut_at(operations);
+            let World { setup, now, .. } = &self.site.world;
+            if let Ok((_, mut workers)) = Workers::start(disk.disk(), setup, *now, setup.seed) {
+                drop(workers.query(Receiver::Collection.name(), |_| true));
+                (0..20).for_each(|_| workers.series_mut().handle_timeout());
+                disk.cut_power();
+            }
+            let disk = disk.reboot();
+            Some((strike_working_file(&disk, &mut self.random)?, disk))
+        });
+
+        let (name, disk) = left.unzip();
+        self.note(format_args!("further damage: {name:?}"));
+        self.hit.loss_bytes_max *= 2;
+        self.start(disk.unwrap_or(damaged));
+        name
+    }
+
     fn stop(&mut self) -> SimDisk {
         self.note(format_args!("a clean stop"));
         self.site.world.shut_down();
@@ -230,6 +260,14 @@ impl Trial {
         self.site.world.restart_on(disk);
         self.site.restart(|_| {});
         self.note(format_args!("a start finds {:?}", self.site.world.workers.findings.all_damage()));
+    }
+
+    /// A start on a disk without a free block. The row log has its blocks, which a reboot of the simulated disk forgets.
+    pub fn restart_without_room(&mut self) {
+        let disk = self.cut_power();
+        disk.disk().open(LOG_FILE, false).unwrap().unwrap().allocate(disk.len(LOG_FILE)).unwrap();
+        disk.set_capacity(disk.used_bytes());
+        self.start(disk);
     }
 
     /// A start that the power may cut off, or the salvage that follows it.
@@ -367,7 +405,7 @@ impl Trial {
         self.collect_readings(|trial| trial.count_readings().map(|()| Vec::new()));
     }
 
-    fn collect_readings<E: fmt::Display>(&mut self, ask: fn(&mut Self) -> Result<Vec<usize>, E>) {
+    pub fn collect_readings<E: fmt::Display>(&mut self, ask: fn(&mut Self) -> Result<Vec<usize>, E>) {
         match ask(self) {
             Ok(missing) => self.oracle.lost.extend(missing),
             Err(error) => self.oracle.report(Violation::Stuck, format!("a query fails: {error}")),
@@ -391,10 +429,7 @@ impl Trial {
             // In the other files, only the lost row itself said whose it was.
             self.oracle.check_attribution(&receipts);
         }
-        let (bytes, bytes_max) = (self.oracle.lost_bytes(), self.hit.loss_bytes_max);
-        if bytes > bytes_max {
-            self.oracle.report(Violation::ExcessiveLoss, format!("{lost}: {bytes} bytes, above {bytes_max}"));
-        }
+        self.oracle.check_size(self.hit.loss_bytes_max);
         if self.has_scrub_found_nothing {
             self.oracle.report(Violation::MissedByScrub, lost);
         }
@@ -408,7 +443,7 @@ impl Trial {
         if let Some(problem) = self.critical_problem() {
             self.oracle.report(Violation::Stuck, problem);
         } else if !self.oracle.lost.is_empty() {
-            let disk = self.stop();
+            let disk = if self.random.one_in(2) { self.stop() } else { self.cut_power() };
             self.start(disk);
             drop(self.count_readings());
             self.pass_ms(MINUTE_MS);
