@@ -82,6 +82,7 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
     "StoreError",
     "StoreOptions",
     "last_writer",
+    "stopped_cleanly",
 ];
 
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.

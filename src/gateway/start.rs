@@ -115,6 +115,8 @@ pub fn start(
     let Host { disk, clock, seed, .. } = host;
     let config = settings.config;
     let began = clock();
+    // A clean stop flushes the readings, so later damage to the row log costs none.
+    let were_readings_flushed = gatewayd_store::stopped_cleanly(&*disk);
     let (mut store, found) = open_store(&disk, host.store_options)?;
     let quota_bytes = store.usage().quota_bytes.min(host.quota_bytes_max);
     let policy = |_, backlog_quota_bytes| broker_policy(config, quota_bytes, backlog_quota_bytes);
@@ -136,7 +138,7 @@ pub fn start(
     };
     let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes };
     let opener = SeriesOpener::new(disk, config, this_start, log, seed)
-        .after_log_damage(!found.damage.is_empty() && !found.clean);
+        .after_log_damage(!found.damage.is_empty() && !were_readings_flushed);
     let series = opener.open(config, now, &mut broker, notices).map_err(StartError::Series)?;
 
     let now = clock();

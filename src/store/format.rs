@@ -3,7 +3,7 @@
 use super::backlog::{self, chunk::PART_VERSION};
 use super::disk::{Disk, PAGE, PAGE_BYTES};
 use super::journal::JOURNAL;
-use super::journal::page::{JOURNAL_VERSION, Signature};
+use super::journal::page::{JOURNAL_VERSION, Signature, Slot, SlotPage};
 use super::log::LOG_VERSION;
 use super::row::ROW_VERSION;
 
@@ -29,6 +29,18 @@ pub fn start_migrates(disk: &dyn Disk) -> bool {
 #[must_use]
 pub fn last_writer(disk: &dyn Disk) -> Option<String> {
     signature(disk)?.writer
+}
+
+/// Whether the last stop is known to have been clean, whatever has been damaged since. Writes nothing.
+#[must_use]
+pub fn stopped_cleanly(disk: &dyn Disk) -> bool {
+    let read = |offset| {
+        let mut page = [0; PAGE_BYTES];
+        disk.open(JOURNAL, false).ok()??.read(offset, &mut page).ok()?;
+        let SlotPage::Valid(slot) = Slot::read(&page) else { return None };
+        Some((slot.sequence, slot.clean))
+    };
+    read(0).zip(read(PAGE)).is_some_and(|(one, other)| one.max(other).1)
 }
 
 fn signature(disk: &dyn Disk) -> Option<Signature> {

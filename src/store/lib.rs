@@ -32,7 +32,7 @@ pub use disk::{Disk, File};
 pub use engine::{OnCorrupt, ReplayReport, Salvaged, Store, StoreOptions, Usage};
 pub use error::{OpenError, StoreError};
 pub use folder::{FILES, NAME_FILE, set_aside};
-pub use format::{FOLDER_FORMAT, last_writer, start_migrates};
+pub use format::{FOLDER_FORMAT, last_writer, start_migrates, stopped_cleanly};
 pub use log::redb_reads::read_for_redb;
 pub use log::{guarded, redb_error};
 pub use read_guard::is_disk_readable;

@@ -9,15 +9,12 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, reading_keys};
 use gatewayd_config::{Config, SiteConfig};
 use gatewayd_series::{DefaultLimits, OpenReport, Salvaging, SeriesOptions, SeriesStore, Start, StartFacts};
-use gatewayd_store::shadow::Shadow;
 use gatewayd_store::{Disk, StoreError};
 
 use super::series_worker::{SeriesState, SeriesWorker, Standby};
 use crate::{LogState, Notice, default_limits, reconcile_series, reconcile_series_age, series_options};
 
 const FILE: &str = "series.redb";
-/// The memory for a repair that the disk does not take. It is enough for new branches over 2 GB.
-const SHADOW_BYTES_MAX: usize = 40 << 20;
 
 /// The series store as a start has left it.
 pub(crate) struct OpenedSeries {
@@ -149,7 +146,7 @@ impl SeriesOpener {
     /// Opens the store and removes foreign watermarks. The report names the damage also if that fails.
     pub fn attempt(&mut self) -> (Result<SeriesStore, StoreError>, OpenReport) {
         let was_empty = self.is_empty();
-        let mut store = self.repairing.take().unwrap_or_else(|| self.unopened(Arc::clone(&self.disk)));
+        let mut store = self.repairing.take().unwrap_or_else(|| self.unopened());
         let found = match store.try_open() {
             Ok(found) => found,
             Err(error) => {
@@ -173,8 +170,8 @@ impl SeriesOpener {
         (forgotten.map(|()| store), found)
     }
 
-    fn unopened(&self, disk: Arc<dyn Disk>) -> SeriesStore {
-        SeriesStore::unopened(disk, self.options.clone(), self.facts)
+    fn unopened(&self) -> SeriesStore {
+        SeriesStore::unopened(Arc::clone(&self.disk), self.options.clone(), self.facts)
     }
 
     /// While the disk does not let the file be repaired, it is repaired in memory, so that it can be read.
@@ -184,10 +181,8 @@ impl SeriesOpener {
             self.stand_in = None;
             return;
         }
-        if self.stand_in.is_none()
-            && let Ok(shadow) = Shadow::new(Arc::clone(&self.disk), SHADOW_BYTES_MAX)
-        {
-            self.stand_in = Some(self.unopened(Arc::new(shadow)));
+        if self.stand_in.is_none() {
+            self.stand_in = SeriesStore::unopened_on_shadow(&self.disk, self.options.clone(), self.facts);
         }
         if let Some(store) = self.stand_in.as_mut().filter(|store| !store.is_open()) {
             // The real file's error is the one to report.

@@ -60,6 +60,11 @@ impl FileState {
             .collect()
     }
 
+    /// The times of the gaps whose series are unknown.
+    pub fn nameless_gaps(&self) -> impl Iterator<Item = (i64, i64)> {
+        self.file.nameless_gaps().into_iter().map(|gap| (gap.first_ms, gap.last_ms))
+    }
+
     /// Makes a gap of a chunk that does not decode.
     pub fn note_damaged_chunk(&self, key: &[u8]) {
         self.file.note_damaged_chunk(key);

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use gatewayd_store::StoreError;
+use gatewayd_store::disk::PAGE_BYTES;
 use gatewayd_store::pages::DamagedRange;
 
 use crate::encoding::chunk::{self, Chunk, Summary};
@@ -123,6 +124,11 @@ impl Audit {
     }
 
     fn restore_records(&mut self, rows: &mut Rows<'_>) -> Result<(), StoreError> {
+        // A salvage leaves redb's count of the entries too high, and redb asserts that count in a tree of one leaf.
+        // These two entries do not fit into one.
+        for key in keys::PADDING {
+            put_if_changed(rows, &key, &[0; PAGE_BYTES])?;
+        }
         mirrors::restore(rows, &self.ranges.0)?;
         if let Some(marker) = get(rows, keys::MARKER)?
             && matches!(Marker::read(&marker), Err(StoreError::Corrupted(_)))
@@ -221,6 +227,9 @@ impl Audit {
                 let origin = Origin { topic: format!("series/{}", id.0).into(), tags: Vec::new() };
                 put_name(&mut name, LOST_AND_FOUND, Some(&origin));
                 put(rows, &key, &name)?;
+                let gap =
+                    Gap { transaction: gaps::REPORTED, ..Gap::new((i64::MIN, self.horizon_ms), (0, 0)) };
+                add_gaps(rows, gaps::NAMELESS, vec![gap])?;
             }
             _ => {}
         }
@@ -231,6 +240,12 @@ impl Audit {
 fn stored_extent(rows: &Rows<'_>, id: SeriesId) -> Result<Option<Extent>, StoreError> {
     Ok(get(rows, &keys::of_series(keys::EXTENT, id))?
         .and_then(|record| Some(SeriesState::read(&record)?.extent)))
+}
+
+fn add_gaps(rows: &mut Rows<'_>, id: SeriesId, new: Vec<Gap>) -> Result<(), StoreError> {
+    let mut all = gaps::read_record(&get(rows, &keys::gaps(id))?.unwrap_or_default());
+    new.into_iter().for_each(|gap| gap.add_to(&mut all));
+    put(rows, &keys::gaps(id), &gaps::record(&all))
 }
 
 fn put_if_changed(rows: &mut Rows<'_>, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
@@ -314,9 +329,7 @@ impl Recount {
         }
         let lost = self.lost_spans(ranges);
         if !lost.is_empty() {
-            let mut all = gaps::read_record(&get(rows, &keys::gaps(self.id))?.unwrap_or_default());
-            lost.into_iter().for_each(|gap| gap.add_to(&mut all));
-            put(rows, &keys::gaps(self.id), &gaps::record(&all))?;
+            add_gaps(rows, self.id, lost)?;
         }
         if stored_extent(rows, self.id)? == Some(self.found) && self.is_extent_certain {
             return Ok(());

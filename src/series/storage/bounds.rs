@@ -67,7 +67,7 @@ impl<'s> Change<'s> {
         let cutoffs = self.limits.cutoffs(now_ms);
         let registry = self.registry;
         for id in self.gaps.keys() {
-            if let Some(cutoff) = registry.get(*id).and_then(|series| cutoffs.of(&series.collection)) {
+            if let Some(cutoff) = cutoffs.of_gaps(registry, *id) {
                 self.end_gaps_before(*id, cutoff);
             }
         }

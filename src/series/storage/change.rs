@@ -100,8 +100,10 @@ impl Change<'_> {
     ) -> Result<u64, StoreError> {
         let mut deleted = 0;
         let registry = self.registry;
+        let mut is_every_series_meant = true;
         for (id, series) in registry.iter().filter(|(_, series)| &*series.collection == collection) {
             if series.origin.as_ref().is_some_and(|origin| !wanted(origin)) {
+                is_every_series_meant = false;
                 continue;
             }
             if series.staged.overlaps(span.start.ms, span.end.ceiling_ms().saturating_sub(1)) {
@@ -147,6 +149,9 @@ impl Change<'_> {
             if self.outcome.extents.contains_key(&id) || self.extent(id).chunks == 0 {
                 self.measure(rows, id)?;
             }
+        }
+        if is_every_series_meant {
+            self.cut_gaps(gaps::NAMELESS, &(span.start.ceiling_ms()..span.end.ms));
         }
         Ok(deleted)
     }

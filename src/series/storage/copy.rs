@@ -16,6 +16,7 @@ use crate::encoding::chunk;
 use crate::storage::backend::Counters;
 use crate::storage::database::{Cap, FILE, SeriesFile};
 use crate::storage::gaps::Gap;
+use crate::storage::names::Names;
 use crate::storage::registry::{SeriesId, SeriesState, read_series};
 use crate::storage::store::{Salvaging, SeriesStore};
 use crate::storage::{keys, staging};
@@ -223,6 +224,12 @@ pub fn verify(disk: &Arc<dyn Disk>, bytes_max: usize) -> Result<(u64, Vec<String
         damage.push(format!("{FILE}: a page does not verify"));
     }
     Ok((chunks, damage))
+}
+
+/// Whether all of the second copy of the names verifies. A power cut may tear its last record.
+#[must_use]
+pub fn are_names_whole(disk: &dyn Disk) -> bool {
+    Names::load(disk).whole_bytes.is_some()
 }
 
 /// The sentence about an entry that does not verify.

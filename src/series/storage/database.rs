@@ -17,7 +17,7 @@ use gatewayd_store::{StoreError, guarded, redb_error};
 use redb::{Builder, Database, ReadableDatabase, ReadableTable, Table, TableDefinition};
 
 use crate::storage::backend::{Backend, Counters};
-use crate::storage::gaps::{Gap, GapTable};
+use crate::storage::gaps::{Gap, GapTable, NAMELESS};
 use crate::storage::keys;
 use crate::storage::mirrors::{MARKER_MIRROR, mirror_of};
 use crate::storage::registry::{Series, SeriesId};
@@ -362,6 +362,11 @@ impl SeriesFile {
         let unrepaired =
             damage.skipped.iter().filter_map(|range| Gap::of_keys(&range.keys, id, &series.extent));
         damage.recorded.get(&id).into_iter().flatten().copied().chain(unrepaired).collect()
+    }
+
+    /// The gaps of series that the file does not know.
+    pub fn nameless_gaps(&self) -> Vec<Gap> {
+        shared(&self.damage).recorded.get(&NAMELESS).cloned().unwrap_or_default()
     }
 
     pub fn recorded_gaps(&self) -> Arc<GapTable> {

@@ -24,6 +24,9 @@ pub(crate) const NEW: u64 = 0;
 /// The transaction of a gap whose receipt somebody else writes.
 pub(crate) const REPORTED: u64 = 1;
 
+/// The gaps under this number are of series that were lost before their first flush, or have lost their names.
+pub(crate) const NAMELESS: SeriesId = SeriesId(0);
+
 pub(crate) type GapTable = BTreeMap<SeriesId, Vec<Gap>>;
 
 /// All bounds are inclusive.
@@ -99,7 +102,7 @@ impl Gap {
         before.into_iter().chain((self.last_ms >= span.end).then_some(after))
     }
 
-    fn show_span(&self) -> String {
+    pub(crate) fn show_span(&self) -> String {
         match self.first_ms {
             i64::MIN => format!("up to {}", calendar::show(self.last_ms)),
             first_ms => format!("from {} to {}", calendar::show(first_ms), calendar::show(self.last_ms)),

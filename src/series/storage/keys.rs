@@ -12,6 +12,7 @@
 //! | `4`, series, start (8 bytes BE, sign flipped), number (2 bytes BE) | chunk: `chunk` |
 //! | `5`, start (4 bytes BE), key of a chunk | nothing: the chunk's times are estimates of that start |
 //! | `6`, key of a chunk or a piece | one that did not verify, as it was found |
+//! | `6`, `0` or `1` | in a repaired file, padding: `audit` |
 //! | `7`, start of the gateway (4 bytes BE) | how its estimates were made: `clock` |
 //! | `8`, series, lowest offset of a chunk (8 bytes BE) | start and number as in its key, bits of highest - lowest offset (byte) |
 //! | `9`, collection | its offsets: `offsets` |
@@ -35,6 +36,7 @@ pub(crate) const EXTENT: u8 = 3;
 pub(crate) const CHUNK: u8 = 4;
 pub(crate) const ESTIMATED: u8 = 5;
 pub(crate) const DAMAGED: u8 = 6;
+pub(crate) const PADDING: [[u8; 2]; 2] = [[DAMAGED, 0], [DAMAGED, 1]];
 pub(crate) const START: u8 = 7;
 pub(crate) const INDEX: u8 = 8;
 pub(crate) const OFFSETS: u8 = 9;

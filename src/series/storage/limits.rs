@@ -180,6 +180,14 @@ impl Cutoffs<'_> {
         self.0.iter().find(|(name, _)| *name == collection).map(|(_, cutoff)| *cutoff)
     }
 
+    /// The cutoff for the gaps of a series. Those of nameless series go by the longest retention.
+    pub fn of_gaps(&self, registry: &Registry, id: SeriesId) -> Option<i64> {
+        match registry.get(id) {
+            Some(series) => self.of(&series.collection),
+            None => self.0.iter().map(|(_, cutoff)| *cutoff).min(),
+        }
+    }
+
     /// The series to look at: none if there is no cutoff.
     pub fn series<'r>(
         &self,

@@ -46,7 +46,7 @@ fn accepts(key: &[u8], value: &[u8]) -> bool {
         [keys::EXTENT, _, _, _, _] => SeriesState::read(value).is_some(),
         [keys::CHUNK, ..] => keys::read_chunk(key).is_some() && chunk::summary(value).is_some(),
         [keys::ESTIMATED, _, _, _, _, chunk @ ..] => keys::read_chunk(chunk).is_some(),
-        [keys::DAMAGED, keys::CHUNK | keys::PIECE, ..] => true,
+        [keys::DAMAGED, keys::CHUNK | keys::PIECE, ..] | [keys::DAMAGED, 0 | 1] => true,
         [keys::START, _, _, _, _] => value.len() == 12,
         [keys::INDEX, ..] => keys::read_index(key, value).is_some(),
         [keys::PIECE, ..] => keys::read_piece(key).is_some() && staging::verified(value).is_some(),

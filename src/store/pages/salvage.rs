@@ -311,7 +311,8 @@ impl Salvage {
         builder.unreadable.iter().for_each(|page| self.note.retire(*page));
         self.note.store(&*self.disk, self.rules.file)?;
 
-        // Counting the entries would take every leaf. redb only needs their number not to be too low.
+        // Counting the entries would take every leaf. A number that is too high does no harm as long as the
+        // owner keeps the tree from shrinking to one leaf.
         let entries = self.survey.entries.saturating_add(self.scan.entries);
         let table = Table { name: self.rules.table.into(), root, width: None, entries };
         let transaction = self.commit.map_or(0, |commit| commit.transaction).saturating_add(1);

@@ -7,7 +7,7 @@ use super::header::Table;
 use super::node::{self, Child, Fault, Link, Node, Read};
 use super::walk::{DEPTH_MAX, KeyRange};
 
-/// So many nodes are searched for a flipped bit. Each takes 32 768 checksums.
+/// So many nodes are searched for a flipped bit. Each page of one takes 32 768 checksums.
 const CORRECTIONS_MAX: u32 = 16;
 /// One such search counts as much as reading so many bytes.
 const CORRECTION_COST_BYTES: u64 = 2 << 20;
@@ -121,7 +121,7 @@ impl Survey {
 
     /// The node as it was written, if one bit of it has flipped. The checksum has 128 bits, so no wrong guess matches.
     fn corrected(&mut self, read: Read<'_>, link: Link) -> Option<Vec<u8>> {
-        if link.order > 0 || self.corrections == CORRECTIONS_MAX {
+        if link.order > 1 || self.corrections == CORRECTIONS_MAX {
             return None;
         }
         let mut bytes = node::read_bytes(read, link.offset(), link.bytes()).ok()?;

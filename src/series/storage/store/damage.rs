@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use gatewayd_store::pages::{DamagedRange, SalvageNote, Scrub};
 use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
+use gatewayd_store::shadow::Shadow;
 use gatewayd_store::{Disk, StoreError};
 
 use crate::encoding::chunk;
@@ -16,6 +17,9 @@ use crate::storage::keys;
 use crate::storage::names::{NameRecords, stored_name};
 use crate::storage::registry::SeriesId;
 use crate::storage::store::{OpenReport, SeriesOptions, SeriesStore};
+
+/// The memory for a repair that the disk does not take. It is enough for new branches over 2 GB.
+const SHADOW_BYTES_MAX: usize = 40 << 20;
 
 /// What a start knows of `series.redb` from elsewhere.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,6 +36,12 @@ pub struct StartFacts {
 pub trait Salvaging: Sized {
     /// A store that is of use once [`Self::try_open`] has succeeded.
     fn unopened(disk: Arc<dyn Disk>, options: SeriesOptions, facts: StartFacts) -> Self;
+
+    /// As [`Self::unopened`], but its writes stay in memory. `None` when the folder cannot be listed.
+    fn unopened_on_shadow(disk: &Arc<dyn Disk>, options: SeriesOptions, facts: StartFacts) -> Option<Self> {
+        let shadow = Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX).ok()?;
+        Some(Self::unopened(Arc::new(shadow), options, facts))
+    }
 
     /// As [`SeriesStore::open`], with only a bounded part of any repair.
     ///

@@ -355,7 +355,7 @@ impl SeriesStore {
         let cutoffs = self.limits.cutoffs(now_ms);
         let is_old = |series| cutoffs.may_have_chunk_before(series) || cutoffs.has_staged_before(series);
         let has_old_gap = |(id, all): (&SeriesId, &Vec<Gap>)| {
-            let cutoff = self.registry.get(*id).and_then(|series| cutoffs.of(&series.collection));
+            let cutoff = cutoffs.of_gaps(&self.registry, *id);
             all.iter().any(|gap| Some(gap.last_ms) < cutoff && gap.transaction != gaps::NEW)
         };
         self.registry.iter().any(|(_, series)| is_old(series))

@@ -61,7 +61,7 @@ impl SeriesStore {
                     steps += u32::from(is_full);
                     continue;
                 }
-                Ok(None) => self.open_sound_file(),
+                Ok(None) => self.open_sound_file().map_err(|error| self.blame_pages(error)),
                 Err(error) => Err(error),
             };
             match opened.inspect_err(|_| self.abandon()) {
@@ -198,7 +198,8 @@ impl SeriesStore {
     fn read_gaps(&self, view: &ReadView<'_>) -> Result<(), StoreError> {
         let mut found = GapTable::new();
         view.range(&[keys::EVICTED], &keys::after(keys::EVICTED), |key, record| {
-            let id = keys::read_gaps(key).filter(|id| self.registry.get(*id).is_some());
+            let id =
+                keys::read_gaps(key).filter(|id| *id == gaps::NAMELESS || self.registry.get(*id).is_some());
             found.extend(id.map(|id| (id, gaps::read_record(record))));
             Ok(true)
         })?;

@@ -149,11 +149,21 @@ impl SeriesStore {
                 Err(error) => {
                     repair.ranges = None;
                     self.extend_to_cap |= self.is_capped();
-                    return Err(error);
+                    return Err(self.blame_pages(error));
                 }
             },
         }
         Ok(Some(self.integrity.is_advancing()))
+    }
+
+    /// To redb an unreadable page is a failure of the disk. A salvage finds out whether it is damage.
+    pub(super) fn blame_pages(&self, error: StoreError) -> StoreError {
+        match error {
+            StoreError::Io(what) if self.options.quarantine && !self.file.suspects().is_empty() => {
+                StoreError::Corrupted(what)
+            }
+            other => other,
+        }
     }
 
     fn end_salvage(&mut self, outcome: SalvageOutcome) -> Result<(), StoreError> {

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_store::StoreError;
 
+use crate::encoding::stamps::RANK_BITS;
 use crate::storage::change::{CHUNKS_MAX, Change, Outcome};
 use crate::storage::database::{self, Rows};
 use crate::storage::gaps::{self, Gap};
@@ -109,6 +110,11 @@ impl SeriesStore {
         }
         if let Some(now_ms) = self.integrity.facts.now_ms.filter(|_| self.integrity.facts.may_lack_unflushed)
         {
+            // An offset tells when its reading arrived, and all collections are flushed together.
+            let flushed =
+                self.offsets.values().map(|offsets| (offsets.marks.stored >> RANK_BITS).cast_signed()).max();
+            let gap = Gap::new((flushed.unwrap_or(i64::MIN).min(now_ms), now_ms), (0, 0));
+            Gap { transaction: gaps::REPORTED, ..gap }.add_to(change.gaps_mut(gaps::NAMELESS));
             for (id, series) in self.recorded_series() {
                 let offset = self.stream_end(&series.collection) - 1;
                 let gap = Gap::new((series.stored_extent().last.min(now_ms), now_ms), (offset, offset));
