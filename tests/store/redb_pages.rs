@@ -3,10 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(clippy::disallowed_methods, reason = "the environment chooses the effort")]
 
-use std::cell::Cell;
-
 use gatewayd_base::ids::{ChunkNumber, RowKey};
-use gatewayd_series::{FlushTo, Reading, SeriesOptions, SeriesStore};
+use gatewayd_series::{FlushTo, Salvaging, SeriesOptions, SeriesStore};
 use gatewayd_store::chunk::{BacklogChange, ChunkPlan};
 use gatewayd_store::disk::PAGE_BYTES;
 use gatewayd_store::{BatchBuilder, Store, StoreError, StoreOptions, read_for_redb};
@@ -87,81 +85,29 @@ fn damage_to_redbs_own_tables_costs_no_reading() {
         drop(SeriesStore::open(disk.disk(), series_support::options(None)));
         disk.cut_power();
         let disk = disk.reboot();
-        let (mut store, damage) = open_series(&disk);
+        let (mut store, _) = open_series(&disk);
         store.push(reading(NOW + 10, "0", "7"));
         flush(&mut store, NOW).unwrap();
-        assert_eq!((ask(&store, &everything()).0.len(), damage), (601, Vec::new()), "{bit}");
+        assert_eq!((ask(&store, &everything()).0.len(), store.gaps()), (601, Vec::new()), "{bit}");
         assert!(!hides_system_tree(&disk, "series.redb"), "{bit}");
     }
     assert!(met > 0);
 }
 
 #[test]
-fn readings_are_stored_again_after_a_flush_has_met_damage() {
+fn a_flush_that_meets_damage_repairs_it_and_stores_its_readings() {
     let mut met = 0;
     for (disk, bit) in damaged_copies(&filled_series(), "series.redb") {
         let (mut store, _) = open_series(&disk);
         store.push(reading(LATER, "0", "7"));
-        if flush(&mut store, LATER).is_ok() {
-            continue;
-        }
-        met += 1;
         flush(&mut store, LATER).unwrap_or_else(|error| panic!("{bit}: {error}"));
-        assert!(!store.take_damage().is_empty() && disk.exists("series.redb.damaged-1"), "{bit}");
+        met += store.take_damage().len();
+        assert!(!disk.exists("series.redb.damaged-1"), "{bit}");
         store.close().unwrap();
         let (store, damage) = open_series(&disk);
         assert_eq!((ask(&store, &everything()).0, damage), (vec!["7".to_owned()], Vec::new()), "{bit}");
     }
     assert!(met > 0);
-}
-
-#[test]
-fn the_file_that_replaces_a_damaged_one_knows_the_end_of_the_stream() {
-    let replaced = damaged_copies(&filled_series(), "series.redb").find_map(|(disk, _)| {
-        let (mut store, damage) = open_series(&disk);
-        let end = store.stream_end("readings");
-        store.push(reading(LATER, "0", "7"));
-        let has_met_damage = damage.is_empty() && flush(&mut store, LATER).is_err();
-        disk.cut_power();
-        (has_met_damage && disk.exists("series.redb.damaged-1")).then_some((disk, end))
-    });
-    let (disk, end) = replaced.unwrap();
-    let (store, _) = open_series(&disk.reboot());
-    assert_eq!(store.stream_end("readings"), end);
-}
-
-#[test]
-fn a_damaged_file_above_one_gibibyte_is_left_to_the_operator() {
-    let is_left = |(disk, _): (SimDisk, String)| {
-        let (mut store, _) = open_series(&disk);
-        let file = disk.disk().open("series.redb", false).unwrap().unwrap();
-        file.allocate((1 << 30) + 1).unwrap();
-        store.push(reading(LATER, "0", "7"));
-        (0..2).all(|_| flush(&mut store, LATER).is_err()) && !disk.exists("series.redb.damaged-1")
-    };
-    assert!(damaged_copies(&filled_series(), "series.redb").any(is_left));
-}
-
-#[test]
-fn the_search_for_repeats_in_a_series_meets_a_damaged_page_once() {
-    thread_local!(static PANICS: Cell<u32> = const { Cell::new(0) });
-    let report = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        PANICS.set(PANICS.get() + 1);
-        report(panic);
-    }));
-    let mut panics_max = 0;
-    for (disk, _) in damaged_copies(&filled_series(), "series.redb") {
-        let (mut store, _) = open_series(&disk);
-        for topic in 0..6 {
-            PANICS.set(0);
-            for time in (NOW..NOW + 100).step_by(10) {
-                store.push(Reading { measured_at: Some(time), ..reading(NOW + 100, topic, "7") });
-            }
-            panics_max = panics_max.max(PANICS.get());
-        }
-    }
-    assert_eq!(panics_max, 1);
 }
 
 fn backlog_options() -> StoreOptions {

@@ -631,7 +631,7 @@ fn a_later_start_corrects_the_estimates_of_its_boot_and_keeps_the_others() {
 }
 
 #[test]
-fn a_damaged_file_is_set_aside_and_a_failing_disk_loses_nothing() {
+fn neither_a_failing_disk_nor_a_damaged_header_loses_a_reading() {
     let disk = SimDisk::new(10);
     let mut store = open(&disk, Rules::default());
     let mut model = Model { readings: Vec::new(), sequence: 0 };
@@ -652,8 +652,7 @@ fn a_damaged_file_is_set_aside_and_a_failing_disk_loses_nothing() {
     drop(file);
     let (mut store, found) = SeriesStore::open(disk.disk(), options(Rules::default())).unwrap();
     assert_eq!(found.damage.len(), 1, "{:?}", found.damage);
-    assert!(disk.disk().list().unwrap().iter().any(|name| name == "series.redb.damaged-1"));
-    model.readings.clear();
+    model.check(&store);
     let kept = Kept { time: NOW, topic: "s/b".into(), payload: b"on".to_vec() };
     model.push(&mut store, kept);
     store.flush(Some(NOW), &flush_to(model.sequence - 1)).unwrap();
@@ -683,7 +682,7 @@ fn a_start_may_use_the_reserve_and_growing_may_not() {
 }
 
 #[test]
-fn a_damaged_chunk_is_left_out_and_set_aside() {
+fn a_flipped_bit_in_a_chunk_is_corrected() {
     let disk = SimDisk::new(13);
     let mut store = open(&disk, Rules::default());
     let mut model = Model { readings: Vec::new(), sequence: 0 };
@@ -699,20 +698,13 @@ fn a_damaged_chunk_is_left_out_and_set_aside() {
     let content = disk.content("series.redb").unwrap();
     let mark = b"mark of s/a";
     let places = content.windows(mark.len()).enumerate().filter(|(_, bytes)| *bytes == mark);
-    for (at, _) in places {
+    let mut places: Vec<usize> = places.map(|(at, _)| at).collect();
+    places.dedup_by_key(|at| *at / 4096);
+    for at in places {
         disk.flip("series.redb", at as u64, 1);
     }
-    let mut store = open(&disk, Rules::default());
-    let mut all = All::default();
-    let report = run(&everything(), &mut &store, &mut all).unwrap();
-    assert_eq!((report.damaged, all.items.len()), (1, 100));
-    assert!(all.items.iter().all(|kept| kept.topic == "s/b"));
-    // The next reading of the series finds it, and goes on beside it.
-    let kept = Kept { time: NOW + 1000, topic: "s/a".into(), payload: b"7".to_vec() };
-    model.readings.retain(|(_, kept)| kept.topic == "s/b");
-    model.push(&mut store, kept);
-    store.flush(Some(NOW), &flush_to(model.sequence - 1)).unwrap();
-    assert_eq!(store.counters().chunks_damaged, 1);
+    let (store, found) = SeriesStore::open(disk.disk(), options(Rules::default())).unwrap();
+    assert_eq!(found.damage, ["series.redb was damaged in 1 page and has been repaired"]);
     model.check(&store);
 }
 
@@ -777,13 +769,13 @@ fn the_three_newest_damaged_files_are_kept() {
         let (store, _) = SeriesStore::open(disk.disk(), options(Rules::default())).unwrap();
         store.close().unwrap();
         let file = disk.disk().open("series.redb", false).unwrap().unwrap();
-        file.write(0, &[0x55; 4096]).unwrap();
+        file.write(0, &vec![0x55; file.len().unwrap().try_into().unwrap()]).unwrap();
         file.sync_data().unwrap();
     }
     let (_store, found) = SeriesStore::open(disk.disk(), options(Rules::default())).unwrap();
     assert_eq!(found.damage.len(), 1);
     let mut names = disk.disk().list().unwrap();
-    names.retain(|name| name.starts_with("series.redb."));
+    names.retain(|name| name.starts_with("series.redb.damaged"));
     names.sort();
     let kept: Vec<_> = (3..=5).map(|n| format!("series.redb.damaged-{n}")).collect();
     assert_eq!(names, kept);

@@ -106,9 +106,34 @@ fn a_series_file_that_cannot_be_made_is_damage_only_if_it_replaces_a_damaged_one
         measure(&system.daemon, 7);
         system.clear("read-only");
         wait_for_collections(&system.daemon);
-        assert_eq!(values(&system.daemon), [7]);
-        assert_eq!(problems(&system.daemon, "loss").len(), damaged);
+        let (code, readings, _) = run(&system.daemon, &["query", "readings"]);
+        assert_eq!(
+            (code, readings.lines().count()),
+            (Some(damaged), 1),
+            "the answer tells of the lost history"
+        );
+        assert_eq!(problems(&system.daemon, "loss").is_empty(), damaged == 0);
         system.stop();
         fs::write(system.daemon.state().join("series.redb"), [0x55; 8192]).unwrap();
     }
+}
+
+#[test]
+fn a_damaged_series_file_that_cannot_be_written_is_read_and_later_repaired() {
+    let mut system = System::new("start-unrepaired");
+    system.start(TRUSTED);
+    measure(&system.daemon, 1);
+    system.stop();
+    let path = system.daemon.state().join("series.redb");
+    let mut content = fs::read(&path).unwrap();
+    content[..4096].fill(0);
+    fs::write(path, content).unwrap();
+
+    system.set("read-only");
+    system.start(TRUSTED);
+    measure(&system.daemon, 2);
+    assert_eq!(values(&system.daemon), [1]);
+    system.clear("read-only");
+    wait_for_collections(&system.daemon);
+    assert_eq!(values(&system.daemon), [1, 2]);
 }
