@@ -28,7 +28,7 @@ pub use output::gauges::{gauges, put_label_value};
 pub use output::lines::{KnownType, LinePoint, LineStyle, LineType, LineWriter, line_name};
 pub use query::aggregate::{Aggregate, Function};
 pub use query::condition::{Condition, ConditionError, FieldRef};
-pub use query::gaps::{GapCause, Gaps, SeriesGap, WatchedSource};
+pub use query::gaps::{GapCause, Gaps, SeriesGap, WatchedSource, report_nameless_gaps};
 pub use query::last_fields::LastFields;
 pub use query::memory::{Account, Charge};
 pub use query::permission::Allowed;

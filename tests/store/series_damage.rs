@@ -2,7 +2,9 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use gatewayd_base::time::Mono;
 use gatewayd_series::{
     Bucket, Item, Reading, Salvaging, SeriesOptions, SeriesStore, Sink, StartFacts, StreamStart, Twins, copy,
     repair, run,
@@ -195,7 +197,9 @@ fn without_any_branch_or_header_every_reading_is_found_once() {
     for page in redb_pages(&disk, FILE).structure {
         disk.damage(FILE, page * PAGE, Damage::Zeros);
     }
-    assert_eq!(history.survive(&disk, history.open(&disk).unwrap()), 0);
+    let store = history.open(&disk).unwrap();
+    assert!(store.gaps().iter().all(|(_, gap)| gap.first_ms >= NOW), "the census rules out an unknown loss");
+    assert_eq!(history.survive(&disk, store), 0);
 }
 
 #[test]
@@ -290,4 +294,42 @@ fn names_come_from_their_second_copy_and_else_the_readings_go_to_lost_and_found(
     let store = history.open(&disk).unwrap();
     assert!(store.collections().contains("lost-and-found"));
     assert_eq!(store.series().map(|(_, of)| of.extent.readings).sum::<u64>(), history.content.0.len() as u64);
+}
+
+#[test]
+fn an_unreadable_page_is_given_up_only_after_ten_seconds() {
+    let history = History::new();
+    for passes in [false, true] {
+        let disk = history.with_bad_chunk(Damage::Unreadable);
+        let facts = StartFacts { has_clock: true, ..StartFacts::default() };
+        let mut store = SeriesStore::unopened(disk.disk(), options(), facts);
+        store.try_open().unwrap();
+        assert!(scrub(&mut store).is_err());
+        for second in 0..10 {
+            store.note_time(Mono::ZERO + Duration::from_secs(second));
+            assert!(store.reopen().is_err() && store.is_repair_waiting());
+        }
+        let file = disk.disk().open(FILE, false).unwrap().unwrap();
+        for (offset, page) in (0..).step_by(4096).zip(history.disk.content(FILE).unwrap().chunks(4096)) {
+            if passes && offset < file.len().unwrap() && file.read(offset, &mut [0]).is_err() {
+                file.write(offset, page).unwrap();
+            }
+        }
+        file.sync_data().unwrap();
+        store.note_time(Mono::ZERO + Duration::from_secs(10));
+        assert_eq!((scrub(&mut store).unwrap().is_empty(), history.check(&store) == 0), (passes, passes));
+    }
+}
+
+#[test]
+fn the_leaves_below_a_bad_branch_are_read_from_a_read_only_disk() {
+    let history = History::new();
+    for page in redb_pages(&history.disk, FILE).structure {
+        let disk = history.disk.fork(1);
+        let mut store = history.open(&disk).unwrap();
+        disk.set_read_only(true);
+        disk.damage(FILE, page * PAGE, Damage::Zeros);
+        drop(scrub(&mut store));
+        assert_eq!(history.check(&store), 0, "page {page}");
+    }
 }

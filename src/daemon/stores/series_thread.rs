@@ -21,8 +21,8 @@ use gatewayd_ingest::last_values::{self, Latest};
 use gatewayd_ingest::overview;
 use gatewayd_series::copy::{CopyPage, last_page};
 use gatewayd_series::{
-    ExactPage, Gaps, Margins, Query, QueryError, Reading, SeriesStore, Snapshot, StreamPage, StreamStart,
-    put_json, wants,
+    ExactPage, Gaps, Margins, Query, QueryError, Reading, Salvaging, SeriesStore, Snapshot, StreamPage,
+    StreamStart, put_json, wants,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::ScrubSlice;
@@ -71,6 +71,7 @@ enum Request {
 /// A step of a copy of the collections.
 #[derive(Debug)]
 pub(crate) enum SeriesStep {
+    /// Begins a copy, after the repair of known damage. The answer has `caught_up` unless that is still advancing.
     Begin,
     /// Copies a page of about this many bytes.
     Next(usize),
@@ -298,6 +299,12 @@ impl SeriesServer {
 
     fn handle(&mut self, request: Request) {
         let worker = &mut self.worker;
+        // A repair finds the readings behind a bad branch, which a copy would skip.
+        if matches!(request, Request::Copy(SeriesStep::Begin, _))
+            && worker.store().is_some_and(|store| store.is_open() && store.is_damaged())
+        {
+            worker.handle_timeout();
+        }
         match request {
             Request::Series(requests) => {
                 for request in requests.into_requests() {
@@ -331,7 +338,7 @@ impl SeriesServer {
             Request::Delete(query, margins, reply) => {
                 drop(reply.send(worker.delete_exactly(&query, margins).map_err(RequestError::Store)))
             }
-            Request::Copy(step, reply) => match worker.store_mut() {
+            Request::Copy(step, reply) => match worker.readable_store_mut() {
                 Some(store) => copy(store, step, reply),
                 None => drop(reply.send(Err(RequestError::Store(StoreError::NotOpen)))),
             },
@@ -417,8 +424,11 @@ fn prospect(worker: &SeriesWorker, name: &str, arrival_ms: i64) -> Result<Prospe
 fn copy(store: &mut SeriesStore, step: SeriesStep, reply: oneshot::Sender<Result<CopyPage, RequestError>>) {
     let page = match step {
         SeriesStep::Begin => {
-            store.begin_copy();
-            Ok(CopyPage::default())
+            let caught_up = !store.is_repair_advancing();
+            if caught_up {
+                store.begin_copy();
+            }
+            Ok(CopyPage { caught_up, ..CopyPage::default() })
         }
         SeriesStep::End => {
             store.end_copy();

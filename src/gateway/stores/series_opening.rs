@@ -39,7 +39,7 @@ pub(crate) struct SeriesOpener {
     /// `options` have changed since the start.
     pub is_reconfigured: bool,
     /// The store whose repair the next attempt goes on with.
-    repairing: Option<SeriesStore>,
+    pub repairing: Option<SeriesStore>,
     stand_in: Option<SeriesStore>,
     /// If the start could not read the watermarks: each collection's first sequence, and the row keys from there on.
     replayed: BTreeMap<Box<str>, (u64, Vec<RowKey>)>,
@@ -139,6 +139,8 @@ impl SeriesOpener {
             broker.note_series_transaction(now, noted);
         }
         self.facts.transaction = broker.series_transaction();
+        // Beside a new row log the start cannot wait.
+        self.facts.has_clock = !self.log.created || found.is_some();
         self.facts.now_ms = i64::try_from(now.wall.0).ok();
         older
     }
@@ -177,11 +179,7 @@ impl SeriesOpener {
     /// While the disk does not let the file be repaired, it is repaired in memory, so that it can be read.
     fn advance_stand_in(&mut self) {
         let is_stuck = self.repairing.as_ref().is_some_and(|store| !store.is_repair_advancing());
-        if !is_stuck || !self.options.quarantine {
-            self.stand_in = None;
-            return;
-        }
-        if self.stand_in.is_none() {
+        if is_stuck && self.options.quarantine && self.stand_in.is_none() {
             self.stand_in = SeriesStore::unopened_on_shadow(&self.disk, self.options.clone(), self.facts);
         }
         if let Some(store) = self.stand_in.as_mut().filter(|store| !store.is_open()) {
@@ -193,6 +191,10 @@ impl SeriesOpener {
     /// A store that can answer queries while the real one does not open.
     pub fn stand_in(&self) -> Option<&SeriesStore> {
         self.stand_in.as_ref().filter(|store| store.is_open())
+    }
+
+    pub fn stand_in_mut(&mut self) -> Option<&mut SeriesStore> {
+        self.stand_in.as_mut().filter(|store| store.is_open())
     }
 
     pub const fn is_damaged(&self) -> bool {

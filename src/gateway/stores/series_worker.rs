@@ -170,6 +170,14 @@ impl SeriesWorker {
         }
     }
 
+    /// As [`Self::readable_store`], for a copy.
+    pub fn readable_store_mut(&mut self) -> Option<&mut SeriesStore> {
+        match &mut self.state {
+            SeriesState::Serving(store) => Some(store),
+            SeriesState::Standby(standby) => standby.opener.stand_in_mut(),
+        }
+    }
+
     /// As [`Self::store`], for a change.
     pub fn store_mut(&mut self) -> Option<&mut SeriesStore> {
         match &mut self.state {
@@ -280,7 +288,7 @@ impl SeriesWorker {
             self.report();
             self.retry_if_needed();
         }
-        if self.is_repair_advancing() {
+        if self.is_repair_advancing() || self.store().is_some_and(Salvaging::is_repair_waiting) {
             return Err(QueryError::Store(StoreError::NotOpen));
         }
         if let Err(QueryError::Store(error)) = &page {
@@ -340,6 +348,12 @@ impl SeriesWorker {
 
     /// When [`Self::handle_timeout`] has something to do. A pause begins at the `now` of the first poll.
     pub fn poll_timeout(&mut self, now: Mono) -> Option<Mono> {
+        match &mut self.state {
+            SeriesState::Serving(store) => store.note_time(now),
+            SeriesState::Standby(standby) => {
+                standby.opener.repairing.iter_mut().for_each(|store| store.note_time(now))
+            }
+        }
         // Queries meet damage on threads of their own.
         if self.timer == Timer::Off && self.is_damaged() && !self.is_reported_damaged {
             self.timer = Timer::At(now);

@@ -12,16 +12,17 @@ use gatewayd_store::pages::DamagedRange;
 
 use crate::encoding::chunk::{self, Chunk, Summary};
 use crate::storage::change::start_of;
-use crate::storage::database::{Marker, Rows, SeriesFile, first_entry, get, put, remove};
+use crate::storage::database::{Marker, Rows, SeriesFile, first_entry, get, marker_record, put, remove};
 use crate::storage::gaps::{self, Gap};
 use crate::storage::names::Names;
 use crate::storage::registry::{Extent, SeriesId, SeriesState, put_name};
+use crate::storage::staging::Census;
 use crate::storage::stale::StaleFilter;
 use crate::storage::{keys, mirrors};
 use crate::terms::origin::Origin;
 
 /// The collection of the series whose name is lost in both places.
-const LOST_AND_FOUND: &str = "lost-and-found";
+pub(crate) const LOST_AND_FOUND: &str = "lost-and-found";
 /// Looking at an entry counts as much as reading so many bytes, beside its value.
 const ENTRY_COST_BYTES: usize = 512;
 
@@ -59,6 +60,8 @@ pub(crate) struct Audit {
     /// The series below this number are done. 0 before the first step.
     next: u32,
     recount: Option<Recount>,
+    /// The extents agree with the census, so none is an older version.
+    do_extents_add_up: bool,
 }
 
 /// The audit of one series: first its chunks, then its index.
@@ -80,7 +83,7 @@ struct Recount {
 
 impl Audit {
     pub const fn new(ranges: Vec<DamagedRange>, names: Names, horizon_ms: i64) -> Self {
-        Self { ranges: Ranges(ranges), names, horizon_ms, next: 0, recount: None }
+        Self { ranges: Ranges(ranges), names, horizon_ms, next: 0, recount: None, do_extents_add_up: false }
     }
 
     /// Does one transaction that reads about `bytes_max`. True after the last. `known` has the extents that memory had
@@ -138,6 +141,8 @@ impl Audit {
         let reached = get(rows, keys::RETENTION)?.and_then(|time| time.try_into().ok());
         self.horizon_ms = self.horizon_ms.max(reached.map_or(0, i64::from_le_bytes));
 
+        self.do_extents_add_up = self.ranges.are_uncertain(&[keys::EXTENT]) && self.extents_add_up(rows)?;
+
         // The copy of the names may be that of another file, or an earlier version may have run since.
         for (id, name) in &self.names.by_id {
             let key = keys::of_series(keys::SERIES, *id);
@@ -147,6 +152,18 @@ impl Audit {
             }
         }
         Ok(())
+    }
+
+    fn extents_add_up(&self, rows: &Rows<'_>) -> Result<bool, StoreError> {
+        let Some(census) = get(rows, keys::CENSUS)?.and_then(|record| Census::read(&record)) else {
+            return Ok(false);
+        };
+        let mut readings = 0u64;
+        for id in self.names.by_id.keys() {
+            readings = readings.saturating_add(stored_extent(rows, *id)?.map_or(0, |extent| extent.readings));
+        }
+        Ok(readings == census.packed_readings
+            && get(rows, keys::MARKER)? == Some(marker_record(census.transaction)))
     }
 
     /// The lowest series that is not done, by any trace that it has left.
@@ -185,8 +202,8 @@ impl Audit {
             offset_end: u64::MAX,
             ..Extent::default()
         };
-        let is_extent_certain =
-            known.is_some() || (extent.is_some() && !self.ranges.are_uncertain(&extent_key));
+        let is_extent_certain = known.is_some()
+            || (extent.is_some() && (self.do_extents_add_up || !self.ranges.are_uncertain(&extent_key)));
         let deletions: Vec<_> = self.names.deletions.iter().filter(|of| of.id == id).cloned().collect();
         // Staged readings below this offset count as packed, so it must not fall.
         let offset_ends = deletions.iter().map(|of| of.offset_end).chain(extent.map(|of| of.offset_end));

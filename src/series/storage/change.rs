@@ -203,7 +203,12 @@ impl Change<'_> {
     /// Writes the staging log and the records of the series that changed. `number` is the transaction's.
     pub fn finish(&mut self, rows: &mut Rows<'_>, number: u64) -> Result<(), StoreError> {
         self.log.write(rows, number, &mut self.outcome.log)?;
-        put(rows, keys::CENSUS, &self.log.census(self.registry, number, &self.outcome.log))?;
+        let packed_readings =
+            self.outcome.extents.iter().fold(self.registry.readings(), |sum, (id, state)| {
+                let before = self.registry.get(*id).map_or(0, |series| series.extent.readings);
+                sum.saturating_sub(before).saturating_add(state.extent.readings)
+            });
+        put(rows, keys::CENSUS, &self.log.census(self.registry, number, &self.outcome.log, packed_readings))?;
         self.write_gaps(rows, number)?;
         self.unindexed.keys().try_for_each(|key| remove(rows, key))?;
         let unknown = Offsets::default();

@@ -24,6 +24,9 @@ use crate::storage::{keys, staging};
 /// A key with its value; without one it was removed since it was copied.
 pub type SeriesEntry = (Vec<u8>, Option<Vec<u8>>);
 
+/// The entry that voids all before it, because the copy has begun anew. No real key is empty.
+pub const RESTART: SeriesEntry = (Vec::new(), None);
+
 /// The entries that one step of a copy returns.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CopyPage {
@@ -202,7 +205,8 @@ pub fn verify(disk: &Arc<dyn Disk>, bytes_max: usize) -> Result<(u64, Vec<String
         }
         Ok(())
     })?;
-    let mut damage: Vec<String> = damaged.iter().map(|key| damage_message(key)).collect();
+    let mut damage: Vec<String> =
+        damaged.iter().filter(|key| *key != keys::UNAUDITED).map(|key| damage_message(key)).collect();
     for key in damaged {
         if let Some((id, ..)) = keys::read_chunk(&key) {
             *of_series.entry(id).or_insert(0) += 1;
@@ -292,6 +296,14 @@ impl Restoring {
     /// # Errors
     /// [`StoreError::Full`] when they do not fit the bounds or the disk.
     pub fn take(&mut self, entries: &[SeriesEntry]) -> Result<(), StoreError> {
+        let mut entries = entries;
+        if let Some(at) = entries.iter().rposition(|entry| *entry == RESTART) {
+            self.file = None;
+            self.disk.remove(FILE)?;
+            *self = Self::new(&self.disk, self.bytes_max, self.reserve_free)?;
+            entries = &entries[at + 1..];
+        }
+
         let entries = || entries.iter().map(|(key, value)| (key.as_slice(), value.as_deref()));
         let file = self.file.take().ok_or(StoreError::NotOpen)?;
         match file.write_raw(entries()) {

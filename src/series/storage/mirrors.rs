@@ -18,7 +18,7 @@ pub(crate) const MARKER_MIRROR: &[u8] = &[keys::EVICTED, 0, 0, 0, 0, 0];
 /// The key of an entry's second copy, if it has one.
 pub(crate) fn mirror_of(key: &[u8]) -> Option<Vec<u8>> {
     let side = match key {
-        keys::MARKER | [keys::WATERMARK, ..] => BACK,
+        keys::MARKER | keys::CENSUS | [keys::WATERMARK, ..] => BACK,
         keys::RETENTION | keys::MIGRATION | [keys::START | keys::OFFSETS | keys::LIMITS, ..] => FRONT,
         _ => keys::read_gaps(key).map(|_| FRONT)?,
     };

@@ -14,13 +14,13 @@ use std::io;
 use std::ops::Range;
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
-use gatewayd_store::Disk;
+use gatewayd_store::disk::{Disk, PAGE_BYTES};
 
 use crate::storage::backend::Counters;
 use crate::storage::registry::{Series, SeriesId, put_name};
 use crate::terms::time::ExactTime;
 
-const FILE: &str = "series.redb.names";
+pub(crate) const FILE: &str = "series.redb.names";
 const REPLACEMENT: &str = "series.redb.names.new";
 const ENDED: u8 = 0;
 const NAME: u8 = 1;
@@ -30,6 +30,8 @@ const DELETION: u8 = 2;
 const DELETIONS_MAX: usize = 1 << 15;
 /// The file is written anew when it has grown to twice its content and so much more.
 const SLACK_BYTES: u64 = 64 << 10;
+/// An origin with a series of its own has at most 1 KiB of text.
+const RECORD_BYTES_MAX: usize = 16 << 10;
 /// More than the names of a full registry can grow to.
 const BYTES_MAX: usize = 128 << 20;
 
@@ -74,7 +76,7 @@ impl NameRecords {
     }
 }
 
-/// The content of the file, up to its first damage.
+/// The content of the file, as far as it verifies.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     pub by_id: BTreeMap<SeriesId, Vec<u8>>,
@@ -83,32 +85,49 @@ pub(crate) struct Names {
     pub highest: u32,
     /// The file's length, if all of it verifies.
     pub whole_bytes: Option<u64>,
+    /// The offset of a read that has failed.
+    pub unreadable_at: Option<u64>,
 }
 
 impl Names {
     pub fn load(disk: &dyn Disk) -> Self {
-        let read = || -> io::Result<Vec<u8>> {
-            let Some(file) = disk.open(FILE, false)? else { return Ok(Vec::new()) };
-            let mut bytes = vec![0; usize::try_from(file.len()?).unwrap_or(BYTES_MAX).min(BYTES_MAX)];
-            file.read(0, &mut bytes)?;
-            file.release_cache();
-            Ok(bytes)
-        };
         let mut names = Self::default();
-        let Ok(bytes) = read().or_else(|_| read()) else { return names };
-        let mut reader = Reader::new(&bytes);
-        while !reader.is_empty() {
-            if names.take_record(&mut reader).is_none() {
-                return names;
+        let Ok(bytes) = names.read_pages(disk) else { return Self { unreadable_at: Some(0), ..names } };
+        names.whole_bytes = Some(bytes.len() as u64);
+        let mut rest = &bytes[..];
+        while let Some((_, behind_first)) = rest.split_first() {
+            let mut reader = Reader::new(rest);
+            if names.take_record(&mut reader).is_some() {
+                rest = reader.remaining();
+            } else {
+                // The next record is found by its checksum.
+                names.whole_bytes = None;
+                rest = behind_first;
             }
         }
-        Self { whole_bytes: Some(bytes.len() as u64), ..names }
+        names
+    }
+
+    fn read_pages(&mut self, disk: &dyn Disk) -> io::Result<Vec<u8>> {
+        let Some(file) = disk.open(FILE, false)? else { return Ok(Vec::new()) };
+        let mut bytes = vec![0; usize::try_from(file.len()?).unwrap_or(BYTES_MAX).min(BYTES_MAX)];
+        for (offset, page) in (0..).step_by(PAGE_BYTES).zip(bytes.chunks_mut(PAGE_BYTES)) {
+            if file.read(offset, page).or_else(|_| file.read(offset, page)).is_err() {
+                self.unreadable_at = Some(offset);
+            }
+        }
+        file.release_cache();
+        Ok(bytes)
     }
 
     fn take_record(&mut self, reader: &mut Reader<'_>) -> Option<()> {
         let crc = reader.take(4)?;
-        let mut content =
-            Reader::new(reader.bytes().filter(|bytes| crc32fast::hash(bytes).to_le_bytes() == crc)?);
+        let mut content = Reader::new(
+            reader
+                .bytes()
+                .filter(|bytes| bytes.len() <= RECORD_BYTES_MAX)
+                .filter(|bytes| crc32fast::hash(bytes).to_le_bytes() == crc)?,
+        );
         let id = SeriesId(content.integer32()?);
         self.highest = self.highest.max(id.0);
         match content.byte()? {

@@ -191,6 +191,8 @@ pub(crate) struct Registry {
     totals: BTreeMap<Box<str>, Totals>,
     /// Bytes of all origins.
     origins_bytes: usize,
+    /// The readings in all chunks.
+    readings: u64,
     next: u32,
 }
 
@@ -203,6 +205,7 @@ impl Registry {
             name: Vec::new(),
             totals: BTreeMap::new(),
             origins_bytes: 0,
+            readings: 0,
             next: 1,
         }
     }
@@ -310,6 +313,8 @@ impl Registry {
             totals.bytes =
                 totals.bytes.saturating_sub(series.extent.bytes).saturating_add(state.extent.bytes);
         }
+        self.readings =
+            self.readings.saturating_sub(series.extent.readings).saturating_add(state.extent.readings);
         series.extent = state.extent;
         series.newest = state.newest;
         series.first_chunk_end = i64::MIN;
@@ -323,6 +328,7 @@ impl Registry {
                 totals.bytes = totals.bytes.saturating_sub(series.extent.bytes);
                 totals.shared.take_if(|shared| *shared == id);
             }
+            self.readings = self.readings.saturating_sub(series.extent.readings);
             let origin = series.origin.as_ref();
             self.origins_bytes = self.origins_bytes.saturating_sub(origin.map_or(0, Origin::bytes));
             if self.find(&series.collection, origin) == Some(id) {
@@ -343,6 +349,10 @@ impl Registry {
     /// The bytes of each collection's chunks.
     pub fn collection_bytes(&self) -> impl Iterator<Item = (&str, u64)> {
         self.totals.iter().map(|(name, totals)| (&**name, totals.bytes))
+    }
+
+    pub const fn readings(&self) -> u64 {
+        self.readings
     }
 
     pub fn len(&self) -> usize {

@@ -7,7 +7,7 @@
 //! ```text
 //! piece: CRC-32 of what follows (4 bytes LE), then entries up to the end
 //! entry: series - series before (LEB128), bytes of its run so far (LEB128), `staged` records (bytes)
-//! census: transaction, staged readings, their earliest and their latest time (LEB128 each)
+//! census: transaction, staged readings, their earliest and their latest time, readings in chunks (LEB128 each)
 //! ```
 //!
 //! A block is cut into pieces that fill a page each. A run whose offsets lie below its series' extent has been
@@ -68,11 +68,13 @@ fn widened(one: (i64, i64), other: (i64, i64)) -> (i64, i64) {
     (one.0.min(other.0), one.1.max(other.1))
 }
 
-/// What the log holds after a transaction. It lies far from the log, and tells what a lost piece has cost.
+/// What the log holds after a transaction. It tells what a lost piece has cost.
 pub(crate) struct Census {
     pub transaction: u64,
     pub readings: u64,
     pub times: (i64, i64),
+    /// The sum of all extents.
+    pub packed_readings: u64,
 }
 
 impl Census {
@@ -83,6 +85,7 @@ impl Census {
             transaction: next()?,
             readings: next()?,
             times: (next()?.cast_signed(), next()?.cast_signed()),
+            packed_readings: next()?,
         })
     }
 }
@@ -125,14 +128,20 @@ impl StagingLog {
     }
 
     /// The stored [`Census`] for a change that is written.
-    pub fn census(&self, registry: &Registry, number: u64, change: &LogChange) -> Vec<u8> {
+    pub fn census(
+        &self,
+        registry: &Registry,
+        number: u64,
+        change: &LogChange,
+        packed_readings: u64,
+    ) -> Vec<u8> {
         let packed = change.packed.iter().filter_map(|id| registry.get(*id));
         let packed: u64 = packed.map(|series| u64::from(series.staged.readings)).sum();
         let kept = self.blocks.iter().skip(change.removed_blocks).map(|block| block.times);
         let (first, last) = kept.chain(change.times).reduce(widened).unwrap_or_default();
         let readings = self.readings.saturating_sub(packed) + change.readings;
         let mut record = Vec::new();
-        for integer in [number, readings, first.cast_unsigned(), last.cast_unsigned()] {
+        for integer in [number, readings, first.cast_unsigned(), last.cast_unsigned(), packed_readings] {
             put_integer(&mut record, integer);
         }
         record

@@ -101,6 +101,13 @@ impl SalvageNote {
         let Some(file) = disk.open(&name_of(name), false)? else { return Ok(Self::default()) };
         let len = usize::try_from(file.len()?).unwrap_or(BYTES_MAX).min(BYTES_MAX);
         let bytes = read_bytes(&|offset, out| file.read(offset, out), 0, len);
+        // The second read is for a disk that has come back in between.
+        let bytes = match bytes {
+            Err(_) if !crate::is_disk_readable(disk) => {
+                return Err(io::Error::other("the disk cannot be read"));
+            }
+            bytes => bytes.or_else(|_| read_bytes(&|offset, out| file.read(offset, out), 0, len)),
+        };
         Ok(bytes.ok().and_then(|bytes| Self::read(&bytes)).unwrap_or_else(Self::of_everything))
     }
 

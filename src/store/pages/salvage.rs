@@ -48,6 +48,8 @@ pub struct SalvagePlan {
     pub is_refused: bool,
     /// The table has reached this generation. 0 if that is unknown.
     pub generation_min: u64,
+    /// Nothing is given up because it cannot be read: the salvage ends instead.
+    pub stops_at_read_error: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,6 +60,8 @@ pub enum SalvageOutcome {
     Repaired { bad_pages: usize },
     /// The file has no sound entry, and is as it was.
     NothingFound,
+    /// The read of these bytes has stopped it, and the file is as it was.
+    Unreadable { offset: u64, len: usize },
 }
 
 #[derive(Debug)]
@@ -116,7 +120,9 @@ impl Salvage {
         let file = disk::create(&**disk, rules.file)?;
         // The cache may still show what the medium has lost, or the reverse.
         file.drop_cache()?;
-        let read: Read<'_> = &|offset, out| file.read(offset, out);
+        let stop = Cell::new(None);
+        let stop_at_error = plan.stops_at_read_error.then_some(&stop);
+        let read: Read<'_> = &|offset, out| read_or_stop(&*file, offset, out, stop_at_error);
         let commit = Commit::load(read).ok();
         let mut system_nodes = Vec::new();
         let mut bad = Vec::new();
@@ -145,7 +151,7 @@ impl Salvage {
             scan: Scan::default(),
             scans_all: false,
             scans_live: false,
-            stage: Stage::Survey,
+            stage: stop.get().map_or(Stage::Survey, Stage::Done),
         })
     }
 
@@ -156,8 +162,10 @@ impl Salvage {
     pub fn step(&mut self, bytes_max: u64) -> io::Result<Option<SalvageOutcome>> {
         let file = Arc::clone(&self.file);
         let cost_bytes = Cell::new(0);
+        let stop = Cell::new(None);
+        let stop_at_error = self.plan.stops_at_read_error.then_some(&stop);
         let read: Read<'_> = &|offset, out| {
-            let result = file.read(offset, out);
+            let result = read_or_stop(&*file, offset, out, stop_at_error);
             // A card can take a second to give up on a page.
             let is_slow = result.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::UnexpectedEof);
             cost_bytes.update(|bytes| bytes + if is_slow { bytes_max / 32 } else { out.len() as u64 });
@@ -210,6 +218,9 @@ impl Salvage {
                 }
                 Stage::Done(outcome) => return Ok(Some(outcome)),
             };
+            if stop.get().is_some() && !matches!(self.stage, Stage::Relocate { .. } | Stage::Done(_)) {
+                return Ok(stop.get());
+            }
         }
         Ok(None)
     }
@@ -254,7 +265,9 @@ impl Salvage {
                 return Stage::Trial(Box::new(Survey::of(Some(list))));
             }
             // A power cut leaves leaves of the next generation behind.
-            let is_stale = |generation: u64| generation.saturating_add(1) < self.scan.generation;
+            let is_behind = |generation: u64| generation.saturating_add(1) < self.scan.generation;
+            // redb's own tables do not outlive two commits. With them whole, it is the generation that is outdated.
+            let is_stale = |generation: u64| is_behind(generation) && self.live.is_none();
             if self.generation.map_or(self.live.is_none() && self.survey.has_orphans(), is_stale) {
                 self.replace_survey(Survey::of_nothing());
             }
@@ -396,6 +409,21 @@ impl Salvage {
         pages.extend(self.bad.iter().map(|(page, _)| *page));
         Stage::Done(SalvageOutcome::Repaired { bad_pages: pages.len().max(1) })
     }
+}
+
+/// Reads, and gives `stop` its outcome if the medium keeps failing.
+fn read_or_stop(
+    file: &dyn File,
+    offset: u64,
+    out: &mut [u8],
+    stop: Option<&Cell<Option<SalvageOutcome>>>,
+) -> io::Result<()> {
+    let Some(stop) = stop.filter(|stop| stop.get().is_none()) else { return file.read(offset, out) };
+    let result = node::read_with_retries(&|offset, out| file.read(offset, out), offset, out);
+    if result.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::UnexpectedEof) {
+        stop.set(Some(SalvageOutcome::Unreadable { offset, len: out.len() }));
+    }
+    result
 }
 
 impl SalvagePlan {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use gatewayd_base::time::Mono;
 use gatewayd_store::pages::{DamagedRange, SalvageNote, Scrub};
 use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
 use gatewayd_store::shadow::Shadow;
-use gatewayd_store::{Disk, StoreError};
+use gatewayd_store::{Disk, StoreError, is_disk_readable};
 
 use crate::encoding::chunk;
 use crate::storage::audit::Ranges;
@@ -16,10 +17,8 @@ use crate::storage::gaps::{self, Gap, ReadingsLost};
 use crate::storage::keys;
 use crate::storage::names::{NameRecords, stored_name};
 use crate::storage::registry::SeriesId;
+use crate::storage::store::salvage::SHADOW_BYTES_MAX;
 use crate::storage::store::{OpenReport, SeriesOptions, SeriesStore};
-
-/// The memory for a repair that the disk does not take. It is enough for new branches over 2 GB.
-const SHADOW_BYTES_MAX: usize = 40 << 20;
 
 /// What a start knows of `series.redb` from elsewhere.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,6 +29,8 @@ pub struct StartFacts {
     pub now_ms: Option<i64>,
     /// The row log was damaged, so readings that waited for a flush may be lost.
     pub may_lack_unflushed: bool,
+    /// The owner calls [`Salvaging::note_time`], so a repair can wait whether a read error passes.
+    pub has_clock: bool,
 }
 
 /// The calls of a [`SeriesStore`] that concern damage.
@@ -40,7 +41,7 @@ pub trait Salvaging: Sized {
     /// As [`Self::unopened`], but its writes stay in memory. `None` when the folder cannot be listed.
     fn unopened_on_shadow(disk: &Arc<dyn Disk>, options: SeriesOptions, facts: StartFacts) -> Option<Self> {
         let shadow = Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX).ok()?;
-        Some(Self::unopened(Arc::new(shadow), options, facts))
+        Some(Self::unopened(Arc::new(shadow), options, StartFacts { has_clock: false, ..facts }))
     }
 
     /// As [`SeriesStore::open`], with only a bounded part of any repair.
@@ -54,6 +55,11 @@ pub trait Salvaging: Sized {
 
     /// Whether the last attempt to open the file has only stopped to let other work through.
     fn is_repair_advancing(&self) -> bool;
+
+    /// Whether the repair waits to see if a read error passes, or for the end of a copy.
+    fn is_repair_waiting(&self) -> bool;
+
+    fn note_time(&mut self, now: Mono);
 
     /// Whether the repair under way has set the file aside, because nothing in it was whole.
     fn has_replaced_file(&self) -> bool;
@@ -111,6 +117,22 @@ impl Salvaging for SeriesStore {
         self.integrity.is_advancing()
     }
 
+    fn is_repair_waiting(&self) -> bool {
+        self.integrity.repair.as_ref().is_some_and(|repair| repair.unreadable.is_some())
+            || (self.options.quarantine
+                && self.is_open
+                && self.copying.is_some()
+                && self.file.has_met_damage())
+    }
+
+    fn note_time(&mut self, now: Mono) {
+        self.integrity.now = now;
+        if let Some(unreadable) = self.integrity.repair.as_mut().and_then(|repair| repair.unreadable.as_mut())
+        {
+            unreadable.seen.get_or_insert((now, now)).1 = now;
+        }
+    }
+
     fn has_replaced_file(&self) -> bool {
         !self.is_loaded && self.integrity.repair.as_ref().is_some_and(|repair| repair.is_file_new)
     }
@@ -132,7 +154,7 @@ impl Salvaging for SeriesStore {
     }
 
     fn scrub(&mut self, slice: &ScrubSlice) -> Scrubbed {
-        let scrubbed = if self.is_open { scrub_file(&self.file, slice) } else { None };
+        let scrubbed = if self.is_open { scrub_file(&*self.disk, &self.file, slice) } else { None };
         let scrubbed =
             scrubbed.unwrap_or_else(|| Scrubbed { next: Some(slice.from.clone()), ..Scrubbed::default() });
         if scrubbed.next.is_none() {
@@ -191,7 +213,7 @@ impl Salvaging for SeriesStore {
 }
 
 /// `None` while the disk fails.
-fn scrub_file(file: &SeriesFile, slice: &ScrubSlice) -> Option<Scrubbed> {
+fn scrub_file(disk: &dyn Disk, file: &SeriesFile, slice: &ScrubSlice) -> Option<Scrubbed> {
     let pages = file.pages()?;
     let file_bytes = pages.file().allocated_bytes().ok()?;
     pages.file().drop_cache().ok()?;
@@ -202,6 +224,9 @@ fn scrub_file(file: &SeriesFile, slice: &ScrubSlice) -> Option<Scrubbed> {
             file.note_damaged_chunk(key);
         }
     });
+    if step.bad.iter().any(|bad| bad.is_unreadable) && !is_disk_readable(disk) {
+        return None;
+    }
     step.bad.iter().for_each(|bad| pages.add_suspect(bad.offset));
     let has_lost_place =
         step.is_done && step.bad.iter().any(|bad| bad.table.is_empty()) && !slice.from.is_empty();
@@ -225,7 +250,7 @@ impl SeriesStore {
         let mut store = Self::new(Arc::clone(disk), options);
         let whole = ScrubSlice { from: Vec::new(), bytes_max: u64::MAX };
         let is_sound = store.file.inspect(&**disk).is_ok()
-            && scrub_file(&store.file, &whole).is_some()
+            && scrub_file(&**disk, &store.file, &whole).is_some()
             && !store.file.has_met_damage()
             && !SalvageNote::load(&**disk, FILE)?.is_pending
             && !SeriesFile::is_refused(disk)?;

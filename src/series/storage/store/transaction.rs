@@ -117,7 +117,13 @@ impl SeriesStore {
             Gap { transaction: gaps::REPORTED, ..gap }.add_to(change.gaps_mut(gaps::NAMELESS));
             for (id, series) in self.recorded_series() {
                 let offset = self.stream_end(&series.collection) - 1;
-                let gap = Gap::new((series.stored_extent().last.min(now_ms), now_ms), (offset, offset));
+                let goes_by_arrival = series.newest.as_ref().is_some_and(|newest| !newest.measured);
+                let first_ms = if goes_by_arrival {
+                    (offset >> RANK_BITS).cast_signed()
+                } else {
+                    series.stored_extent().last
+                };
+                let gap = Gap::new((first_ms.min(now_ms), now_ms), (offset, offset));
                 Gap { transaction: gaps::REPORTED, ..gap }.add_to(change.gaps_mut(id));
             }
         }
