@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{
     Alignment, Charge, ExactTime, FieldType, Margins, Member, Query, Scan, Snapshot, Source, Value,
+    report_nameless_gaps,
 };
 
 use super::answer::Output;
@@ -86,6 +87,10 @@ fn write_series(
     let mut scan = Scan::new(snapshot, source);
     // Which names are tags is known only after the series are, and those are looked for within the span.
     let (span, _) = span(request, select, (all, margins))?;
+    // Subqueries have reported those of their own spans.
+    if select.subqueries.is_empty() {
+        report_nameless_gaps(snapshot, &span);
+    }
     let series = catalogue::series(snapshot, &mut scan, &span, &select.scope.measurements)?;
     if series.is_empty() {
         check_policies(select, snapshot, &mut scan, &span)?;

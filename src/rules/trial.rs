@@ -9,7 +9,9 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::RuleRun;
-use gatewayd_series::{Allowed, Charge, Member, Query, QueryError, Scan, Snapshot, Source};
+use gatewayd_series::{
+    Allowed, Charge, Member, Query, QueryError, Scan, Snapshot, Source, report_nameless_gaps,
+};
 
 use crate::Rules;
 use crate::alarm::Timers;
@@ -175,6 +177,7 @@ impl Trial {
             Query { collection, since: Some(span.start), until: Some(span.end), allowed, ..Query::default() };
         let snapshot =
             source.snapshot(&query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
+        report_nameless_gaps(&snapshot, &query);
         let is_taken = |member: &&Member| {
             member.origin().is_none_or(|origin| {
                 self.plan.takes_series(origin) || self.plan.data_of_births(origin).is_some()

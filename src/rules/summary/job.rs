@@ -74,6 +74,8 @@ pub struct SummaryPage {
     pub(crate) fault: Option<String>,
     /// For series of summaries, the spans that get none because readings are missing.
     pub(crate) withheld: Vec<(Origin, Vec<Range<i64>>)>,
+    /// A repair may still bring some of those readings back.
+    pub(crate) awaits_repair: bool,
 }
 
 /// A query that a rule asks its driver to run, on any thread.
@@ -272,6 +274,7 @@ impl SummaryJob {
                     .to_owned(),
             );
             withheld.extend(gaps.list().iter().map(SeriesGap::span));
+            page.awaits_repair |= gaps.list().iter().any(|gap| gap.is_provisional);
             page.withheld.push((Origin { topic: topic.clone(), tags: origin.tags.clone() }, withheld));
         }
 

@@ -315,6 +315,11 @@ impl Summaries {
         counters: &mut Counters,
     ) {
         self.work = match result {
+            // The rule does not come back to a window that it has left out.
+            Ok(page) if page.awaits_repair => {
+                counters.note_fault("its summaries wait for the repair of damaged readings".to_owned());
+                Work::Paused(listened_ms + RETRY_PAUSE_MS)
+            }
             Ok(page) => {
                 counters.fault = None;
                 page.fault.into_iter().for_each(|fault| counters.note_fault(fault));

@@ -50,11 +50,20 @@ pub struct SeriesGap {
     /// Its first and its last millisecond. An unknown bound is `i64::MIN` or `i64::MAX`.
     pub times: (i64, i64),
     pub cause: GapCause,
+    /// A repair is still to come, and may bring the readings back.
+    pub is_provisional: bool,
 }
 
 impl SeriesGap {
-    pub(super) fn of(member: &Member, times: (i64, i64), cause: GapCause) -> Self {
-        Self { collection: member.collection().into(), origin: member.origin().cloned(), times, cause }
+    pub(super) fn of(member: &Member, gap: &GapBounds) -> Self {
+        let GapBounds { times, cause, is_provisional, .. } = *gap;
+        Self {
+            collection: member.collection().into(),
+            origin: member.origin().cloned(),
+            times,
+            cause,
+            is_provisional,
+        }
     }
 
     /// Its milliseconds.
@@ -78,6 +87,7 @@ impl SeriesGap {
                 && (self.collection.is_empty() || known.overlaps(&self.span()))
         };
         if let Some(known) = list.iter_mut().find(joins) {
+            known.is_provisional |= self.is_provisional;
             known.times = (known.times.0.min(self.times.0), known.times.1.max(self.times.1));
         } else if list.len() < GAPS_MAX || self.collection.is_empty() {
             list.push(self);
@@ -129,7 +139,7 @@ impl Gaps {
         {
             let extent = member.extent();
             let later = member.gaps.iter().filter(|gap| extent.readings == 0 || gap.times.1 >= extent.last);
-            later.for_each(|gap| gaps.add(SeriesGap::of(member, gap.times, gap.cause)));
+            later.for_each(|gap| gaps.add(SeriesGap::of(member, gap)));
         }
         gaps
     }
@@ -191,6 +201,22 @@ impl Gaps {
     }
 }
 
+/// Reports the gaps within a query's span whose series are unknown, since no walk meets those.
+pub fn report_nameless_gaps(snapshot: &Snapshot, query: &Query) {
+    // A query with a limit may end before them, and has the gaps of its own series.
+    if query.limit.is_some() && !snapshot.members.is_empty() {
+        return;
+    }
+    let span = query.span().start.ms..query.span().end.ms;
+    for times in snapshot.file.nameless_gaps() {
+        let cause = GapCause::Damage;
+        let gap = SeriesGap { collection: Box::default(), origin: None, times, cause, is_provisional: false };
+        if gap.overlaps(&span) {
+            snapshot.file.watchers.iter().for_each(|watcher| watcher.add(gap.clone()));
+        }
+    }
+}
+
 /// See [`Gaps::watch`].
 pub struct WatchedSource<'s> {
     source: &'s mut dyn Source,
@@ -202,25 +228,11 @@ impl Source for WatchedSource<'_> {
     fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
         let Some(mut snapshot) = self.source.snapshot(query)? else { return Ok(None) };
         snapshot.file.watchers.push(self.gaps.clone());
-        let span = query.span().start.ms..query.span().end.ms;
-        // No walk meets these. A query with a limit may end before them, and has the gaps of its own series.
-        if query.limit.is_none() || snapshot.members.is_empty() {
-            let gap = |times| SeriesGap {
-                collection: Box::default(),
-                origin: None,
-                times,
-                cause: GapCause::Damage,
-            };
-            snapshot
-                .file
-                .nameless_gaps()
-                .map(gap)
-                .filter(|gap| gap.overlaps(&span))
-                .for_each(|gap| self.gaps.add(gap));
-        }
         if self.adds_known {
+            report_nameless_gaps(&snapshot, query);
+            let span = query.span().start.ms..query.span().end.ms;
             for member in &snapshot.members {
-                let known = member.gaps.iter().map(|gap| SeriesGap::of(member, gap.times, gap.cause));
+                let known = member.gaps.iter().map(|gap| SeriesGap::of(member, gap));
                 known.filter(|gap| gap.overlaps(&span)).for_each(|gap| self.gaps.add(gap));
             }
         }
@@ -242,6 +254,8 @@ pub(crate) struct GapBounds {
     pub times: (i64, i64),
     pub offsets: (u64, u64),
     pub cause: GapCause,
+    /// A repair is still to come, and may bring the readings back.
+    pub is_provisional: bool,
 }
 
 #[cfg(test)]
@@ -256,7 +270,13 @@ mod tests {
             let origin =
                 Some(Origin { topic: format!("kühl\u{7f}\n🌡/{number:04}").into(), tags: Vec::new() });
             let times = (number * 10, number * 10 + 5);
-            gaps.add(SeriesGap { collection: "readings".into(), origin, times, cause: GapCause::Damage });
+            gaps.add(SeriesGap {
+                collection: "readings".into(),
+                origin,
+                times,
+                cause: GapCause::Damage,
+                is_provisional: false,
+            });
         }
         assert_eq!(gaps.list().len(), GAPS_MAX + 1);
         assert!(gaps.overlaps(&(5..6)) && !gaps.overlaps(&(6..10)));

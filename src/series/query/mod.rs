@@ -248,6 +248,7 @@ pub struct Report {
 pub fn run(query: &Query, source: &mut dyn Source, sink: &mut dyn Sink) -> Result<Report, QueryError> {
     let snapshot =
         source.snapshot(query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
+    gaps::report_nameless_gaps(&snapshot, query);
     let members: Vec<&Member> = snapshot.members.iter().collect();
     let mut scan = Scan::new(&snapshot, source);
     let mut left = query.limit.unwrap_or(u64::MAX);

@@ -56,7 +56,12 @@ impl FileState {
         let damaged = self.file.gaps_of(id, series).into_iter();
         let cause = GapCause::Damage;
         damaged
-            .map(|gap| GapBounds { times: (gap.first_ms, gap.last_ms), offsets: gap.offsets, cause })
+            .map(|gap| GapBounds {
+                times: (gap.first_ms, gap.last_ms),
+                offsets: gap.offsets,
+                cause,
+                is_provisional: !self.file.recorded_gaps().get(&id).is_some_and(|all| all.contains(&gap)),
+            })
             .collect()
     }
 

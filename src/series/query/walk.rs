@@ -277,7 +277,7 @@ impl<'m> Walk<'m> {
             }
             context.report.damaged += u64::from(context.damaged.insert((self.member.id, gap.times)));
             for watcher in &context.file.watchers {
-                watcher.add(SeriesGap::of(self.member, gap.times, gap.cause));
+                watcher.add(SeriesGap::of(self.member, gap));
             }
         }
         self.next_gap = self.gaps.iter().map(|(key, _)| *key).fold(END, Key::min);

@@ -50,11 +50,15 @@ fn filled() -> (Daemon, u64) {
 
 /// Restarts the gateway with zeros in each page that has this text.
 fn damage(daemon: &mut Daemon, mark: &str) {
+    change_pages(daemon, mark, |page| page.fill(0));
+}
+
+fn change_pages(daemon: &mut Daemon, mark: &str, change: fn(&mut [u8])) {
     daemon.terminate();
     let path = daemon.state().join("series.redb");
     let mut file = fs::read(&path).unwrap();
     for page in file.chunks_mut(4096).filter(|page| String::from_utf8_lossy(page).contains(mark)) {
-        page.fill(0);
+        change(page);
     }
     fs::write(path, file).unwrap();
     daemon.start_listening();
@@ -251,4 +255,19 @@ fn kept_summaries_outlive_their_readings_and_replays_warn() {
     let resend = ["replay", "readings", "--uplink", "cloud", "--topic", "sensors/a", "--since", &since];
     assert!(done(&daemon, &resend).contains(WARNING));
     assert!(daemon.wait_for_log("the replay is incomplete").contains(WARNING));
+}
+
+#[test]
+fn a_revision_waits_for_readings_that_the_repair_brings_back() {
+    let (mut daemon, first_ms) = filled();
+    daemon.configure(&format!("{ROUTE}[rule.hourly]\nevery = '1h'\nkeep = '3650d'\nwait = '0s'\n"));
+    change_pages(&mut daemon, MARK, |page| page[1000] ^= 1);
+    wait_until("the rule has begun", || {
+        run(&daemon, &["rule", "replay", "hourly", "--since", "1m"]).0 == Some(0)
+    });
+
+    let late = json!({"ts": first_ms + MARKED * STEP_MS + 1, "value": MARKED});
+    Client::new(&daemon).publish("sensors/a", &late.to_string());
+    wait_until("the window is revised", || !get(&daemon, "/api/v1/collections/hourly/query").body.is_empty());
+    assert_eq!(rows(&daemon, &["query", "hourly"])[0]["count"], HOUR_MS / STEP_MS + 1);
 }
