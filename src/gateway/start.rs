@@ -7,7 +7,7 @@ use std::sync::Arc;
 use gatewayd_auth::{Acl, Users};
 use gatewayd_base::time::Now;
 use gatewayd_base::time::timeline::SystemClock;
-use gatewayd_broker::RecoverySummary;
+use gatewayd_broker::{FlashFaults, RecoverySummary};
 use gatewayd_config::SiteConfig;
 use gatewayd_series::{SeriesStore, Start};
 use gatewayd_store::faults::FaultHandling;
@@ -167,6 +167,9 @@ pub fn start(
     let has_essentials = store.read_essentials().and_then(|content| schedule.restore(&content)).is_some();
     if !(found.created || has_essentials && found.clean) {
         schedule.write_essentials_soon(now.mono);
+    }
+    if store.damage_cause() == Some(DamageCause::MendingCutOff) {
+        schedule.pass_over_damage(gateway.broker.damage_count());
     }
     schedule.set_trouble(now.mono, store.backlog_trouble());
 

@@ -124,6 +124,10 @@ pub struct Store {
     quota_bytes_max: u64,
     pub(super) backlog: Backlog,
     pub(super) chunks: Vec<StoredChunk>,
+    /// The file and offset that the last slice of the scrub could not read.
+    pub(super) unconfirmed_page: Option<(&'static str, u64)>,
+    /// The scrub has closed the store. Memory has all rows, so the reopen salvages whatever `on_corrupt` says.
+    pub(super) is_closed_by_scrub: bool,
     /// A copy that is under way.
     pub(super) copying: Option<Copying>,
 }
@@ -180,6 +184,8 @@ impl Store {
             backlog,
             chunks: found.chunks,
             copying: None,
+            unconfirmed_page: None,
+            is_closed_by_scrub: false,
         };
         Ok((store, recovery))
     }
@@ -395,8 +401,12 @@ impl Store {
     pub fn reopen(&mut self) -> Result<Option<BatchNumber>, StoreError> {
         self.abandon();
         let running = Running { boot: self.boot, persisted: self.last };
+        let on_corrupt =
+            if self.is_closed_by_scrub { OnCorrupt::Quarantine } else { self.options.on_corrupt };
+        let options = StoreOptions { on_corrupt, ..self.options.clone() };
         let (files, recovery, _) =
-            self.disk.checked(|| recovery::open(&self.disk, &self.options, &self.counters, Some(running)))?;
+            self.disk.checked(|| recovery::open(&self.disk, &options, &self.counters, Some(running)))?;
+        self.is_closed_by_scrub = false;
         self.last = files.last;
         self.open = Some(files);
         self.damage.extend(recovery.damage);

@@ -3,8 +3,12 @@
 use gatewayd_base::ids::ChunkNumber;
 
 use crate::backlog::chunk::{BacklogChange, BacklogChanged, ChunkRead, ChunkRows};
+use crate::disk::{self, Disk, PAGE_BYTES};
 use crate::engine::Store;
 use crate::error::StoreError;
+use crate::folder::replacement_of;
+use crate::journal::JOURNAL;
+use crate::recovery::essentials::ESSENTIALS;
 
 /// Why the backlog needs calls of [`FaultHandling::repair_step`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,6 +55,9 @@ pub trait FaultHandling {
     fn open_for_copy(&mut self) -> Result<(), StoreError>;
 
     fn is_copying(&self) -> bool;
+
+    /// Whether the disk takes a sync of the journal and a new page. The state stays as it is.
+    fn probe_writes(&self) -> bool;
 }
 
 impl FaultHandling for Store {
@@ -67,7 +74,7 @@ impl FaultHandling for Store {
     }
 
     fn repair_step(&mut self) -> RepairStep {
-        self.backlog.repair_step()
+        self.backlog.paced_repair_step()
     }
 
     fn open_for_copy(&mut self) -> Result<(), StoreError> {
@@ -76,5 +83,16 @@ impl FaultHandling for Store {
 
     fn is_copying(&self) -> bool {
         self.copying.is_some()
+    }
+
+    fn probe_writes(&self) -> bool {
+        let name = replacement_of(ESSENTIALS);
+        let probe = || {
+            self.disk.open(JOURNAL, false)?.map_or(Ok(()), |journal| journal.sync_data())?;
+            let file = disk::create(&self.disk, &name)?;
+            let written = file.write(0, &[1; PAGE_BYTES]).and_then(|()| file.sync_data());
+            self.disk.remove(&name).and(written)
+        };
+        probe().is_ok()
     }
 }

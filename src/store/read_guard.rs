@@ -11,6 +11,9 @@ use crate::backlog::BACKLOG;
 use crate::disk::{Disk, File, PAGE, PAGE_BYTES};
 use crate::folder::FILES;
 
+/// How often a checked call repeats a failed read.
+const RETRIES: usize = 3;
+
 /// Whether any of some sample pages of the state's files can be read from the medium.
 #[must_use]
 pub fn is_disk_readable(disk: &dyn Disk) -> bool {
@@ -134,7 +137,7 @@ impl GuardedFile {
         if shared.is_checking.load(Relaxed) {
             if !is_disk_readable(&*shared.disk) {
                 shared.is_out.store(true, Relaxed);
-            } else if self.file.read(offset, out).is_ok() {
+            } else if (0..RETRIES).any(|_| self.file.read(offset, out).is_ok()) {
                 return Ok(());
             }
         }

@@ -39,6 +39,8 @@ struct Progress {
     next: Option<Vec<u8>>,
     bytes_read: u64,
     finding: Option<String>,
+    /// The offset of a page that could not be read for the first time. The slice is to be repeated later.
+    unconfirmed: Option<u64>,
 }
 
 /// Verifies a slice, and returns a sentence if the journal or the essentials are damaged. The journal is replaced
@@ -57,12 +59,17 @@ pub fn scrub(store: &mut Store, slice: &ScrubSlice) -> Result<(Scrubbed, Option<
         let Some(file) = disk.open(name, false)? else { return Ok(Progress::default()) };
         file.drop_cache()?;
         match name {
-            ESSENTIALS => scrub_essentials(&disk, &*file),
+            ESSENTIALS => scrub_essentials(store, &*file),
             JOURNAL => scrub_journal(store, from, slice.bytes_max),
             LOG => scrub_log(store, &*file, from, slice.bytes_max),
             _ => scrub_backlog(store, &*file, from, slice.bytes_max),
         }
     })?;
+
+    store.unconfirmed_page = progress.unconfirmed.map(|offset| (name, offset));
+    if progress.unconfirmed.is_some() {
+        return Ok((Scrubbed { next: Some(slice.from.clone()), ..Scrubbed::default() }, None));
+    }
 
     let next = match progress.next {
         Some(position) => Some([&[index], &position[..]].concat()),
@@ -73,9 +80,20 @@ pub fn scrub(store: &mut Store, slice: &ScrubSlice) -> Result<(Scrubbed, Option<
     Ok((scrubbed, progress.finding))
 }
 
-fn scrub_essentials(disk: &dyn Disk, file: &dyn File) -> Result<Progress, StoreError> {
-    let finding = essentials::read(disk).is_none().then(|| replaced(ESSENTIALS));
-    Ok(Progress { next: None, bytes_read: file.len()?, finding })
+/// Puts the slice off, unless the same page has failed in the slice before. A failed read may pass.
+fn await_confirmation(store: &Store, name: &str, offset: u64) -> Option<Progress> {
+    (store.unconfirmed_page != Some((name, offset)))
+        .then(|| Progress { unconfirmed: Some(offset), ..Progress::default() })
+}
+
+fn scrub_essentials(store: &Store, file: &dyn File) -> Result<Progress, StoreError> {
+    let finding = essentials::read(&store.disk).is_none().then(|| replaced(ESSENTIALS));
+    if finding.is_some()
+        && let Some(later) = await_confirmation(store, ESSENTIALS, 0)
+    {
+        return Ok(later);
+    }
+    Ok(Progress { bytes_read: file.len()?, finding, ..Progress::default() })
 }
 
 fn scrub_journal(store: &mut Store, from: &[u8], bytes_max: u64) -> Result<Progress, StoreError> {
@@ -84,21 +102,24 @@ fn scrub_journal(store: &mut Store, from: &[u8], bytes_max: u64) -> Result<Progr
     let first = u64_at(from, 0).unwrap_or(0).min(pages);
     let end = first.saturating_add(bytes_max.div_ceil(PAGE)).min(pages);
     let bytes_read = (end - first) * PAGE;
-    let is_sound = (first..end).all(|page| journal.is_sound(page));
+    let bad =
+        (first..end).map(|page| (page, journal.is_sound(page))).find(|(_, read)| !matches!(read, Ok(true)));
     journal.release_cache();
-    if is_sound {
-        return Ok(Progress {
-            next: (end < pages).then(|| end.to_le_bytes().to_vec()),
-            bytes_read,
-            finding: None,
-        });
+    let Some((page, read)) = bad else {
+        let next = (end < pages).then(|| end.to_le_bytes().to_vec());
+        return Ok(Progress { next, bytes_read, ..Progress::default() });
+    };
+    if read.is_err()
+        && let Some(later) = await_confirmation(store, JOURNAL, page * PAGE)
+    {
+        return Ok(later);
     }
 
     // Memory has all that the journal holds.
     store.disk.ensure_readable()?;
     store.with_files(Files::apply)?;
     store.renew_journal()?;
-    Ok(Progress { next: None, bytes_read, finding: Some(replaced(JOURNAL)) })
+    Ok(Progress { bytes_read, finding: Some(replaced(JOURNAL)), ..Progress::default() })
 }
 
 fn scrub_log(
@@ -109,9 +130,13 @@ fn scrub_log(
 ) -> Result<Progress, StoreError> {
     let (progress, bad) = scrub_pages(file, from, bytes_max);
     store.disk.ensure_readable()?;
-    if bad.is_empty() {
-        return Ok(progress);
+    let Some(page) = bad.first() else { return Ok(progress) };
+    if page.is_unreadable
+        && let Some(later) = await_confirmation(store, LOG, page.offset)
+    {
+        return Ok(later);
     }
+    store.is_closed_by_scrub = true;
     store.with_files(|_, _| Err(StoreError::Corrupted(format!("the scrub has found a bad page in {LOG}"))))
 }
 
@@ -134,7 +159,11 @@ fn scrub_pages(file: &dyn File, from: &[u8], bytes_max: u64) -> (Progress, Vec<B
     let mut scrub = Scrub::resume(from);
     let step = scrub.step(file, bytes_max);
     (
-        Progress { next: (!step.is_done).then(|| scrub.cursor()), bytes_read: step.bytes, finding: None },
+        Progress {
+            next: (!step.is_done).then(|| scrub.cursor()),
+            bytes_read: step.bytes,
+            ..Progress::default()
+        },
         step.bad,
     )
 }

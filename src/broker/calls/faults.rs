@@ -14,7 +14,7 @@ pub trait FlashFaults {
     /// Takes the unread messages of a chunk that is lost out of all queues, with receipts.
     fn lose_chunk(&mut self, now: Now, number: ChunkNumber);
 
-    /// All that the receipts for damage have counted since the start.
+    /// The findings of damage in files since the start. A queue's receipt may follow its finding much later.
     fn damage_count(&self) -> u64;
 
     /// The newest batch that adds or removes a session, subscription, queue, exchange or binding.
@@ -45,7 +45,7 @@ impl FlashFaults for Broker {
 
     fn damage_count(&self) -> u64 {
         let totals = self.losses.totals.iter();
-        totals.filter(|((reason, _), _)| *reason == LossReason::Damage).map(|(_, count)| count).sum()
+        totals.filter(|(key, _)| **key == (LossReason::Damage, None)).map(|(_, count)| count).sum()
     }
 
     #[inline]

@@ -21,8 +21,8 @@ const TAKERS_IN_A_ROW: usize = limits::ROW_BYTES_MAX / 16;
 const ROW_OVERHEAD_BYTES: usize = 40;
 const OTHER_ROWS: usize = 8;
 /// A message whose taker set is lost belongs to no queue. So sets are written again after this many bytes of rows,
-/// unless they would take more than one part in [`SETS_SHARE`].
-const SETS_REACH_BYTES: u64 = 32 << 10;
+/// plus [`SETS_SHARE`] times their own bytes, which keeps their cost under one percent.
+const SETS_REACH_BYTES: u64 = 2 << 10;
 const SETS_SHARE: u64 = 128;
 /// A snapshot also names former retained values whose rows are deleted, since salvage may find those again. Beyond
 /// this many it names only live rows and the values that were deleted last.

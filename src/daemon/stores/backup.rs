@@ -15,7 +15,7 @@ use std::thread;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::collections;
 use super::errors::{PieceError, RequestError};
@@ -25,7 +25,8 @@ use crate::core::Core;
 use crate::rounds::Rounds;
 use crate::spawn::spawn_local;
 use gatewayd_host::backup::archive::{Ending, begin_archive, finish_archive};
-use gatewayd_series::copy::{SeriesEntry, damage_message};
+use gatewayd_series::copy::{RESTART, SeriesEntry, damage_message};
+use gatewayd_store::StoreError;
 use gatewayd_store::copy::{CopiedEntry, Omissions};
 
 /// The media type of the archive.
@@ -39,6 +40,13 @@ const PIECE_BYTES: usize = 64 << 10;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a step of the copy may take. A dying card needs seconds for each read that fails.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+/// The shortest pause in which a backup lets a repair go on.
+const REPAIR_PAUSE: Duration = Duration::from_millis(250);
+/// How often the copy of the collections begins anew. Each time makes the archive longer, so it does that by choice only
+/// at first.
+const RESTARTS_MAX: u32 = 7;
+const RESTARTS_FOR_DAMAGE_MAX: u32 = 2;
+const EMPTY_PAGE_PAUSE: Duration = Duration::from_millis(20);
 /// The most passes over the stores before the rest is copied in one step.
 const PASSES_MAX: u32 = 4;
 
@@ -111,7 +119,14 @@ impl Backups {
         thread::Builder::new().name("backup".into()).spawn(writing).map_err(StartError::NoThread)?;
         let rounds = Rc::clone(&self.rounds);
         spawn_local(async move {
-            match copy(&rounds, &parts).await {
+            let copied = copy(&rounds, &parts).await;
+
+            // A client that learns of a failure asks again, so the permit is free by then.
+            drop(in_time(rounds.core().series().copy(SeriesStep::End)).await);
+            drop(in_time(rounds.core().store().copy(CopyStep::End)).await);
+            drop(permit);
+
+            match copied {
                 Ok(()) => {}
                 Err(why @ CopyError::ClientGone) => tracing::info!("{why}"),
                 Err(why) => {
@@ -119,9 +134,6 @@ impl Backups {
                     drop(parts.send(Part::Failed(why)).await);
                 }
             }
-            drop(rounds.core().series().copy(SeriesStep::End).await);
-            drop(rounds.core().store().copy(CopyStep::End).await);
-            drop(permit);
         });
         Ok(outgoing)
     }
@@ -132,27 +144,13 @@ async fn copy(rounds: &Rounds, parts: &mpsc::Sender<Part>) -> Result<(), CopyErr
     // Readings whose route has an interval are acknowledged at once and wait in memory. If the flash does not
     // take them now, the backup lacks them, as the state would after a power cut.
     drop(timeout(FLUSH_TIMEOUT, collections::flush(rounds)).await);
-    in_time(core.series().copy(SeriesStep::Begin)).await?;
+    let mut of_series = SeriesCopy::default();
+    begin_series(core).await?;
+    of_series.catch_up(core, parts).await?;
     in_time(core.store().copy(CopyStep::Begin)).await?;
-    let mut of_series = Omissions::default();
     for _ in 0..PASSES_MAX {
-        loop {
-            let page = in_time(core.series().copy(SeriesStep::Next(COPY_PAGE_BYTES))).await?;
-            of_series.add(page.damaged.iter().map(|key| damage_message(key)));
-            send(parts, Part::Series(page.entries)).await?;
-            if page.caught_up {
-                break;
-            }
-        }
-        let mut pages = 0u32;
-        loop {
-            let copied = in_time(core.store().copy(CopyStep::Next(COPY_PAGE_BYTES))).await?;
-            send(parts, Part::Store(copied.page.entries)).await?;
-            if copied.page.caught_up {
-                break;
-            }
-            pages = pages.saturating_add(1);
-        }
+        of_series.catch_up(core, parts).await?;
+        let pages = catch_up_with_store(core, parts).await?;
         if pages < 2 {
             break;
         }
@@ -170,15 +168,110 @@ async fn copy(rounds: &Rounds, parts: &mpsc::Sender<Part>) -> Result<(), CopyErr
         // The file may be older, or damaged too.
         omissions.essentials = Some(core.gateway().essentials_file());
     }
-    of_series.add(series.damaged.iter().map(|key| damage_message(key)));
+    of_series.omissions.add(series.damaged.iter().map(|key| damage_message(key)));
+    if of_series.omissions.count() > 0 {
+        omissions.add([
+            "series.redb is not repaired yet: stop the gateway and make a second backup, which may save more"
+                .to_owned(),
+        ]);
+    } else if of_series.damage_at_page.is_some() {
+        omissions
+            .add(["series.redb had a bad page and was repaired meanwhile: gatewayd losses ls has the cost"
+                .to_owned()]);
+    }
     omissions.add(skipped.try_iter().flatten());
-    omissions.add(of_series.findings);
-    omissions.unlisted += of_series.unlisted;
+    omissions.add(of_series.omissions.findings);
+    omissions.unlisted += of_series.omissions.unlisted;
 
     let ending = Ending { state, clean: false, taken_at_ms: wall_ms(core) };
     send(parts, Part::Series(series.entries)).await?;
     send(parts, Part::Store(rest.page.entries)).await?;
     send(parts, Part::End(ending, omissions)).await
+}
+
+/// Copies the backlog and the row log as far as they go. Returns the number of full pages.
+async fn catch_up_with_store(core: &Core, parts: &mpsc::Sender<Part>) -> Result<u32, CopyError> {
+    let mut pages = 0u32;
+    let mut progress_at = core.now().mono;
+    loop {
+        let page = in_time(core.store().copy(CopyStep::Next(COPY_PAGE_BYTES))).await?.page;
+        let is_empty = page.entries.iter().all(|entry| entry.value.is_none());
+        send(parts, Part::Store(page.entries)).await?;
+        if page.caught_up {
+            return Ok(pages);
+        }
+        pages = pages.saturating_add(1);
+
+        // Pages are empty while the store tries a failed read again, or searches a damaged backlog.
+        if !is_empty {
+            progress_at = core.now().mono;
+        } else if core.now().mono.since(progress_at) > STEP_TIMEOUT {
+            return Err(CopyError::TooSlow);
+        } else {
+            sleep(EMPTY_PAGE_PAUSE).await;
+        }
+    }
+}
+
+/// The copy of the collections. A repair rewrites the file, so the copy then begins anew within the same archive.
+#[derive(Default)]
+struct SeriesCopy {
+    omissions: Omissions,
+    pages: u64,
+    /// How far the copy had come when it last gave way to a repair.
+    damage_at_page: Option<u64>,
+    restarts: u32,
+}
+
+impl SeriesCopy {
+    async fn catch_up(&mut self, core: &Core, parts: &mpsc::Sender<Part>) -> Result<(), CopyError> {
+        loop {
+            let page = match in_time(core.series().copy(SeriesStep::Next(COPY_PAGE_BYTES))).await {
+                // A flush needed a repair, which has ended the copy. That may take several attempts.
+                Err(CopyError::Request(RequestError::Store(StoreError::NotOpen)))
+                    if self.restarts < RESTARTS_MAX =>
+                {
+                    sleep(REPAIR_PAUSE * (1 << self.restarts)).await;
+                    self.restart(core, parts).await?;
+                    continue;
+                }
+                page => page?,
+            };
+
+            // Damage that has outlived one restart cannot be repaired now, and the copy goes on behind it.
+            let is_new = self.omissions.count() == 0 && self.damage_at_page < Some(self.pages);
+            if !page.damaged.is_empty() && is_new && self.restarts < RESTARTS_FOR_DAMAGE_MAX {
+                self.damage_at_page = Some(self.pages);
+                self.restart(core, parts).await?;
+                continue;
+            }
+
+            self.pages += 1;
+            self.omissions.add(page.damaged.iter().map(|key| damage_message(key)));
+            send(parts, Part::Series(page.entries)).await?;
+            if page.caught_up {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn restart(&mut self, core: &Core, parts: &mpsc::Sender<Part>) -> Result<(), CopyError> {
+        *self = Self { restarts: self.restarts + 1, damage_at_page: self.damage_at_page, ..Self::default() };
+        send(parts, Part::Series(vec![RESTART])).await?;
+        in_time(core.series().copy(SeriesStep::End)).await?;
+        begin_series(core).await
+    }
+}
+
+/// Begins the copy of the collections, once no repair is advancing.
+async fn begin_series(core: &Core) -> Result<(), CopyError> {
+    in_time(async {
+        while !core.series().copy(SeriesStep::Begin).await?.caught_up {
+            sleep(REPAIR_PAUSE).await;
+        }
+        Ok(())
+    })
+    .await
 }
 
 /// Waits for a step of the copy, unless the disk hangs.

@@ -56,6 +56,9 @@ pub trait Maintenance {
     fn scrubbed(&mut self, now: Now, target: ScrubTarget, scrubbed: Scrubbed);
 
     fn scrub_figures(&self, target: ScrubTarget) -> ScrubFigures;
+
+    /// True while a failed read of the backlog gets its tries.
+    fn is_retrying_read(&self) -> bool;
 }
 
 /// What is due when.
@@ -111,12 +114,17 @@ impl Schedule {
         self.wake();
     }
 
-    /// Takes the sum of the receipts for damage since the start.
+    /// Takes the number of findings of damage since the start.
     pub fn note_damage_count(&mut self, now: Now, count: u64) {
         if std::mem::replace(&mut self.damage_count, count) < count {
             self.history.note_damage(now.wall);
             self.write_essentials_soon(now.mono);
         }
+    }
+
+    /// These findings are those of an earlier start, or of another card.
+    pub const fn pass_over_damage(&mut self, count: u64) {
+        self.damage_count = count;
     }
 
     pub fn set_trouble(&mut self, now: Mono, trouble: Option<BacklogTrouble>) {
@@ -207,6 +215,10 @@ impl Maintenance for Gateway {
 
     fn scrub_figures(&self, target: ScrubTarget) -> ScrubFigures {
         self.insight.maintenance.scrubs[target as usize].figures
+    }
+
+    fn is_retrying_read(&self) -> bool {
+        self.insight.maintenance.trouble == Some(BacklogTrouble::Unreadable)
     }
 }
 

@@ -26,8 +26,6 @@ use crate::{Gateway, Maintenance, Notice, ScrubTarget, StoreCondition};
 const PAUSES: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(5);
 /// Idle time after which the journal is put in order.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
-/// An attempt to recover would end a copy. So many are left out after each of its steps, about ten minutes.
-const SKIPS_FOR_COPY: u32 = 120;
 
 /// A piece of work for the [`StoreWorker`].
 #[derive(Debug)]
@@ -103,8 +101,6 @@ pub struct StoreWorker {
     is_journal_due: bool,
     /// The trouble of the backlog that the gateway knows of.
     trouble: Option<BacklogTrouble>,
-    /// Attempts to recover that are still left out for a copy.
-    skips_left: u32,
     timer: Timer,
     pauses: RetryPauses,
     answers: VecDeque<StoreAnswer>,
@@ -116,7 +112,6 @@ impl StoreWorker {
     pub fn new(mut store: Store) -> Self {
         Self {
             trouble: store.backlog_trouble(),
-            skips_left: 0,
             store,
             is_failing: false,
             unwritten: None,
@@ -206,7 +201,6 @@ impl StoreWorker {
         if self.is_failing {
             self.store.open_for_copy()?;
         }
-        self.skips_left = SKIPS_FOR_COPY;
         let result = self.with_store(step);
         self.report_trouble();
         result
@@ -220,8 +214,8 @@ impl StoreWorker {
     /// Does the next step of a recovery, or else puts the journal in order.
     pub fn handle_timeout(&mut self) {
         self.timer = Timer::Off;
-        if !self.is_ready() && self.store.is_copying() && self.skips_left > 0 {
-            self.skips_left -= 1;
+        if !self.is_ready() && self.store.is_copying() && !self.store.probe_writes() {
+            // An attempt would fail, and end the copy.
             self.timer = self.pauses.next_timer();
         } else if self.is_failing {
             self.recover();

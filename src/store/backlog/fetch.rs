@@ -70,7 +70,12 @@ impl Backlog {
             Ok(table.get(key).map_err(redb_error)?.map(|value| take_if_whole(value.value())))
         });
         match found {
-            Ok(Some(is_whole)) => Ok(is_whole),
+            Ok(Some(true)) => Ok(true),
+            Ok(Some(false)) => {
+                // The repair tells all queues of the chunk, and nobody meets this page again.
+                self.begin_repair(format!("chunk {number} does not verify"));
+                Ok(false)
+            }
             _ if self.is_searched() => Ok(false),
             // A damaged branch hides parts that are whole.
             Ok(None) if !self.is_sound("chunks", Some(key))? => {

@@ -20,7 +20,7 @@ use super::tables::Value;
 use super::{BACKLOG, Backlog, MARKER_KEY, Marker, envelope, part_key, read_envelope};
 use crate::error::StoreError;
 use crate::faults::{BacklogTrouble, RepairStep};
-use crate::folder::replacement_of;
+use crate::folder::{replacement_of, set_aside};
 use crate::read_guard::{FailedRead, is_disk_readable};
 
 const TRIES_MAX: u32 = 10;
@@ -28,6 +28,10 @@ const TRIES_MAX: u32 = 10;
 const STEP_BYTES: u64 = 1 << 20;
 /// After so many copies have failed halfway, the rest is left to the next start. Each one wears the flash.
 const COPIES_MAX: u32 = 3;
+/// When failed reads hide more bytes of chunks than this, or all of several, the cause may be an outage and not wear.
+const DOUBTFUL_BYTES: u64 = 512 << 10;
+/// So often the search is repeated then, with the caller's pauses, before those chunks are given up.
+const SEARCHES_MAX: u32 = 60;
 
 /// A read that has failed and is not given up yet.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +46,8 @@ pub(super) struct Repair {
     found: Salvage,
     searched_bytes: u64,
     is_searched: bool,
+    has_failed_reads: bool,
+    repeated_searches: u32,
     copy: Option<RepairCopy>,
     failed_copies: u32,
     /// Why the last step has failed.
@@ -56,6 +62,7 @@ struct RepairCopy {
     envelopes: BTreeMap<u64, Vec<u8>>,
     /// The chunks of which no part is left.
     lost: Vec<ChunkNumber>,
+    lacks_parts: bool,
 }
 
 impl Backlog {
@@ -90,10 +97,21 @@ impl Backlog {
     }
 
     /// The bytes at the place where the search has found a part. A change may have moved it since.
-    pub(super) fn searched_part(&self, number: ChunkNumber, index: u16) -> std::io::Result<Option<Vec<u8>>> {
-        let Some(repair) = self.repair.as_ref().filter(|repair| repair.is_searched) else { return Ok(None) };
+    pub(super) fn searched_part(
+        &mut self,
+        number: ChunkNumber,
+        index: u16,
+    ) -> std::io::Result<Option<Vec<u8>>> {
+        let Some(repair) = self.repair.as_mut().filter(|repair| repair.is_searched) else { return Ok(None) };
         let file = self.disk.open(BACKLOG, false)?;
-        Ok(repair.found.place_of(number, index).zip(file).and_then(|(place, file)| place.read(&*file)))
+        let Some((place, file)) = repair.found.place_of(number, index).zip(file) else { return Ok(None) };
+        if let Some(bytes) = place.read(&*file) {
+            return Ok(Some(bytes));
+        }
+        // This failure is new, so another search has to tell how far it reaches.
+        repair.found = Salvage::default();
+        repair.is_searched = false;
+        Err(std::io::Error::other(format!("chunk {number} cannot be read any more")))
     }
 
     /// Takes the tries and the whole search at once, for a caller that cannot come back later.
@@ -105,6 +123,28 @@ impl Backlog {
             self.search_step()?;
         }
         Ok(())
+    }
+
+    /// [`Backlog::repair_step`] for a caller that pauses after an obstacle, and so can outwait an outage.
+    pub(crate) fn paced_repair_step(&mut self) -> RepairStep {
+        let was_searched = self.is_searched();
+        let step = self.repair_step();
+        let Some(repair) = self.repair.as_mut().filter(|repair| repair.is_searched && !was_searched) else {
+            return step;
+        };
+
+        let missing = self.charges.iter().filter(|(number, _)| repair.found.place_of(**number, 0).is_none());
+        let (count, bytes) = missing.fold((0, 0), |(count, bytes), (_, charge)| (count + 1, bytes + charge));
+        let is_doubtful = count > 2 && (bytes > DOUBTFUL_BYTES || count == self.charges.len());
+        if std::mem::take(&mut repair.has_failed_reads)
+            && is_doubtful
+            && repair.repeated_searches < SEARCHES_MAX
+        {
+            repair.repeated_searches += 1;
+            repair.is_searched = false;
+            repair.obstacle = Some(format!("{count} chunks cannot be read, which may pass"));
+        }
+        step
     }
 
     pub(crate) fn repair_step(&mut self) -> RepairStep {
@@ -156,6 +196,7 @@ impl Backlog {
             Some(file) => repair.found.scan_from(&*file, repair.searched_bytes, STEP_BYTES),
             None => Ok(None),
         })?;
+        repair.has_failed_reads |= self.guard.take_failed_read().is_some();
         repair.is_searched = next.is_none();
         repair.searched_bytes = next.unwrap_or_default();
         Ok(())
@@ -186,7 +227,13 @@ impl Backlog {
             return Err(StoreError::Full(format!("a copy needs {} MiB", needed_bytes.div_ceil(1 << 20))));
         }
         let target = self.begin_compaction()?;
-        Ok(RepairCopy { target, next: ChunkNumber(0), envelopes: BTreeMap::new(), lost: Vec::new() })
+        Ok(RepairCopy {
+            target,
+            next: ChunkNumber(0),
+            envelopes: BTreeMap::new(),
+            lost: Vec::new(),
+            lacks_parts: false,
+        })
     }
 
     fn continue_copy(&mut self, mut copy: RepairCopy) -> Result<Option<Vec<ChunkNumber>>, StoreError> {
@@ -205,10 +252,23 @@ impl Backlog {
         copy.target.close()?;
         self.abandon();
         self.disk.remove(SALVAGED)?;
-        self.disk.rename(&replacement_of(BACKLOG), BACKLOG)?;
+        self.replace_file(copy.lacks_parts)?;
         // If this fails, the next change opens the file.
         drop(self.make_open());
         Ok(Some(copy.lost))
+    }
+
+    /// Puts the copy in place. The old file stays if it has what the copy lacks, and the backlog can still grow.
+    fn replace_file(&self, lacks_parts: bool) -> std::io::Result<()> {
+        let is_kept = lacks_parts
+            && self.allocated_bytes() > 0
+            && self.disk.free_bytes()? > self.reserve_free.saturating_add(self.cap);
+        let aside = is_kept.then(|| set_aside(&*self.disk, BACKLOG)).transpose()?;
+        self.disk.rename(&replacement_of(BACKLOG), BACKLOG).inspect_err(|_| {
+            if let Some(aside) = &aside {
+                drop(self.disk.rename(aside, BACKLOG));
+            }
+        })
     }
 
     /// Reads the whole parts of the next chunks.
@@ -228,6 +288,7 @@ impl Backlog {
                         .extend(part.summary().map(|summary| (number.0, envelope(count, charge, summary))));
                     parts.push((part_key(number, index), value.to_vec()));
                 })?;
+                copy.lacks_parts |= !is_whole;
                 if !is_whole && index == 0 {
                     count = self.part_count(number)?;
                 }

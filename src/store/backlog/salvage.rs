@@ -73,6 +73,16 @@ impl Salvage {
     ) -> io::Result<Option<u64>> {
         let len = file.len()?;
         let mut at = from.max(PAGE);
+
+        // Most of the file may be a hole, which one large read shows much faster than a read of each page.
+        if let Some(end) = from.checked_add(bytes_max).filter(|end| *end < len) {
+            let mut bytes = vec![0; usize::try_from(bytes_max).unwrap_or(0)];
+            if file.read(from, &mut bytes).is_ok() && bytes.iter().step_by(PAGE_BYTES).all(|byte| *byte == 0)
+            {
+                return Ok(Some(end));
+            }
+        }
+
         while at < len.min(from.saturating_add(bytes_max)) {
             let end = self.search(file, at, len);
             at = end.div_ceil(PAGE).saturating_mul(PAGE).max(at.saturating_add(PAGE));

@@ -237,7 +237,7 @@ impl Journal {
 
     /// Marks the pages as unused that a later start would take for damage. The next header slot says that all are.
     pub(super) fn mark_flawed_pages(&mut self, scan: &Scan) -> io::Result<()> {
-        let flawed = scan.flaws.iter().filter(|(_, flaw)| **flaw != Flaw::Torn);
+        let flawed = scan.flaws.iter().filter(|(_, flaw)| matches!(flaw, Flaw::Unmarked | Flaw::Foreign));
         let pages: Vec<u64> = flawed.map(|(page, _)| *page).collect();
         for run in pages.chunk_by(|page, next| page + 1 == *next) {
             mark_unused(&self.file, run[0] * PAGE, (run[0] + run.len() as u64) * PAGE)?;
@@ -250,17 +250,16 @@ impl Journal {
     }
 
     /// Whether a page of the open journal holds what it should. Behind the records may lie torn ones.
-    pub(super) fn is_sound(&self, page: u64) -> bool {
+    pub(super) fn is_sound(&self, page: u64) -> io::Result<bool> {
         let mut bytes = [0; PAGE_BYTES];
-        if self.file.read(page * PAGE, &mut bytes).is_err() {
-            false
-        } else if page < FIRST_PAGE {
+        self.file.read(page * PAGE, &mut bytes)?;
+        Ok(if page < FIRST_PAGE {
             matches!(Slot::read(&bytes), SlotPage::Valid(_))
         } else if page < self.position {
             RecordPage::read(&bytes).is_some()
         } else {
             has_magic(&bytes)
-        }
+        })
     }
 
     /// Forgets the cached pages, so that the next open reads the medium.
@@ -344,14 +343,19 @@ impl Scan {
         self.flaws.values().any(|flaw| *flaw == Flaw::Unreadable)
     }
 
-    /// True when a record after batch `last` would lie, from page `first` on, in a page that no power cut explains.
+    /// True when a record after batch `last` would lie, from page `first` on, in pages that no power cut explains. A
+    /// card may leave anything in the one page that it was writing.
     pub(super) fn is_end_destroyed(&self, first: u64, last: BatchNumber) -> bool {
         let pages = match self.heads.get(&first) {
             Some(head) if head.number > last => head.pages.into(),
             // Damage may begin within a page.
             _ => 1 + u64::from(self.is_flawed(first)),
         };
-        self.flaws.range(first..first + pages).any(|(_, flaw)| *flaw == Flaw::Foreign)
+        self.flaws.range(first..first + pages).any(|(page, flaw)| match flaw {
+            Flaw::Foreign => self.flaws.get(&(page + 1)) == Some(&Flaw::Foreign),
+            Flaw::Unreadable => true,
+            Flaw::Torn | Flaw::Unmarked => false,
+        })
     }
 
     fn take(&mut self, index: u64, page: Option<&[u8]>, is_marked: bool) {

@@ -108,6 +108,7 @@ pub(super) fn open(
         is_start: running.is_none(),
         lost_numbers: false,
         journal_damaged: false,
+        is_journal_worn: false,
         highest: BatchNumber(0),
     };
     finish_replacement(disk, LOG, |fresh| {
@@ -138,6 +139,8 @@ struct Opening<'a> {
     lost_numbers: bool,
     /// The journal is to be replaced once its rows are applied.
     journal_damaged: bool,
+    /// Pages of the journal cannot be read, and no record that is needed lay in them.
+    is_journal_worn: bool,
     /// The highest batch of which a row was salvaged.
     highest: BatchNumber,
 }
@@ -472,14 +475,11 @@ impl Opening<'_> {
         }
         // A reopen knows the last batch, and a clean stop leaves no record.
         let is_end_known = !self.is_start || journal.slot().clean && slots == Slots::Sure;
-        if scan.has_unreadable_pages() {
-            self.note_cause(DamageCause::Unreadable);
-            self.damaged(JOURNAL, "some of its pages cannot be read")?;
-        } else if !is_end_known && scan.is_end_destroyed(journal.position(), last) {
-            self.damaged(JOURNAL, &format!("its end is destroyed; any batches after {last} are lost"))?;
-        } else {
+        if is_end_known || !scan.is_end_destroyed(journal.position(), last) {
+            self.is_journal_worn = scan.has_unreadable_pages();
             return Ok(journal.mark_flawed_pages(scan)?);
         }
+        self.damaged(JOURNAL, &format!("its end is destroyed; any batches after {last} are lost"))?;
         self.journal_damaged = true;
         self.lost_numbers = true;
         Ok(())
@@ -522,8 +522,11 @@ impl Opening<'_> {
         }
         if self.lost_numbers || self.journal_damaged {
             files.apply_recovered(boot).map_err(open_error)?;
+        } else if self.is_journal_worn {
+            files.apply(boot).map_err(open_error)?;
+            self.recovery.notes.push(format!("unused pages of {JOURNAL} cannot be read; nothing is lost"));
         }
-        if self.journal_damaged {
+        if self.journal_damaged || self.is_journal_worn {
             let slot = Slot { boot, applied: files.last, ..Slot::default() };
             files.journal = self.replace_journal(slot)?;
         } else if files.journal.file_bytes() != self.sizes.journal {

@@ -44,6 +44,25 @@ fn reads_that_fail_everywhere_give_up_nothing() {
 }
 
 #[test]
+fn a_file_that_is_unreadable_for_minutes_loses_nothing_and_is_kept_if_that_lasts() {
+    let whole = with_backlog();
+    for does_pass in [true, false] {
+        let mut world = fork(&whole);
+        let pages = world.disk.written_pages(BACKLOG);
+        pages.iter().for_each(|page| world.disk.wear_out(BACKLOG, *page));
+        assert_eq!((consume(&mut world, MESSAGES, 120).len(), lost(&world)), (0, 0));
+
+        let file = world.disk.disk().open(BACKLOG, false).unwrap().unwrap();
+        for page in pages.into_iter().filter(|_| does_pass) {
+            file.write(page * PAGE, &world.disk.page(BACKLOG, page)).unwrap();
+        }
+        let got = consume(&mut world, MESSAGES, 600).len() as u64;
+        assert_eq!((got, lost(&world)), if does_pass { (MESSAGES, 0) } else { (0, MESSAGES) });
+        assert_eq!(world.disk.exists("backlog.redb.damaged-1"), !does_pass);
+    }
+}
+
+#[test]
 fn a_bad_page_of_the_tree_costs_no_message() {
     let whole = with_backlog();
     for at in 0..redb_pages(&whole.disk, BACKLOG).structure.len() {
@@ -114,6 +133,15 @@ fn a_read_only_disk_still_gives_deliveries_and_a_copy() {
     let parts = entries.iter().filter(|entry| entry.table == Table::Parts).count();
     assert_eq!(parts as u64, MESSAGES.div_ceil(CHUNK_MESSAGES));
 
+    // A copy that nobody continues does not hold up the recovery.
+    world
+        .workers
+        .store_mut()
+        .with_copy(|store| {
+            store.begin_copy();
+            store.copy_next(1)
+        })
+        .unwrap();
     world.disk.set_read_only(false);
     consume(&mut world, u64::MAX, 70);
     assert_eq!(problems(&world), [""; 0]);

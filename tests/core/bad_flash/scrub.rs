@@ -18,6 +18,7 @@ fn damage_in_any_file_is_found_once_and_mended() {
         for damage in [Damage::Ones, Damage::Dead] {
             let mut world = fork(&whole);
             world.setup.config.scrub.interval = Some(Duration::from_secs(3600));
+            world.setup.store.on_corrupt = gatewayd_store::OnCorrupt::Stop;
             world.stop();
             world.send("p", "CONNECT client=p keep_alive=0");
             world.send("p", "PUBLISH topic=kept qos=1 id=1 retain=1 payload=7");
@@ -50,7 +51,8 @@ fn a_disk_that_cannot_be_read_is_a_problem_for_as_long_as_that_lasts() {
     pass_s(&mut world, 601);
     assert_eq!(problems(&world)[0], "flash_unreadable");
     idle_hours(&mut world, 3);
-    assert_eq!(problems(&world), [""; 0]);
+    let left = world.gateway.view().problems(world.now);
+    assert!(left.is_empty(), "{left:?}");
 }
 
 #[test]

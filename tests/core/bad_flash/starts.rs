@@ -11,13 +11,17 @@ fn a_destroyed_end_of_the_journal_has_a_receipt() {
     let mut whole = with_session();
     (0..20).for_each(|number| publish(&mut whole, number..number + 1));
     for damage in [Damage::Zeros, Damage::Ones, Damage::Dead] {
-        for records in [1, 5] {
+        for records in [1, 2, 5] {
             let disk = whole.disk.fork(1);
             for page in journal_records(&disk).iter().rev().take(records).flatten() {
                 disk.damage(JOURNAL, page * PAGE, damage);
             }
             let mut world = World::resume(whole.setup.clone(), disk, whole.now.wall);
             assert_eq!(world.recovery.queued, 20 - records);
+            if records == 1 && damage != Damage::Dead {
+                assert_eq!(problems(&world), [""; 0], "a power cut can leave one such page");
+                continue;
+            }
             assert_eq!(problems(&world), ["loss"], "{damage:?}");
 
             pass_s(&mut world, 2);
@@ -25,6 +29,16 @@ fn a_destroyed_end_of_the_journal_has_a_receipt() {
             assert!(world.damage.is_empty() && problems(&world) == ["loss"], "it is reported once");
         }
     }
+}
+
+#[test]
+fn an_unreadable_page_behind_the_journals_end_is_no_loss() {
+    let mut world = with_session();
+    publish(&mut world, 0..3);
+    world.disk.damage(JOURNAL, 60 * PAGE, Damage::Dead);
+    world.cut_power();
+    assert!(world.disk.exists("gateway.journal.damaged-1"));
+    assert_eq!((world.recovery.queued, world.damage), (3, Vec::new()));
 }
 
 #[test]
@@ -36,7 +50,7 @@ fn a_lost_taker_set_does_not_cost_its_whole_batch() {
         world.disk.damage(LOG, at, Damage::Zeros);
     }
     let left = fork(&world).recovery.queued as u64;
-    assert!((MESSAGES - 12..MESSAGES - 1).contains(&left), "{left}");
+    assert!((MESSAGES - 3..MESSAGES).contains(&left), "{left}");
 }
 
 #[test]
