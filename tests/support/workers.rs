@@ -248,7 +248,7 @@ impl Workers {
     /// Gives the rules their turn, and runs their job at once. True when they had one.
     pub fn run_rules(&self, gateway: &mut Gateway, now: Now) -> bool {
         let Some(job) = gateway.run_rules(now) else { return false };
-        let store = self.series().store().ok_or(QueryError::Store(StoreError::NotOpen));
+        let store = self.series().readable_store().ok_or(QueryError::Store(StoreError::NotOpen));
         let result = store.and_then(|mut store| job.run(&mut store));
         gateway.summarised(now, job.ticket, result.map_err(|error| error.to_string()));
         true
@@ -286,7 +286,7 @@ impl Workers {
 
     /// Shows the readings of a collection in order of time, for as long as `show` returns true.
     pub fn query(&self, collection: &str, show: impl FnMut(&Item<'_>) -> bool) -> Result<(), QueryError> {
-        let mut store = self.series().store().ok_or(QueryError::Store(StoreError::NotOpen))?;
+        let mut store = self.series().readable_store().ok_or(QueryError::Store(StoreError::NotOpen))?;
         let query = Query { collection: collection.into(), ..Query::default() };
         run(&query, &mut store, &mut EachItem(show)).map(drop)
     }

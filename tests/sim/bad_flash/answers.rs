@@ -105,8 +105,13 @@ impl Trial {
     }
 
     fn ask(&mut self, query: &Query) -> Result<(Answer<'_>, Vec<SeriesGap>), QueryError> {
-        let mut store =
-            self.site.world.workers.series().store().ok_or(QueryError::Store(StoreError::NotOpen))?;
+        let mut store = self
+            .site
+            .world
+            .workers
+            .series()
+            .readable_store()
+            .ok_or(QueryError::Store(StoreError::NotOpen))?;
         let seen = vec![false; self.oracle.sent.len()];
         let mut answer = Answer { oracle: &mut self.oracle, seen, count: 0.0 };
         let gaps = Gaps::default();
