@@ -80,14 +80,15 @@ pub fn backup(
             return Ok(exit);
         }
     };
+    let file = &destination.final_name(file, &omissions);
     match destination.finish(|written| restore::check(written).map_err(|error| error.to_string())) {
         Ok(Some(contents)) => {
             let at = calendar::show(contents.ending.taken_at_ms);
             let what = if omissions.count() == 0 { "was kept" } else { "could be read" };
             writeln!(io.err, "{file}: everything that {what} at {at}, checked after it was written")?;
-            print_omissions(&omissions, io.err).map(|()| Exit::Ok)
+            print_omissions(&omissions, io.err).map(|()| exit_for(&omissions))
         }
-        Ok(None) => print_omissions(&omissions, io.err).map(|()| Exit::Ok),
+        Ok(None) => print_omissions(&omissions, io.err).map(|()| exit_for(&omissions)),
         Err(error) => {
             writeln!(io.err, "{file}: {error}")?;
             Ok(Exit::Failed)
@@ -142,6 +143,11 @@ pub(super) fn write_archive(
         },
     };
     Ok(if exit == Exit::Ok { Ok(destination.into_omissions()) } else { Err(NotWritten::Failed(exit)) })
+}
+
+/// A script must notice a backup that may lack data, before it deletes the older ones.
+pub(super) const fn exit_for(omissions: &Omissions) -> Exit {
+    if omissions.count() == 0 { Exit::Ok } else { Exit::Failed }
 }
 
 /// Prints what a backup lacks because it was damaged.
@@ -234,6 +240,7 @@ fn copy(
     // The view is repaired as a start would repair the folder, whatever `on_corrupt` says. The copy is of the result.
     let StateView { disk: shadow, lost_files } =
         StateView::new(disk, output_folder).map_err(StoreError::from)?;
+    let was_clean = store::stopped_cleanly(&*shadow);
     let options = StoreOptions { on_corrupt: store::OnCorrupt::Quarantine, ..store_options(config) };
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(CopyError::Open)?;
     let of_series = match gatewayd_series::repair(&shadow) {
@@ -261,7 +268,7 @@ fn copy(
     let (entries, state, mut omissions) = finish_copy(&mut store)?;
     writer.store(&entries).map_err(CopyError::Write)?;
 
-    let ending = Ending { state, clean: found.clean, taken_at_ms: newest };
+    let ending = Ending { state, clean: was_clean, taken_at_ms: newest };
     omissions.add(lost_files);
     omissions.add_recovery(found);
     omissions.add(of_series);
@@ -317,6 +324,19 @@ impl<'o> Destination<'o> {
             written = write(self)?;
         }
         Ok(written.map_err(NotWritten::exit))
+    }
+
+    /// Decides the file's name. One with omissions never replaces another, which may be the last that is whole.
+    pub fn final_name(&mut self, file: &str, omissions: &Omissions) -> String {
+        match self {
+            Self::File { path, .. } if omissions.count() > 0 && path.exists() => {
+                let numbered = |number: u64| path.with_added_extension(format!("incomplete-{number}"));
+                let taken = (1..).take_while(|number| numbered(*number).exists()).last();
+                *path = numbered(taken.unwrap_or(0) + 1);
+                path.display().to_string()
+            }
+            _ => file.to_owned(),
+        }
     }
 
     /// Syncs the file, has `check` read it back as a whole, and gives it its name.

@@ -34,7 +34,7 @@ pub(crate) fn local_target(
         Err(_) => transfer_hold::unfinished_unpack(named),
     };
     if let Some(why) = hold {
-        writeln!(io.err, "note: {why}")?;
+        writeln!(io.err, "warning: {why}")?;
     }
 
     match (&loaded, on_invalid) {

@@ -1,9 +1,12 @@
 //! `export` of a stopped gateway. This process runs the gateway on a view of the state and asks that, so the answer is
 //! the one that the next start would give, with the readings that still wait in the row log.
+//!
+//! An export lasts as long as its reader likes, so it must not hold a start up. It keeps no lock, and ends when a file
+//! changes.
 
 use std::fs::{self, DirBuilder};
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,8 +18,8 @@ use gatewayd_config::{OnCorrupt, SiteConfig};
 use gatewayd_daemon::private_gateway::PrivateGateway;
 use gatewayd_host::client::Client;
 use gatewayd_host::terminal::{Exit, Io};
-use gatewayd_store::FileDisk;
-use gatewayd_store::backend::lock_for_reading;
+use gatewayd_store::backend::{lock_for_reading, unlocked};
+use gatewayd_store::{FILES, FileDisk};
 
 /// Exports from the running gateway, or else from its state folder.
 ///
@@ -35,7 +38,9 @@ pub(crate) fn export(
     config.storage.on_corrupt = OnCorrupt::Quarantine;
     writeln!(io.err, "no gateway runs: reading {}", folder.path().display())?;
 
-    let view = StateView::new(Arc::new(folder), None)?;
+    let mut out =
+        WhileUnchanged { out: &mut *io.out, folder: folder.path().to_owned(), stamps: stamps(folder.path()) };
+    let view = StateView::new(Arc::new(unlocked(folder)), None)?;
     // The answer itself tells of the gaps that this leaves.
     gatewayd_series::repair(&view.disk).map_err(io::Error::other)?;
 
@@ -44,7 +49,11 @@ pub(crate) fn export(
     let collection = request.call().map(|call| call.name().to_owned()).unwrap_or_default();
     let gateway = PrivateGateway::start(config, view.disk, socket.clone(), collection)?;
 
-    let mut exit = Target::new(Client::local(socket), None).ask(request, io)?;
+    let mut guarded =
+        Io { out: &mut out, err: &mut *io.err, input: &mut io::empty(), ask: None, files: io.files };
+    let mut exit = Target::new(Client::local(socket), None).ask(request, &mut guarded)?;
+    out.check()?;
+
     for doubt in view.lost_files.iter().chain(&gateway.doubts) {
         writeln!(io.err, "warning: readings may be missing: {doubt}")?;
         exit = exit.max(Exit::Failed);
@@ -57,6 +66,44 @@ fn stopped_state(target: &Target) -> Option<FileDisk> {
     let path = &target.config.as_ref()?.storage.path;
     let has_state = !state_in(path).ok()??.is_empty();
     if has_state && target.client.get("/healthz").is_err() { lock_for_reading(path).ok() } else { None }
+}
+
+/// The inode and the time of the last write, for each file of the state.
+type Stamps = [Option<(u64, i64, i64)>; FILES.len()];
+
+fn stamps(folder: &Path) -> Stamps {
+    FILES.map(|name| {
+        fs::metadata(folder.join(name)).ok().map(|file| (file.ino(), file.mtime(), file.mtime_nsec()))
+    })
+}
+
+/// A writer that passes on only what was read before the state changed.
+struct WhileUnchanged<'o> {
+    out: &'o mut dyn Write,
+    folder: PathBuf,
+    stamps: Stamps,
+}
+
+impl WhileUnchanged<'_> {
+    fn check(&self) -> io::Result<()> {
+        if stamps(&self.folder) == self.stamps {
+            return Ok(());
+        }
+        Err(io::Error::other(
+            "the state has changed during the export, as when the gateway starts: export again",
+        ))
+    }
+}
+
+impl Write for WhileUnchanged<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.check()?;
+        self.out.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
 }
 
 /// A temporary folder that only this user can enter.

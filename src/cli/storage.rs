@@ -18,6 +18,7 @@ use gatewayd_host::settings::{SettingsSource, store_options};
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_series::{SeriesStore, copy as series};
 use gatewayd_store::backend::lock_for_reading;
+use gatewayd_store::disk::PAGE_BYTES;
 use gatewayd_store::{self as store, Disk, FileDisk, OnCorrupt, Store, StoreError, StoreOptions};
 
 /// The subcommands of `storage` that work on the files.
@@ -106,6 +107,14 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
             writeln!(out, "{name}: {} bytes, {} on the disk", file.len()?, file.allocated_bytes()?)?;
         }
     }
+
+    // The opening writes the journal's two headers anew, and would hide that one of them is unreadable.
+    if let Some(journal) = shadow.open("gateway.journal", false)?
+        && let Err(error) = journal.read(0, &mut [0; 2 * PAGE_BYTES])
+    {
+        damage.push(format!("gateway.journal: a header cannot be read: {error}"));
+    }
+
     let options = StoreOptions { on_corrupt: OnCorrupt::Quarantine, ..store_options(config) };
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(io::Error::other)?;
     damage.extend(found.damage.into_iter().chain(found.backlog_damage));
@@ -115,6 +124,20 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
             "the write of batch {number} was cut off, as a power cut does; nobody was told that it is kept"
         )?;
     }
+
+    // A power cut can tear a header of the journal or the end of the names. That is told, and is no damage.
+    for note in found.notes.iter().filter(|note| note.contains("damaged")) {
+        writeln!(out, "{note}")?;
+    }
+    if !series::are_names_whole(&*shadow) {
+        let what = "series.redb.names does not verify; it is only a second copy, which a start writes anew";
+        if found.clean {
+            damage.push(what.to_owned());
+        } else {
+            writeln!(out, "{what}")?;
+        }
+    }
+
     let mut recovered = Recovered::new();
     let report = store.replay(&mut |span, kind, body| recovered.row(span, kind, body));
     let report = report.map_err(io::Error::other)?;

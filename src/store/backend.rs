@@ -27,7 +27,7 @@ const READ_AHEAD_BYTES: usize = 1 << 20;
 pub struct FileDisk {
     path: PathBuf,
     folder: StdFile,
-    /// `None` only in a folder that is read, and whose lock file is lost.
+    /// A folder that is only read may have none.
     lock: Option<StdFile>,
     is_read_only: bool,
     /// The folder itself with a shared lock, which tells a start that this holder will finish.
@@ -156,6 +156,15 @@ pub fn lock_for_reading(path: &Path) -> Result<FileDisk, FolderError> {
         failed(io::Error::other(format!("{write_error}; copy the folder to a disk that works, and use that")))
     })?;
     Ok(FileDisk { path: path.to_owned(), folder, lock, is_read_only: true, maintenance_mark })
+}
+
+/// Lets other processes have a folder that is only read. The caller must notice when they change it.
+#[must_use]
+pub fn unlocked(mut disk: FileDisk) -> FileDisk {
+    disk.is_read_only = true;
+    disk.lock = None;
+    disk.maintenance_mark = None;
+    disk
 }
 
 /// Makes a file without a name in `folder`. Its blocks are freed when it is dropped.

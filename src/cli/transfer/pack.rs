@@ -6,7 +6,7 @@ use std::path::Path;
 use super::files::Location;
 use super::outage::Outage;
 use super::{Manifest, Packed, check};
-use crate::backup::{Destination, Online, print_omissions, write_archive};
+use crate::backup::{Destination, Online, exit_for, print_omissions, write_archive};
 use gatewayd_base::time::calendar;
 use gatewayd_config::{Config, SiteConfig};
 use gatewayd_daemon::stop_signals::{Interruptible, StopSignals};
@@ -28,6 +28,13 @@ pub(crate) struct Pack<'a> {
     pub file: &'a str,
     pub password_stdin: bool,
     pub stop: bool,
+}
+
+/// A finished file. Only one that was not piped has been read back.
+struct Written {
+    file: String,
+    packed: Option<Packed>,
+    omissions: Omissions,
 }
 
 /// Carries out a [`Command::Pack`] for the gateway of this machine.
@@ -54,7 +61,7 @@ pub(crate) fn pack(arguments: Pack<'_>, online: &mut Online<'_>, io: &mut Io<'_>
             write(file, &manifest, &password, config, offline, Some(&outage.signals), io)
         }),
     };
-    let (packed, omissions) = match written {
+    let Written { file, packed, omissions } = match written {
         Ok(Ok(packed)) => packed,
         failure => {
             // After SIGHUP nothing can be printed, and the service must start all the same.
@@ -89,7 +96,7 @@ pub(crate) fn pack(arguments: Pack<'_>, online: &mut Online<'_>, io: &mut Io<'_>
     if outage.is_some_and(|outage| outage.hold.is_set()) {
         writeln!(io.err, "it does not start here again, unless you run `gatewayd transfer cancel`")?;
     }
-    Ok(Exit::Ok)
+    Ok(exit_for(&omissions))
 }
 
 /// Reads the files, and asks for the password.
@@ -147,7 +154,7 @@ fn write(
     online: &mut Online<'_>,
     signals: Option<&StopSignals>,
     io: &mut Io<'_>,
-) -> io::Result<Result<(Option<Packed>, Omissions), Exit>> {
+) -> io::Result<Result<Written, Exit>> {
     let mut key = fresh_key(password)?;
     let mut is_key_used = false;
     let mut destination = Destination::open(file, io.out)?;
@@ -166,9 +173,10 @@ fn write(
     });
     let Ok(Ok(omissions)) = written else {
         destination.discard();
-        return written.map(|failure| failure.map(|omissions| (None, omissions)));
+        return written.map(|failure| Err(failure.err().unwrap_or(Exit::Failed)));
     };
+    let file = destination.final_name(file, &omissions);
     let checked = destination
         .finish(|inner| check(Interruptible { inner, signals }, &key).map_err(|error| error.to_string()));
-    checked.map(|packed| Ok((packed, omissions))).map_err(io::Error::other)
+    checked.map(|packed| Ok(Written { file, packed, omissions })).map_err(io::Error::other)
 }

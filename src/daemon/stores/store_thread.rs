@@ -22,7 +22,7 @@ use crate::process::AbortOnPanic;
 use gatewayd_broker::BacklogRequest;
 use gatewayd_gateway::{StoreAnswer, StoreRequest, StoreWorker};
 use gatewayd_host::clock::Clock;
-use gatewayd_store::copy::{CopiedPage, CopiedState, Omissions, finish_copy};
+use gatewayd_store::copy::{CopiedPage, CopiedState, Omissions, begin_paced_copy, finish_copy};
 use gatewayd_store::{Batch, Persisted, Store, StoreError};
 
 /// The core appends a lone batch itself while that takes no longer than this, because nothing else is done
@@ -311,6 +311,10 @@ impl StoreServer {
                         return false;
                     }
                 }
+                // Ending a copy needs no open files.
+                Some(Work::Copy(CopyStep::End, reply)) => {
+                    drop(reply.send(worker.with_store(|store| copy(store, CopyStep::End))))
+                }
                 // The backup may have been given up.
                 Some(Work::Copy(step, reply)) => {
                     drop(reply.send(worker.with_copy(|store| copy(store, step))))
@@ -349,7 +353,7 @@ fn time_left(worker: &mut StoreWorker, clock: Clock) -> Option<Duration> {
 
 fn copy(store: &mut Store, step: CopyStep) -> Result<Copied, StoreError> {
     match step {
-        CopyStep::Begin => store.begin_copy(),
+        CopyStep::Begin => begin_paced_copy(store),
         CopyStep::End => store.end_copy(),
         CopyStep::Next(bytes_max) => return Ok(Copied { page: store.copy_next(bytes_max)?, state: None }),
         CopyStep::Last => {

@@ -9,7 +9,7 @@
 //!
 //! A run is, until its end: key (length as a varint, bytes), then 0 when the key was removed since an earlier
 //! run told it, or one more than the value's length as a varint and the value. Keys of the store's tables are
-//! 8 bytes, big-endian.
+//! 8 bytes, big-endian. In `.series`, the removal of the empty key voids all entries of that table before it.
 //!
 //! The reader trusts nothing: names are compared and never used as paths, sizes are bounded before memory is
 //! taken, and nothing is compressed. An archive without its last entry is refused.

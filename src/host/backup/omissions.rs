@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::archive::{END, ENTRY_BYTES_MAX};
 use crate::display::printable;
+use gatewayd_base::message::record::{Reader, put_bytes};
 use gatewayd_store::copy::Omissions;
 
 pub(super) const MEMBER: &str = "omissions";
@@ -32,8 +33,21 @@ pub(super) fn to_json(omissions: &Omissions) -> Value {
         "findings": findings.collect::<Vec<_>>(),
         "window": omissions.is_window_damaged,
         "backlog": omissions.is_backlog_damaged,
-        "essentials": essentials.map(|content| BASE64_STANDARD.encode(content)),
+        "essentials": essentials.map(|content| BASE64_STANDARD.encode(without_disk_history(content))),
     })
+}
+
+/// The essentials without their row about the disk's damage and scrubs, which is not true of the next disk.
+fn without_disk_history(essentials: &[u8]) -> Vec<u8> {
+    const DISK_HISTORY_KIND: u8 = 255;
+    let mut rows = Reader::new(essentials);
+    let mut kept = Vec::new();
+    while let Some(row) = rows.bytes() {
+        if row.first() != Some(&DISK_HISTORY_KIND) {
+            put_bytes(&mut kept, row);
+        }
+    }
+    kept
 }
 
 fn from_end(end: &Value) -> Omissions {
@@ -140,12 +154,17 @@ mod tests {
 
     #[test]
     fn the_omissions_are_found_however_the_archive_is_cut_into_pieces() {
-        let mut omissions =
-            Omissions { is_window_damaged: true, essentials: Some(vec![7; 900]), ..Omissions::default() };
+        let mut omissions = Omissions {
+            is_window_damaged: true,
+            essentials: Some(vec![2, 1, 7, 2, 255, 9]),
+            ..Omissions::default()
+        };
         omissions.add((0..250).map(|number| format!("finding {number}")));
         let mut writer = Writer::new(Vec::new(), 0).unwrap();
         writer.series(&[(vec![0], Some(END.repeat(200).into_bytes()))]).unwrap();
         let archive = finish_archive(writer, &Ending::default(), &omissions).unwrap();
+        // The row about the old disk stays behind.
+        omissions.essentials = Some(vec![2, 1, 7]);
 
         for piece_bytes in [1, 511, 512, 513, archive.len()] {
             let mut tap = OmissionsTap::new(io::sink());

@@ -21,6 +21,8 @@ pub(crate) struct PartWalk {
     /// The parts of the chunk `number`, once its first has been looked at.
     count: u16,
     failures: u32,
+    /// The store's owner tries a failed read again, with pauses, and the walk waits for the outcome.
+    pub is_paced: bool,
     /// Envelopes with the summaries that the chunks were made with, in case the table of summaries is damaged.
     envelopes: BTreeMap<u64, Vec<u8>>,
     /// The chunks that have lost a part since the last repair, ascending.
@@ -42,7 +44,7 @@ impl PartWalk {
         let mut parts: Vec<Value> = Vec::new();
         let mut bytes = 0;
         while let Some((&number, &charge)) = backlog.charges.range(self.number..).next() {
-            if bytes >= bytes_max {
+            if bytes >= bytes_max || self.is_paced && backlog.trouble() == Some(BacklogTrouble::Unreadable) {
                 return Ok((parts, false));
             }
             // Only the repair's search tells a part that is lost from one behind a damaged branch.
@@ -113,7 +115,9 @@ impl PartWalk {
             return Err(error);
         }
         backlog.repair_after(&error);
-        backlog.repair_step();
+        if !self.is_paced {
+            backlog.repair_step();
+        }
         Ok(())
     }
 

@@ -204,11 +204,18 @@ impl Store {
     }
 }
 
+/// [`Store::begin_copy`] for an owner that paces repairs itself. While a failed read gets its tries, the pages are empty.
+pub fn begin_paced_copy(store: &mut Store) {
+    store.copying.insert(Copying::default()).parts.is_paced = true;
+}
+
 /// [`Store::copy_last`], which also tells what the copy lacks.
 ///
 /// # Errors
 /// As [`Store::copy_next`].
 pub fn finish_copy(store: &mut Store) -> Result<(Vec<CopiedEntry>, CopiedState, Omissions), StoreError> {
+    // The owner cannot act during this call.
+    store.copying.as_mut().ok_or(StoreError::NotOpen)?.parts.is_paced = false;
     let mut entries = Vec::new();
     loop {
         let page = store.copy_next(usize::MAX)?;

@@ -150,8 +150,9 @@ impl Restoring {
         self.log.close()?;
         let slot =
             Slot { clean, boot: state.boot.max(1), applied: state.last_batch, charged, ..Slot::default() };
-        Journal::create(&*self.disk, self.sizes.journal, slot, &self.counters)?;
-        Ok(())
+        let mut journal = Journal::create(&*self.disk, self.sizes.journal, slot, &self.counters)?;
+        // After damage a start believes in a clean stop only if both headers are there.
+        Ok(journal.write_slot(slot)?)
     }
 }
 

@@ -77,18 +77,15 @@ fn damage_is_found_and_repaired() {
         assert!(err.contains(file) && err.contains("gatewayd storage repair"), "{file}: {out}{err}");
         assert_eq!(contents(&daemon.state()), before, "it was only read");
         let told = done(&daemon, &["storage", "repair"]);
-        if file == "gateway.redb" {
-            // A damaged chunk of the others costs what is in it, when it is read; it is not set aside.
-            assert!(told.contains("repaired: what is whole was kept"), "{file}: {told}");
-            done(&daemon, &["storage", "verify"]);
-        }
+        assert!(told.contains("repaired: what is whole was kept"), "{file}: {told}");
+        done(&daemon, &["storage", "verify"]);
         daemon.start_listening();
         publish(&daemon, "work/end", "end");
         let mut worker = Client::persistent(&daemon, "worker");
         let before_end = std::iter::repeat_with(|| worker.receive()).take_while(|payload| payload != "end");
         let lost = jobs - before_end.filter(|payload| payload.starts_with("job-")).count();
         assert!(lost <= 4, "{file}: {lost} of {jobs} lost");
-        assert_eq!(readings(&daemon).len(), if file == "series.redb" { 0 } else { 50 }, "{file}");
+        assert_eq!(readings(&daemon).len(), 50, "{file}");
     }
 }
 
