@@ -56,9 +56,6 @@ pub trait Maintenance {
     fn scrubbed(&mut self, now: Now, target: ScrubTarget, scrubbed: Scrubbed);
 
     fn scrub_figures(&self, target: ScrubTarget) -> ScrubFigures;
-
-    /// True while a failed read of the backlog gets its tries.
-    fn is_retrying_read(&self) -> bool;
 }
 
 /// What is due when.
@@ -215,10 +212,6 @@ impl Maintenance for Gateway {
 
     fn scrub_figures(&self, target: ScrubTarget) -> ScrubFigures {
         self.insight.maintenance.scrubs[target as usize].figures
-    }
-
-    fn is_retrying_read(&self) -> bool {
-        self.insight.maintenance.trouble == Some(BacklogTrouble::Unreadable)
     }
 }
 

@@ -143,6 +143,12 @@ pub struct ReadingsLost {
 }
 
 impl ReadingsLost {
+    /// A sentence for those who may not see every topic.
+    #[must_use]
+    pub fn sentence_without_names(&self) -> String {
+        sentence(&self.collection, "at least one series", &self.gap)
+    }
+
     /// Sums up the gaps of series by collection.
     pub(crate) fn of<'s>(all: impl Iterator<Item = (&'s Series, Vec<Gap>)>) -> Vec<Self> {
         let mut by_collection: BTreeMap<&str, Vec<(&Series, Gap)>> = BTreeMap::new();

@@ -83,6 +83,22 @@ fn the_scrub_adds_no_write_and_no_deadline_and_can_be_turned_off() {
 }
 
 #[test]
+fn a_receipt_names_a_topic_only_if_no_access_rule_may_hide_it() {
+    for setup in [Setup::default(), Setup::with_acl("topic readwrite #\n")] {
+        let mut world = World::new(Setup { series: true, expects_damage: true, ..setup });
+        world.send("p", "CONNECT client=p keep_alive=0");
+        world.send("p", "PUBLISH topic=sensors/secret qos=1 id=1 payload=7");
+        world.shut_down();
+        world.disk.plant("series.redb", &[0; 8192]);
+        let mut world = fork(&world);
+        pass_s(&mut world, 30);
+        let names: String = world.gateway.broker().loss_receipts().map(|one| &*one.queue).collect();
+        assert!(names.contains(" in readings "), "{names}");
+        assert_eq!(names.contains("secret"), world.setup.acl.is_none(), "{names}");
+    }
+}
+
+#[test]
 fn damage_on_a_second_day_asks_for_a_new_card() {
     let mut world = with_backlog();
     for (number, expected) in [(50, &["loss"][..]), (150, &["loss", "flash_worn"])] {

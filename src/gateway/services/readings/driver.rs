@@ -46,8 +46,13 @@ impl Gateway {
     /// Damage has cost stored readings. The row log notes the transaction with the receipts, so a start after a power
     /// cut knows whether they are still owed.
     pub(crate) fn report_lost_readings(&mut self, now: Now, losses: &[ReadingsLost], transaction: u64) {
-        for ReadingsLost { collection, gap, sentences } in losses {
-            self.report_damage(now, sentences);
+        for lost @ ReadingsLost { collection, gap, sentences } in losses {
+            // Every viewer sees the receipts, so under access rules only the log and the answers name the series.
+            if self.acl.is_some() {
+                self.broker.report_damage(now, &lost.sentence_without_names());
+            } else {
+                self.report_damage(now, sentences);
+            }
             if gap.readings > 0 {
                 let times = [gap.first_ms, gap.last_ms].map(|time| Wall(time.max(0).cast_unsigned()));
                 self.broker.report_removal(now, collection, LossReason::Damage, (gap.readings, 0), times);
