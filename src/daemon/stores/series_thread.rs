@@ -299,6 +299,13 @@ impl SeriesServer {
 
     fn handle(&mut self, request: Request) {
         let worker = &mut self.worker;
+        // The stand-in of a worker in standby is repaired already, so its copy skips nothing and would pass for whole.
+        if let Request::Copy(SeriesStep::Last(_, skipped), _) = &request
+            && worker.store().is_none()
+        {
+            let what = "series.redb waits for its repair, and was copied from one in memory: readings may be missing";
+            drop(skipped.send(vec![what.to_owned()]));
+        }
         // A repair finds the readings behind a bad branch, which a copy would skip.
         if matches!(request, Request::Copy(SeriesStep::Begin, _))
             && worker.store().is_some_and(|store| store.is_open() && store.is_damaged())

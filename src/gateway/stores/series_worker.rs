@@ -166,7 +166,11 @@ impl SeriesWorker {
     pub fn readable_store(&self) -> Option<&SeriesStore> {
         match &self.state {
             SeriesState::Serving(store) => Some(store),
-            SeriesState::Standby(standby) => standby.opener.stand_in(),
+            SeriesState::Standby(standby) => standby.opener.stand_in().inspect(|store| {
+                if standby.readings.values().any(|waiting| !waiting.is_empty()) {
+                    store.mark_incomplete();
+                }
+            }),
         }
     }
 

@@ -54,6 +54,7 @@ pub(crate) struct Rows<'t> {
     table: Table<'t, &'static [u8], &'static [u8]>,
     /// Keys that were put or removed, if a copy under way needs them.
     touched: Option<Vec<Vec<u8>>>,
+    has_changed: bool,
 }
 
 /// A key and its value.
@@ -304,13 +305,18 @@ impl SeriesFile {
             let mut transaction = database.begin_write().map_err(redb_error)?;
             // The next open after a power cut must not walk through the whole file.
             transaction.set_quick_repair(true);
-            let changed = {
+            let (changed, has_changed) = {
                 let table = transaction.open_table(TABLE).map_err(redb_error)?;
-                let mut rows = Rows { table, touched: tracks_keys.then(Vec::new) };
+                let mut rows = Rows { table, touched: tracks_keys.then(Vec::new), has_changed: false };
                 let result = change(&mut rows)?;
-                (result, rows.touched.unwrap_or_default())
+                ((result, rows.touched.unwrap_or_default()), rows.has_changed)
             };
-            transaction.commit().map_err(redb_error)?;
+            // Most steps of an audit only read.
+            if has_changed {
+                transaction.commit().map_err(redb_error)?;
+            } else {
+                transaction.abort().map_err(redb_error)?;
+            }
             Ok(changed)
         })
     }
@@ -513,6 +519,7 @@ impl Rows<'_> {
             Some(value) => self.table.insert(key, value).map_err(redb_error)?,
             None => self.table.remove(key).map_err(redb_error)?,
         };
+        self.has_changed = true;
         if let Some(touched) = &mut self.touched {
             touched.push(key.to_vec());
         }

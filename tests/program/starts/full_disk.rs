@@ -131,8 +131,9 @@ fn a_damaged_series_file_that_cannot_be_written_is_read_and_later_repaired() {
 
     system.set("read-only");
     system.start(TRUSTED);
-    measure(&system.daemon, 2);
     assert_eq!(values(&system.daemon), [1]);
+    measure(&system.daemon, 2);
+    assert_eq!(run(&system.daemon, &["query", "readings"]).0, Some(1), "it lacks the reading that waits");
     system.clear("read-only");
     wait_for_collections(&system.daemon);
     assert_eq!(values(&system.daemon), [1, 2]);

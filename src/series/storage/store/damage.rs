@@ -76,6 +76,9 @@ pub trait Salvaging: Sized {
 
     fn gaps(&self) -> Vec<(SeriesId, Gap)>;
 
+    /// Makes every answer say that it is incomplete, for a store on a shadow that gets no new readings.
+    fn mark_incomplete(&self);
+
     /// The entries that complete a copy which has skipped bad pages. The restored file audits itself when it is opened.
     ///
     /// # Errors
@@ -165,6 +168,14 @@ impl Salvaging for SeriesStore {
 
     fn take_losses(&mut self) -> Vec<ReadingsLost> {
         std::mem::take(&mut self.integrity.losses)
+    }
+
+    fn mark_incomplete(&self) {
+        let gap = Gap::new((i64::MIN, i64::MAX), (0, 0));
+        if !self.file.nameless_gaps().contains(&gap) {
+            let ids = self.registry.iter().map(|(id, _)| id).chain([gaps::NAMELESS]);
+            self.file.change_recorded_gaps(|all| ids.for_each(|id| all.entry(id).or_default().push(gap)));
+        }
     }
 
     fn gaps(&self) -> Vec<(SeriesId, Gap)> {

@@ -79,7 +79,9 @@ impl SeriesStore {
     /// `None` when an audit has to come first.
     fn open_sound_file(&mut self) -> Result<Option<Watermarks>, StoreError> {
         let note = SalvageNote::load(&*self.disk, FILE)?;
-        self.check_file(note.is_pending)?;
+        let checked = self.check_file(note.is_pending);
+        self.integrity.has_passed_check = checked.is_ok();
+        checked?;
         let bytes_max = self.options.bytes_max.max(FILE_BYTES_MIN);
         let cap = Cap { bytes_max, extend_to_it: self.extend_to_cap };
         self.file.attach(&self.disk, cap, self.options.reserve_free, &self.disk_counters)?;

@@ -53,6 +53,8 @@ pub(super) struct Integrity {
     pub losses: Vec<ReadingsLost>,
     /// Damage that `on_corrupt` leaves to the operator has been reported.
     pub has_warned: bool,
+    /// The last attempt to open the file got as far as redb.
+    pub has_passed_check: bool,
 }
 
 #[derive(Debug, Default)]
@@ -160,10 +162,11 @@ impl SeriesStore {
     /// Has the next step begin a salvage for this error, unless too many have not helped.
     pub(super) fn plan_salvage(&mut self, error: StoreError) -> Result<(), StoreError> {
         let suspects = self.file.suspects();
+        let is_refused = self.integrity.has_passed_check && suspects.is_empty();
         let repair = self.repair_mut();
         // Damage that has outlived a salvage is scattered, or lies where only redb looks.
         repair.plan.is_thorough |= repair.rounds > 0 && !suspects.is_empty();
-        repair.plan.is_refused = repair.rounds > 0 && suspects.is_empty();
+        repair.plan.is_refused = repair.rounds > 0 && is_refused;
         repair.plan.suspects.extend(suspects);
         repair.needs_salvage = true;
         repair.ranges = None;
@@ -308,6 +311,7 @@ impl SeriesStore {
             }
         }
         self.repair_mut().needs_salvage = false;
+        self.integrity.has_passed_check = false;
         self.file.inspect(&*self.disk)
     }
 
