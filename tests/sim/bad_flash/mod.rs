@@ -100,6 +100,8 @@ fn readings_stay_readable_while_their_salvage_has_no_room() {
         trial.traffic();
         trial.pass_ms(90_000);
         trial.collect_readings(Trial::list_readings);
+        // Later readings wait for room in the row log. The answer has had to name them as a gap.
+        trial.oracle.lost.retain(|number| *number < trial.sent_before_flush);
         trial.oracle.check_size(trial.hit.loss_bytes_max);
         // The salvage may still bring these back. The audit finds those that stay lost.
         trial.oracle.lost.clear();

@@ -66,6 +66,8 @@ pub struct Trial {
     pub tickets: BTreeMap<Ticket, usize>,
     /// Where the reader of the declared stream resumes.
     pub stream_offset: i64,
+    /// How many messages had been sent at the last flush that the trial asked for.
+    pub sent_before_flush: usize,
     pub hit: Hit,
     /// How many batches this start had written when the damage came.
     batches_at_damage: u64,
@@ -134,6 +136,7 @@ impl Trial {
     fn of(world: World, oracle: Oracle, seed: u64) -> Self {
         Self {
             site: Site::of(world),
+            sent_before_flush: oracle.sent.len(),
             oracle,
             random: Random::new(seed),
             tickets: BTreeMap::new(),
@@ -170,6 +173,7 @@ impl Trial {
 
     fn flush(&mut self) {
         self.note(format_args!("a flush"));
+        self.sent_before_flush = self.oracle.sent.len();
         self.site.world.gateway.want_series_flush();
         self.pass_ms(1000);
     }
