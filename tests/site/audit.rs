@@ -1,6 +1,5 @@
 //! The checks that look at the gateway as its operator does: after each step, at a restart, and at the end.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -30,6 +29,7 @@ const BUDGET_REGAINED_BYTES: u64 = 16 << 10;
 const BUDGET_TOPIC: &str = "health/budget_overspent";
 /// The traffic beside exports comes in at most so many parts.
 const FLUSHES_MAX: u32 = 500;
+const PEEK_MESSAGES: usize = 100;
 
 impl Site {
     /// The checks after each step.
@@ -181,14 +181,10 @@ impl Site {
 
     /// An anonymous user peeks into the queue and a session, and lists topics and retained values.
     fn look_through_every_door(&mut self) {
-        let anybody = Identity { username: None, client_identifier: "" };
-        for name in ["work", "session0"] {
-            let Some(peek) = self.near.gateway.start_peek(name, None, 100) else { continue };
-            self.settle();
-            for message in self.near.gateway.end_peek(&peek, Some(anybody)).unwrap_or_default() {
-                self.note_shown(&message.address, "a peek");
-            }
-        }
+        self.check_peeks("work", self.settings.queue.is_some());
+        // A session may end while its client is away.
+        self.check_peeks("session0", self.settings.sessions > 0 && self.are_sessions_online);
+
         let secrets = Some("secret/#");
         let topics =
             self.complete(Listing::topics(secrets, Selection::default(), Inspector::default()).unwrap());
@@ -198,6 +194,43 @@ impl Site {
         retained.rows.iter().for_each(|row| self.note_shown(&row.topic, "the list of retained values"));
     }
 
+    /// The operator sees as many messages as `status` counts, and an anonymous user those that the rules allow.
+    fn check_peeks(&mut self, name: &str, must_exist: bool) {
+        let broker = self.near.gateway.broker();
+        let Some(queue) = broker.find_queue(name, None).and_then(|index| broker.status_of_queue(index))
+        else {
+            if must_exist {
+                self.findings.note(Check::Missing, format!("{name} does not exist"));
+            }
+            return;
+        };
+        let anybody = Identity { username: None, client_identifier: "" };
+        let (Some(mut topics), Some(shown)) = (self.peek(name, None), self.peek(name, Some(anybody))) else {
+            return self.findings.note(Check::Disagreement, format!("status has {name}, and a peek fails"));
+        };
+
+        let held = queue.ready + queue.in_flight;
+        if topics.len() != held.min(PEEK_MESSAGES) {
+            let text = format!("{name} has {held} messages, and a peek shows {}", topics.len());
+            self.findings.note(Check::Disagreement, text);
+        }
+
+        shown.iter().for_each(|topic| self.note_shown(topic, "a peek"));
+        topics.retain(|topic| !self.is_denied(topic));
+        if shown != topics {
+            let text = format!("a peek into {name} shows {shown:?}, and the rules allow {topics:?}");
+            self.findings.note(Check::Disagreement, text);
+        }
+    }
+
+    /// The topics of the first messages, or `None` if the peek fails.
+    fn peek(&mut self, name: &str, reader: Option<Identity<'_>>) -> Option<Vec<String>> {
+        let peek = self.near.gateway.start_peek(name, None, PEEK_MESSAGES)?;
+        self.settle();
+        let messages = self.near.gateway.end_peek(&peek, reader)?;
+        Some(messages.into_iter().map(|message| message.address).collect())
+    }
+
     fn complete<T>(&mut self, mut listing: Listing<T>) -> T {
         std::iter::repeat_with(|| listing.step(&mut self.near.gateway, self.near.now))
             .flatten()
@@ -205,9 +238,13 @@ impl Site {
             .unwrap()
     }
 
+    fn is_denied(&self, topic: &str) -> bool {
+        self.settings.denies_secrets && topic.starts_with("secret/")
+    }
+
     /// Somebody was shown a message of this topic.
     pub fn note_shown(&mut self, topic: &str, door: &str) {
-        if self.settings.denies_secrets && topic.starts_with("secret/") {
+        if self.is_denied(topic) {
             self.findings.note(Check::Rights, format!("{door} shows {topic}, which the rules deny"));
         }
     }
@@ -246,10 +283,7 @@ impl Site {
     /// An export must have every reading that was there when it began and still is when it ends, once.
     fn export(&mut self, query: &Query, traffic: Traffic, rounds_left: &mut u32) {
         let before = self.found(End::Near, query);
-        let rows = RefCell::default();
-        let mut source = Meanwhile { site: self, traffic, rounds_left };
-        run(query, &mut source, &mut Payloads(&rows)).unwrap_or_default();
-        let exported = rows.into_inner();
+        let exported = payloads(query, &mut Meanwhile { site: self, traffic, rounds_left });
         let distinct = BTreeSet::from_iter(&exported);
         let mut missed: Vec<_> = before.iter().filter(|payload| !distinct.contains(payload)).collect();
         if !missed.is_empty() {
@@ -274,14 +308,7 @@ impl Site {
 
     /// The payloads that a query finds.
     fn found(&mut self, end: End, query: &Query) -> Vec<String> {
-        let payloads = RefCell::default();
-        if let Some(world) = self.world(end) {
-            match run(query, &mut world.workers.series_store(), &mut Payloads(&payloads)) {
-                Ok(_) | Err(QueryError::NoCollection(_)) => {}
-                Err(error) => panic!("{} is not read: {error}", query.collection),
-            }
-        }
-        payloads.into_inner()
+        self.world(end).map(|world| payloads(query, &mut world.workers.series_store())).unwrap_or_default()
     }
 
     /// Enters in the books what the collections hold.
@@ -385,11 +412,20 @@ pub fn query(collection: &str) -> Query {
     Query { collection: collection.into(), ..Query::default() }
 }
 
-struct Payloads<'p>(&'p RefCell<Vec<String>>);
+/// Runs a query. A collection does not exist before its first reading; any other error fails the story.
+fn payloads(query: &Query, source: &mut impl Source) -> Vec<String> {
+    let mut found = Payloads(Vec::new());
+    match run(query, source, &mut found) {
+        Ok(_) | Err(QueryError::NoCollection(_)) => found.0,
+        Err(error) => panic!("{} is not read: {error}", query.collection),
+    }
+}
 
-impl Sink for Payloads<'_> {
+struct Payloads(Vec<String>);
+
+impl Sink for Payloads {
     fn item(&mut self, item: &Item<'_>) -> bool {
-        self.0.borrow_mut().push(String::from_utf8_lossy(item.payload).into_owned());
+        self.0.push(String::from_utf8_lossy(item.payload).into_owned());
         true
     }
 

@@ -170,11 +170,21 @@ pub struct Books {
     settings: Settings,
     pub sent: Vec<Sent>,
     accounts: BTreeMap<Place, Account>,
+    /// The access rules have denied secrets at some time.
+    pub has_denied_secrets: bool,
+    /// The messages that a batch of the near queue has skipped, each with that batch's last. They must be gone.
+    skipped: BTreeMap<usize, usize>,
 }
 
 impl Books {
     pub const fn new(settings: Settings) -> Self {
-        Self { settings, sent: Vec::new(), accounts: BTreeMap::new() }
+        Self {
+            has_denied_secrets: settings.denies_secrets,
+            settings,
+            sent: Vec::new(),
+            accounts: BTreeMap::new(),
+            skipped: BTreeMap::new(),
+        }
     }
 
     /// Enters a message at each place that the settings give it. Returns its number.
@@ -260,14 +270,25 @@ impl Books {
     }
 
     /// The near queue has delivered these messages in one batch.
-    pub fn check_order(&self, numbers: &[usize], findings: &mut Findings) {
+    pub fn check_order(&mut self, numbers: &[usize], findings: &mut Findings) {
         let highest = if self.settings.has_priorities { Settings::PRIORITY_MAX } else { 0 };
         let rank = |number: usize| (Reverse(self.sent[number].priority.min(highest)), number);
-        if let Some(&[first, second]) = numbers.windows(2).find(|pair| rank(pair[0]) > rank(pair[1])) {
+        let in_batch = numbers.windows(2).map(|pair| (pair[0], pair[1]));
+        let across_batches = numbers.iter().filter_map(|number| Some((*self.skipped.get(number)?, *number)));
+        let mut sequences = in_batch.chain(across_batches);
+        if let Some((first, second)) = sequences.find(|(first, second)| rank(*first) > rank(*second)) {
             let priorities = [first, second].map(|number| self.sent[number].priority);
             let text =
                 format!("message {first} comes before {second}, and their priorities are {priorities:?}");
             findings.note(Check::Order, text);
+        }
+
+        let Some(&last) = numbers.last() else { return };
+        for (&number, &copies) in &self.accounts[&Place::Queue(End::Near)].copies {
+            let is_due = copies == 0 && self.is_promised(number) && rank(number) < rank(last);
+            if is_due && !numbers.contains(&number) {
+                self.skipped.insert(number, last);
+            }
         }
     }
 
@@ -548,7 +569,13 @@ impl Books {
         }
     }
 
-    /// Checks that the receipts of each place count what is missing there. A secret may have been withheld.
+    /// Whether a message was acknowledged, and no access rule can have withheld it.
+    fn is_promised(&self, number: usize) -> bool {
+        let sent = &self.sent[number];
+        sent.is_acknowledged && !(sent.class == Class::Secret && self.has_denied_secrets)
+    }
+
+    /// Checks that the receipts of each place count what is missing there.
     pub fn balance(&self, findings: &mut Findings) {
         for place in self.accounts.keys().filter(|place| **place != Place::Spool) {
             self.balance_place(*place, findings);
@@ -557,10 +584,7 @@ impl Books {
 
     pub fn balance_place(&self, place: Place, findings: &mut Findings) {
         let account = &self.accounts[&place];
-        let is_owed = |number: usize| {
-            let sent = &self.sent[number];
-            sent.is_acknowledged && sent.class != Class::Secret && number >= account.removed_below
-        };
+        let is_owed = |number: usize| self.is_promised(number) && number >= account.removed_below;
         let missing: Vec<_> =
             account.copies.iter().filter(|(number, copies)| **copies == 0 && is_owed(**number)).collect();
         let mut counted: u64 =

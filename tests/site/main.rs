@@ -56,7 +56,7 @@ use gatewayd_test_support::seeds::{Seeds, is_long_run, is_replay, number};
 use pairs::{Coverage, Pairs};
 use story::Story;
 
-/// A run of so many stories fails if two features that can meet have not.
+/// A run of so many stories fails if a pair of features that the site can produce has not met.
 const COVERING_STORIES: u64 = 300;
 
 /// A line of `seeds.txt`.

@@ -14,6 +14,7 @@ use Feature::{
     Backlog, CleanRestart, Collection, Consumer, Expiry, LineProtocol, Overflow, PowerCut, Priority,
     Publisher, Reload, Requeue, Restore, Rule, Uplink, WrongClock,
 };
+use Obstacle::{Impossible, NotProduced};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Feature {
@@ -61,23 +62,32 @@ fn pairs_of(features: &BTreeSet<Feature>) -> impl Iterator<Item = Pair> {
     features.iter().flat_map(|first| features.range(first..).skip(1).map(|second| (*first, *second)))
 }
 
-/// Why a pair cannot meet.
-const fn obstacle(pair: Pair) -> Option<&'static str> {
+/// Why no story brings a pair together.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Obstacle {
+    /// The two exclude each other.
+    Impossible(&'static str),
+    /// A limit of the test site, which leaves the pair untested here.
+    NotProduced(&'static str),
+}
+
+const fn obstacle(pair: Pair) -> Option<Obstacle> {
     Some(match pair {
-        (Publisher(_), Publisher(_) | LineProtocol) => "a message has one source",
-        (Consumer(_) | Collection, Consumer(_) | Collection | Rule) => "a copy has one destination",
+        (Publisher(_), Publisher(_) | LineProtocol) => Impossible("a message has one source"),
+        (Consumer(_), Consumer(_) | Collection) => Impossible("a copy has one destination"),
+        (Consumer(_) | Collection, Rule) => NotProduced("the rule's copies go only to their own collection"),
         (LineProtocol, Consumer(_) | Uplink | Priority | Requeue | Backlog | Overflow) => {
-            "the site's queues, subscribers and uplink do not take influx/#"
+            NotProduced("its queues, subscribers and uplink do not take influx/#")
         }
         (Consumer(Via::Mqtt | Via::Redis) | Rule, Uplink) => {
-            "the far gateway has only a queue and a collection"
+            NotProduced("the far gateway has only a queue and a collection")
         }
-        (Consumer(Via::Redis), _) => "nothing waits for a Redis subscriber",
+        (Consumer(Via::Redis), _) => NotProduced("its Redis subscriber takes each message at once"),
         (Consumer(Via::Mqtt) | Collection | Rule, Priority | Requeue | Backlog) => {
-            "only the workers of a queue observe it"
+            NotProduced("it observes these only at the workers of a queue")
         }
-        (Rule, Expiry | Overflow) => "the rule's copies are kept without a limit",
-        (Uplink, Priority) => "the far queue has no priorities",
+        (Rule, Expiry | Overflow) => NotProduced("the rule's copies are kept without a limit"),
+        (Uplink, Priority) => NotProduced("the far queue has no priorities"),
         _ => return None,
     })
 }
@@ -154,6 +164,7 @@ impl Coverage {
         }
     }
 
+    /// The pairs that the site can produce, and no story has.
     pub fn never_met(&self) -> Vec<Pair> {
         all_pairs()
             .into_iter()
@@ -170,9 +181,14 @@ impl fmt::Display for Coverage {
                 excused.entry(reason).or_default().push(pair);
             }
         }
-        for (reason, pairs) in excused {
-            writeln!(f, "{} pairs cannot meet, since {reason}: {pairs:?}", pairs.len())?;
+        for (obstacle, pairs) in excused {
+            let (verdict, reason) = match obstacle {
+                Impossible(reason) => ("cannot meet", reason),
+                NotProduced(reason) => ("never met because the site does not produce them", reason),
+            };
+            writeln!(f, "{} pairs {verdict} ({reason}): {pairs:?}", pairs.len())?;
         }
+        writeln!(f, "Streams are in no pair: the site counts their messages, and no client consumes them.")?;
 
         let mut rarest = Vec::from_iter(&self.0);
         rarest.sort_by_key(|(_, stories)| **stories);
@@ -180,7 +196,7 @@ impl fmt::Display for Coverage {
         rarest.iter().take(10).try_for_each(|(pair, stories)| writeln!(f, "    {pair:?}: {stories}"))?;
 
         let never_met = self.never_met();
-        writeln!(f, "{} pairs never met.", never_met.len())?;
+        writeln!(f, "{} pairs never met although the site can produce them.", never_met.len())?;
         never_met.iter().try_for_each(|pair| writeln!(f, "    {pair:?}"))
     }
 }

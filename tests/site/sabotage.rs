@@ -74,12 +74,23 @@ fn a_lost_point_is_noticed() {
 }
 
 #[test]
-fn an_ignored_priority_is_noticed() {
+fn a_lost_secret_is_noticed() {
     let mut site = site(WITH_QUEUE);
-    site.publish(Traffic { via: Via::Amqp10, ..Traffic::readings(2) });
-    site.books.sent[1].priority = 1;
-    site.work(End::Near, Via::Amqp091);
-    assert_eq!(Vec::from_iter(site.findings.0.iter().map(|one| one.check)), [Check::Order]);
+    site.publish(Traffic { class: Class::Secret, ..Traffic::readings(1) });
+    site.near.gateway.purge(site.near.now, "work", None);
+    site.work(End::Near, Via::Http);
+    assert_lacks(&site, Place::Queue(End::Near), 1);
+}
+
+#[test]
+fn an_ignored_priority_is_noticed() {
+    for batch_messages in [1, 2] {
+        let mut site = site(WITH_QUEUE);
+        site.publish(Traffic { via: Via::Amqp10, ..Traffic::readings(2) });
+        site.books.sent[1].priority = 1;
+        while site.work_on_batch(End::Near, Via::Amqp091, batch_messages, Settlement::Acknowledge) {}
+        assert_eq!(Vec::from_iter(site.findings.0.iter().map(|one| one.check)), [Check::Order]);
+    }
 }
 
 #[cfg(debug_assertions)]

@@ -174,6 +174,7 @@ impl Site {
             Step::Reload { tuning_seed, denies_secrets } => {
                 self.settings.tuning_seed = self.settings.tuning_seed.map(|_| tuning_seed);
                 self.settings.denies_secrets = denies_secrets;
+                self.books.has_denied_secrets |= denies_secrets;
                 self.near.setup.acl = acl(&self.settings);
                 self.reload();
             }

@@ -8,6 +8,7 @@ use gatewayd_store::{BatchBuilder, OpenError, Store, StoreError};
 use gatewayd_test_support::disk::{Fault, Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::model::{Model, replay, small};
+use gatewayd_test_support::seeds::Seeds;
 
 /// Opens; a fault met on the way is met once.
 fn open(disk: &SimDisk) -> Store {
@@ -36,9 +37,9 @@ fn reopen(store: &mut Store) -> u64 {
     panic!("the store does not reopen")
 }
 
-/// A fixed piece of work, with errors handled as the gateway does. Returns how many errors it saw.
-fn work(disk: &SimDisk) -> u64 {
-    let mut random = Random::new(7);
+/// The work that a seed draws, with errors handled as the gateway does. Returns how many errors it saw.
+fn work(disk: &SimDisk, seed: u64) -> u64 {
+    let mut random = Random::new(seed);
     let mut model = Model::default();
     let mut store = open(disk);
     let mut errors = 0;
@@ -103,101 +104,111 @@ fn work(disk: &SimDisk) -> u64 {
 
 #[test]
 fn one_failing_operation_loses_nothing() {
-    let calm = SimDisk::new(5);
-    assert_eq!(work(&calm), 0);
-    let operations = calm.operations();
-    let (mut planted, mut met) = (0, 0);
-    for (fault, offset) in [(Fault::Io, 0), (Fault::Full, 1)] {
-        for operation in (offset..operations).step_by(effort(6, 2)) {
-            let disk = SimDisk::new(operation);
-            disk.fail_at(operation, fault);
-            work(&disk);
-            planted += 1;
-            met += disk.faults_met();
+    Seeds::one(7).run(|seed| {
+        let calm = SimDisk::new(5);
+        assert_eq!(work(&calm, seed), 0);
+        let operations = calm.operations();
+        let (mut planted, mut met) = (0, 0);
+        for (fault, offset) in [(Fault::Io, 0), (Fault::Full, 1)] {
+            for operation in (offset..operations).step_by(effort(6, 2)) {
+                let disk = SimDisk::new(operation);
+                disk.fail_at(operation, fault);
+                work(&disk, seed);
+                planted += 1;
+                met += disk.faults_met();
+            }
         }
-    }
-    println!("{operations} operations, {met} faults met");
-    assert_eq!(met, planted);
-    assert!(planted >= operations / effort(3, 1));
+        println!("{operations} operations, {met} faults met");
+        assert_eq!(met, planted);
+        assert!(planted >= operations / effort(3, 1));
+    });
 }
 
 /// A commit that failed may stand whole in the page cache, where the reopening finds it. If the sync that
 /// follows fails too, nothing may be built on those pages.
 #[test]
 fn a_second_failure_during_the_reopening_loses_nothing() {
-    for (first, second) in (0..110).flat_map(|first| (0..4).map(move |second| (first, second))) {
-        let disk = SimDisk::new(first * 4 + second);
-        let (mut random, mut model, mut store) = (Random::new(7), Model::default(), open(&disk));
-        disk.fail_at(disk.operations() + first, Fault::Io);
-        let unsure = loop {
-            let (batch, after) = model.batch(&mut random, 60);
-            if store.append(batch).is_err() {
-                break after;
-            }
-            model = after;
-        };
-        disk.fail_at(disk.operations() + second, Fault::Io);
-        let last = reopen(&mut store);
-        assert!(replay(&mut store) == if last == unsure.last { unsure.rows } else { model.rows });
-    }
+    Seeds::one(7).run(|seed| {
+        for (first, second) in (0..110).flat_map(|first| (0..4).map(move |second| (first, second))) {
+            let disk = SimDisk::new(first * 4 + second);
+            let (mut random, mut model, mut store) = (Random::new(seed), Model::default(), open(&disk));
+            disk.fail_at(disk.operations() + first, Fault::Io);
+            let unsure = loop {
+                let (batch, after) = model.batch(&mut random, 60);
+                if store.append(batch).is_err() {
+                    break after;
+                }
+                model = after;
+            };
+            disk.fail_at(disk.operations() + second, Fault::Io);
+            let last = reopen(&mut store);
+            assert!(replay(&mut store) == if last == unsure.last { unsure.rows } else { model.rows });
+        }
+    });
 }
 
 #[test]
 fn one_failing_read_loses_nothing() {
-    let calm = SimDisk::new(5);
-    work(&calm);
-    let reads = calm.reads();
-    let mut met = 0;
-    for read in 0..reads {
-        let disk = SimDisk::new(read);
-        disk.fail_read_at(read, Fault::Io);
-        work(&disk);
-        met += disk.faults_met();
-    }
-    println!("{reads} reads, {met} faults met");
-    assert!(met > 20);
+    Seeds::one(7).run(|seed| {
+        let calm = SimDisk::new(5);
+        work(&calm, seed);
+        let reads = calm.reads();
+        let mut met = 0;
+        for read in 0..reads {
+            let disk = SimDisk::new(read);
+            disk.fail_read_at(read, Fault::Io);
+            work(&disk, seed);
+            met += disk.faults_met();
+        }
+        println!("{reads} reads, {met} faults met");
+        assert!(met > 20);
+    });
 }
 
 /// The first reads of a start are those of the journal's two headers and of all its records.
 #[test]
 fn two_failing_reads_of_the_journal_lose_nothing() {
-    let disk = SimDisk::new(5);
-    let (mut random, mut model, mut store) = (Random::new(7), Model::default(), open(&disk));
-    for _ in 0..3 {
-        let (batch, after) = model.batch(&mut random, 60);
-        store.append(batch).unwrap();
-        model = after;
-    }
-    for (first, distance) in (0..4).flat_map(|first| (1..10).map(move |distance| (first, distance))) {
-        let disk = disk.copy(first);
-        disk.fail_read_at(disk.reads() + first, Fault::Io);
-        disk.fail_read_at(disk.reads() + first + distance, Fault::Io);
-        assert!(replay(&mut open(&disk)) == model.rows, "read {first}, and {distance} later");
-        assert_eq!(disk.faults_met(), 2);
-    }
+    Seeds::one(7).run(|seed| {
+        let disk = SimDisk::new(5);
+        let (mut random, mut model, mut store) = (Random::new(seed), Model::default(), open(&disk));
+        for _ in 0..3 {
+            let (batch, after) = model.batch(&mut random, 60);
+            store.append(batch).unwrap();
+            model = after;
+        }
+        for (first, distance) in (0..4).flat_map(|first| (1..10).map(move |distance| (first, distance))) {
+            let disk = disk.copy(first);
+            disk.fail_read_at(disk.reads() + first, Fault::Io);
+            disk.fail_read_at(disk.reads() + first + distance, Fault::Io);
+            assert!(replay(&mut open(&disk)) == model.rows, "read {first}, and {distance} later");
+            assert_eq!(disk.faults_met(), 2);
+        }
+    });
 }
 
 #[test]
 fn a_full_disk_refuses_cleanly_and_goes_on_once_there_is_room() {
-    let disk = SimDisk::new(9);
-    disk.set_capacity(700 << 10);
-    let (mut store, recovery) = Store::open(disk.disk(), small()).unwrap();
-    assert!(recovery.notes.iter().any(|note| note.contains("room")), "{recovery:?}");
-    assert!(store.usage().file_bytes <= 700 << 10);
-    let mut random = Random::new(3);
-    let mut model = Model::default();
-    for _ in 0..200 {
-        let (batch, after) = model.batch(&mut random, 60);
-        store.append(batch).unwrap();
-        model = after;
-    }
-    assert!(disk.used_bytes() <= 700 << 10);
-    store.close(None).unwrap();
-    disk.set_capacity(u64::MAX);
-    let (mut store, recovery) = Store::open(disk.disk(), small()).unwrap();
-    assert!(recovery.notes.is_empty(), "{recovery:?}");
-    assert!(store.usage().file_bytes > 1_000_000);
-    assert!(replay(&mut store) == model.rows);
+    Seeds::one(3).run(|seed| {
+        let disk = SimDisk::new(9);
+        disk.set_capacity(700 << 10);
+        let (mut store, recovery) = Store::open(disk.disk(), small()).unwrap();
+        assert!(recovery.notes.iter().any(|note| note.contains("room")), "{recovery:?}");
+        assert!(store.usage().file_bytes <= 700 << 10);
+        let mut random = Random::new(seed);
+        let mut model = Model::default();
+        for _ in 0..200 {
+            let (batch, after) = model.batch(&mut random, 60);
+            store.append(batch).unwrap();
+            model = after;
+        }
+        assert!(disk.used_bytes() <= 700 << 10);
+        store.close(None).unwrap();
+        disk.set_capacity(u64::MAX);
+        let (mut store, recovery) = Store::open(disk.disk(), small()).unwrap();
+        assert!(recovery.notes.is_empty(), "{recovery:?}");
+        assert!(store.usage().file_bytes > 1_000_000);
+        assert!(replay(&mut store) == model.rows);
+    });
 }
 
 /// A start takes a damaged last record for a write that the power cut off. A process that runs knows better:

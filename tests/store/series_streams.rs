@@ -6,6 +6,7 @@ use gatewayd_series::copy::{self, Restoring, SeriesEntry};
 use gatewayd_series::{FlushTo, Query, Reading, SeriesStore, StreamStart, Twins};
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{NOW, ask, everything, flush, open, options, reading, stream};
 
@@ -82,33 +83,41 @@ fn a_reader_keeps_its_shortcut_through_a_burst_and_a_flush_and_loses_it_when_it_
 
 #[test]
 fn a_reader_at_the_end_gets_what_a_page_from_the_tails_has() {
-    let mut random = Random::new(3);
-    let mut store = open(&SimDisk::new(3), None);
-    // A filter keeps a page from taking the shortcut.
-    let filtered = Query { topic: Some("#".into()), ..everything() };
-    let mut next = 0;
-    for sequence in 0..600_u64 {
-        let time = NOW + sequence.cast_signed();
-        let new = Reading { sequence, ..reading(time, random.below(5), format!("{{\"n\":{sequence}}}")) };
-        match random.below(40) {
-            0 => store
-                .flush(None, &[FlushTo { collection: new.collection, through: sequence, row_key: RowKey(1) }])
-                .unwrap(),
-            1 => store.forget(&new.collection, sequence.saturating_sub(random.below(3))),
-            2 => assert!(store.delete(&new.collection, &|_| true, time - 2..time).is_ok()),
-            3..8 => store.push_message(vec![Reading { measured_at: Some(NOW), ..new }], &[], Twins::Merged),
-            _ => store.push(new),
+    Seeds::one(3).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut store = open(&SimDisk::new(3), None);
+        // A filter keeps a page from taking the shortcut.
+        let filtered = Query { topic: Some("#".into()), ..everything() };
+        let mut next = 0;
+        for sequence in 0..600_u64 {
+            let time = NOW + sequence.cast_signed();
+            let new = Reading { sequence, ..reading(time, random.below(5), format!("{{\"n\":{sequence}}}")) };
+            match random.below(40) {
+                0 => store
+                    .flush(
+                        None,
+                        &[FlushTo { collection: new.collection, through: sequence, row_key: RowKey(1) }],
+                    )
+                    .unwrap(),
+                1 => store.forget(&new.collection, sequence.saturating_sub(random.below(3))),
+                2 => assert!(store.delete(&new.collection, &|_| true, time - 2..time).is_ok()),
+                3..8 => {
+                    store.push_message(vec![Reading { measured_at: Some(NOW), ..new }], &[], Twins::Merged)
+                }
+                _ => store.push(new),
+            }
+            if random.below(3) == 0 {
+                let limit = Some(1 + random.below(6));
+                let expected = store
+                    .read_stream(&Query { limit, ..filtered.clone() }, StreamStart::Offset(next))
+                    .unwrap();
+                let page =
+                    store.read_stream(&Query { limit, ..everything() }, StreamStart::Offset(next)).unwrap();
+                assert_eq!(page, expected, "after message {sequence}");
+                next = page.next;
+            }
         }
-        if random.below(3) == 0 {
-            let limit = Some(1 + random.below(6));
-            let expected =
-                store.read_stream(&Query { limit, ..filtered.clone() }, StreamStart::Offset(next)).unwrap();
-            let page =
-                store.read_stream(&Query { limit, ..everything() }, StreamStart::Offset(next)).unwrap();
-            assert_eq!(page, expected, "after message {sequence}");
-            next = page.next;
-        }
-    }
+    });
 }
 
 /// Takes an integer (LEB128) from the front.

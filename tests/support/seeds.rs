@@ -24,6 +24,9 @@ const REPEATED_VARIABLES: [&str; 4] = ["TEST_EFFORT", "GATEWAYD_PROGRAM", "CRASH
 /// Failures that are listed again at the end of a test.
 const SUMMARY_FAILURES_MAX: usize = 10;
 
+/// The search for a wanted seed gives up after so many in a row.
+const SKIPPED_SEEDS_MAX: usize = 20_000;
+
 /// The seeds of one test.
 #[derive(Debug)]
 #[must_use]
@@ -106,13 +109,20 @@ fn choose(
     first: Option<u64>,
     count: Option<u64>,
     defaults: Range<u64>,
-    is_wanted: impl FnMut(&u64) -> bool,
+    mut is_wanted: impl FnMut(&u64) -> bool,
 ) -> Vec<u64> {
+    assert!(count != Some(0), "SEEDS is 0, so nothing would run: write 1 or more, or leave it unset");
     if let (Some(seed), None) = (first, count) {
         return vec![seed];
     }
     let count = count.unwrap_or(defaults.end - defaults.start);
-    (first.unwrap_or(defaults.start)..).filter(is_wanted).take(count as usize).collect()
+    let mut candidates = first.unwrap_or(defaults.start)..;
+    let next = |_| {
+        candidates.by_ref().take(SKIPPED_SEEDS_MAX).find(&mut is_wanted).unwrap_or_else(|| {
+            panic!("none of {SKIPPED_SEEDS_MAX} seeds in a row matches: check filters such as SITE_STEP")
+        })
+    };
+    (0..count).map(next).collect()
 }
 
 #[expect(clippy::print_stderr, reason = "a long run may be stopped before its summary")]
@@ -162,6 +172,18 @@ mod tests {
         assert_eq!(even(Some(7), None), [7]);
         assert_eq!(even(None, Some(2)), [10, 12]);
         assert_eq!(even(Some(7), Some(2)), [8, 10]);
+    }
+
+    #[test]
+    #[should_panic(expected = "SEEDS is 0")]
+    fn a_run_of_no_seeds_is_refused() {
+        choose(None, Some(0), 0..1, |_| true);
+    }
+
+    #[test]
+    #[should_panic(expected = "seeds in a row matches")]
+    fn a_filter_that_matches_nothing_is_refused() {
+        choose(None, None, 0..1, |_| false);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use gatewayd::ingest::Collector;
 use gatewayd::ingest::route::{Decimal, Path, PayloadFormat, Route};
 use gatewayd::random::Random;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 use super::formats::{decoded, message, route};
 
@@ -40,54 +41,57 @@ fn every_way_to_save_a_table_gives_the_readings_of_the_clean_file() {
         ["Bad, oben", "-3", "7.25", "false"],
     ];
     let expected = r#"{"Ort":"Küche; Nord","Temp °C":21.5,"kWh":1234.5,"ok":true} {"Ort":"Bad, oben","Temp °C":-3,"kWh":7.25,"ok":false}"#;
-    let mut random = Random::new(34);
-    for _ in 0..effort(600, 6000) {
-        let mut pick = |count: usize| usize::try_from(random.below(count as u64)).unwrap();
-        let separator = [",", ";", "\t", "|"][pick(4)];
-        let end = ["\n", "\r\n", "\r", "\r\r\n", "\n\n"][pick(5)];
-        let (has_comma, has_groups, quotes_all, is_padded) =
-            (pick(2) == 0, pick(2) == 0, pick(3) == 0, pick(4) == 0);
-        let cell = |cell: &str| {
-            let mut cell = if has_groups {
-                cell.replace("1234", "1_234").replace("true", "TRUE")
-            } else {
-                cell.to_owned()
+    Seeds::one(34).run(|seed| {
+        let mut random = Random::new(seed);
+        for _ in 0..effort(600, 6000) {
+            let mut pick = |count: usize| usize::try_from(random.below(count as u64)).unwrap();
+            let separator = [",", ";", "\t", "|"][pick(4)];
+            let end = ["\n", "\r\n", "\r", "\r\r\n", "\n\n"][pick(5)];
+            let (has_comma, has_groups, quotes_all, is_padded) =
+                (pick(2) == 0, pick(2) == 0, pick(3) == 0, pick(4) == 0);
+            let cell = |cell: &str| {
+                let mut cell = if has_groups {
+                    cell.replace("1234", "1_234").replace("true", "TRUE")
+                } else {
+                    cell.to_owned()
+                };
+                cell =
+                    if has_comma { cell.replace('.', ",").replace('_', ".") } else { cell.replace('_', ",") };
+                if quotes_all || cell.contains(separator) { format!("\"{cell}\"") } else { cell }
             };
-            cell = if has_comma { cell.replace('.', ",").replace('_', ".") } else { cell.replace('_', ",") };
-            if quotes_all || cell.contains(separator) { format!("\"{cell}\"") } else { cell }
-        };
-        let line = |cells: &[&str; 4]| {
-            cells.map(cell).join(separator) + if is_padded { separator } else { "" } + end
-        };
-        let above = [
-            "",
-            "# firmware 2.1, build \"7\n",
-            "Logger 7\n",
-            "Logger 7, Halle 2___\n___\n",
-            "Serial_4711\nSite_Nord\n\n",
-        ];
-        let above = above[pick(above.len())].replace('_', separator).replace('\n', end);
-        let declared = if pick(4) == 0 { format!("sep={separator}{end}") } else { String::new() };
-        let again = if pick(4) == 0 { line(&table[0]) } else { String::new() };
-        let mut text =
-            [declared, above.clone(), line(&table[0]), line(&table[1]), again, line(&table[2])].concat();
-        match pick(4) {
-            0 => text.truncate(text.len() - end.len()),
-            1 => text.push(['\0', '\u{1a}'][pick(2)]),
-            _ => {}
+            let line = |cells: &[&str; 4]| {
+                cells.map(cell).join(separator) + if is_padded { separator } else { "" } + end
+            };
+            let above = [
+                "",
+                "# firmware 2.1, build \"7\n",
+                "Logger 7\n",
+                "Logger 7, Halle 2___\n___\n",
+                "Serial_4711\nSite_Nord\n\n",
+            ];
+            let above = above[pick(above.len())].replace('_', separator).replace('\n', end);
+            let declared = if pick(4) == 0 { format!("sep={separator}{end}") } else { String::new() };
+            let again = if pick(4) == 0 { line(&table[0]) } else { String::new() };
+            let mut text =
+                [declared, above.clone(), line(&table[0]), line(&table[1]), again, line(&table[2])].concat();
+            match pick(4) {
+                0 => text.truncate(text.len() - end.len()),
+                1 => text.push(['\0', '\u{1a}'][pick(2)]),
+                _ => {}
+            }
+            let marked = format!("\u{feff}{text}");
+            let bytes: Vec<u8> = match pick(6) {
+                0 => marked.into(),
+                1 => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                2 => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+                3 => text.chars().map(|sign| u8::try_from(sign).unwrap()).collect(),
+                _ => text.clone().into(),
+            };
+            let found = read(&csv(), bytes);
+            assert_eq!(found.replace(" !skipped_line", ""), expected, "{text:?}");
+            assert_eq!(found.contains("!skipped_line"), above.starts_with(['L', 'S']), "{text:?}");
         }
-        let marked = format!("\u{feff}{text}");
-        let bytes: Vec<u8> = match pick(6) {
-            0 => marked.into(),
-            1 => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-            2 => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-            3 => text.chars().map(|sign| u8::try_from(sign).unwrap()).collect(),
-            _ => text.clone().into(),
-        };
-        let found = read(&csv(), bytes);
-        assert_eq!(found.replace(" !skipped_line", ""), expected, "{text:?}");
-        assert_eq!(found.contains("!skipped_line"), above.starts_with(['L', 'S']), "{text:?}");
-    }
+    });
 }
 
 #[test]

@@ -5,6 +5,7 @@ use gatewayd::ingest::route::{Filter, Path, PayloadFormat, Route};
 use gatewayd::ingest::{Collector, Decoded, Taken};
 use gatewayd::random::Random;
 use gatewayd::series::EstimatedBy;
+use gatewayd_test_support::seeds::Seeds;
 use serde_json::json;
 
 use crate::daemon::Daemon;
@@ -102,20 +103,22 @@ fn each_format_becomes_json_and_survives_any_bytes() {
         ),
         (route(PayloadFormat::SparkplugB), BIRTH, r#"0 {"_metrics":"[[\"temp\",7,2]]","temp":5}"#),
     ];
-    let mut random = Random::new(1);
-    for (route, payload, expected) in cases {
-        assert_eq!(decoded(&route, &message(payload)), expected);
-        for _ in 0..1000 {
-            let change =
-                |byte: &u8| if random.below(15) == 0 { random.next().to_le_bytes()[0] } else { *byte };
-            let changed = message(&payload.iter().map(change).collect::<Vec<_>>());
-            let decoded = Collector::new(vec![route.clone()]).decode(&changed, None);
-            assert!(
-                decoded.fault.is_some()
-                    || decoded.readings.iter().all(|of| gatewayd::ingest::fault(&of.payload).is_none())
-            );
+    Seeds::one(1).run(|seed| {
+        let mut random = Random::new(seed);
+        for (route, payload, expected) in cases.clone() {
+            assert_eq!(decoded(&route, &message(payload)), expected);
+            for _ in 0..1000 {
+                let change =
+                    |byte: &u8| if random.below(15) == 0 { random.next().to_le_bytes()[0] } else { *byte };
+                let changed = message(&payload.iter().map(change).collect::<Vec<_>>());
+                let decoded = Collector::new(vec![route.clone()]).decode(&changed, None);
+                assert!(
+                    decoded.fault.is_some()
+                        || decoded.readings.iter().all(|of| gatewayd::ingest::fault(&of.payload).is_none())
+                );
+            }
         }
-    }
+    });
 }
 
 /// Each case has four lines: the encoder, the topic, what it wrote in Base64, and the values that it was

@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use gatewayd::ingest::route::{PayloadFormat, Route};
 use gatewayd::ingest::{Collector, Taken};
 use gatewayd::random::Random;
+use gatewayd_test_support::seeds::Seeds;
 
 use super::formats::{message, route, shown};
 use crate::daemon::Daemon;
@@ -70,42 +71,44 @@ fn an_integer_without_a_type_is_not_guessed_and_bad_quality_is_marked() {
 
 #[test]
 fn templates_arrays_and_data_sets_have_fields() {
-    let motor =
-        |data_type| metric("motor", 19, &[bytes(18, metric("rpm", data_type, &[integer(10, MINUS_SEVEN)]))]);
-    let definition =
-        metric("Motor", 19, &[bytes(18, [metric("rpm", INT32, &[integer(10, 0)]), integer(5, 1)].concat())]);
-    let mut collector = collector();
-    assert_eq!(
-        decode(&mut collector, "NBIRTH", &[definition, motor(INT32)]),
-        r#"- {"_metrics":"[[\"motor.rpm\",null,3],[\"motor\",null,19]]","motor":{"rpm":-7}}"#
-    );
-    let row = |number, text| bytes(4, [bytes(1, integer(1, number)), bytes(1, bytes(6, text))].concat());
-    let data_set =
-        [bytes(2, "n"), bytes(2, "s"), integer(3, INT32), integer(3, 12), row(MINUS_SEVEN, "a"), row(2, "b")];
-    let metrics = [
-        motor(0),
-        metric("i16", 23, &[bytes(16, b"\xff\xff\x02\x01")]),
-        metric("f", 30, &[bytes(16, 1.5f32.to_le_bytes())]),
-        metric("b", 32, &[bytes(16, b"\x03\0\0\0\xa0")]),
-        metric("s", 33, &[bytes(16, b"a\0b\0")]),
-        metric("set", 16, &[bytes(17, data_set.concat())]),
-    ];
-    assert_eq!(
-        decode(&mut collector, "NDATA", &metrics),
-        r#"- {"motor":{"rpm":-7},"i16":[-1,258],"f":[1.5],"b":[true,false,true],"s":["a","b"],"set":{"n":[-7,2],"s":["a","b"]}}"#
-    );
-    let mut random = Random::new(19);
-    for _ in 0..2000 {
-        let change = |byte: u8| if random.below(40) == 0 { random.next().to_le_bytes()[0] } else { byte };
-        let changed = message(&metrics.concat().into_iter().map(change).collect::<Vec<_>>());
-        let decoded = collector.decode(&changed, None);
-        assert!(
-            decoded.fault.is_some()
-                || decoded.readings.iter().all(|of| gatewayd::ingest::fault(&of.payload).is_none())
+    Seeds::one(19).run(|seed| {
+        let motor =
+            |data_type| metric("motor", 19, &[bytes(18, metric("rpm", data_type, &[integer(10, MINUS_SEVEN)]))]);
+        let definition =
+            metric("Motor", 19, &[bytes(18, [metric("rpm", INT32, &[integer(10, 0)]), integer(5, 1)].concat())]);
+        let mut collector = collector();
+        assert_eq!(
+            decode(&mut collector, "NBIRTH", &[definition, motor(INT32)]),
+            r#"- {"_metrics":"[[\"motor.rpm\",null,3],[\"motor\",null,19]]","motor":{"rpm":-7}}"#
         );
-    }
-    let deep = (0..100).fold(metric("a", INT32, &[]), |member, _| metric("a", 19, &[bytes(18, member)]));
-    assert!(decode(&mut collector, "NDATA", &[deep]).ends_with("| not_sparkplug"));
+        let row = |number, text| bytes(4, [bytes(1, integer(1, number)), bytes(1, bytes(6, text))].concat());
+        let data_set =
+            [bytes(2, "n"), bytes(2, "s"), integer(3, INT32), integer(3, 12), row(MINUS_SEVEN, "a"), row(2, "b")];
+        let metrics = [
+            motor(0),
+            metric("i16", 23, &[bytes(16, b"\xff\xff\x02\x01")]),
+            metric("f", 30, &[bytes(16, 1.5f32.to_le_bytes())]),
+            metric("b", 32, &[bytes(16, b"\x03\0\0\0\xa0")]),
+            metric("s", 33, &[bytes(16, b"a\0b\0")]),
+            metric("set", 16, &[bytes(17, data_set.concat())]),
+        ];
+        assert_eq!(
+            decode(&mut collector, "NDATA", &metrics),
+            r#"- {"motor":{"rpm":-7},"i16":[-1,258],"f":[1.5],"b":[true,false,true],"s":["a","b"],"set":{"n":[-7,2],"s":["a","b"]}}"#
+        );
+        let mut random = Random::new(seed);
+        for _ in 0..2000 {
+            let change = |byte: u8| if random.below(40) == 0 { random.next().to_le_bytes()[0] } else { byte };
+            let changed = message(&metrics.concat().into_iter().map(change).collect::<Vec<_>>());
+            let decoded = collector.decode(&changed, None);
+            assert!(
+                decoded.fault.is_some()
+                    || decoded.readings.iter().all(|of| gatewayd::ingest::fault(&of.payload).is_none())
+            );
+        }
+        let deep = (0..100).fold(metric("a", INT32, &[]), |member, _| metric("a", 19, &[bytes(18, member)]));
+        assert!(decode(&mut collector, "NDATA", &[deep]).ends_with("| not_sparkplug"));
+    });
 }
 
 #[test]

@@ -5,6 +5,7 @@ use gatewayd::ingest::{Collector, Taken};
 use gatewayd::random::Random;
 use gatewayd::time::zone;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 use jiff::Timestamp;
 
 use super::formats::{decoded, message, route};
@@ -112,38 +113,43 @@ fn filed(route: &Route, times: &[i64], arrival_ms: i64) -> Vec<i64> {
 
 #[test]
 fn a_local_time_that_is_sent_at_once_is_filed_at_its_moment() {
-    let mut random = Random::new(25);
-    for (route, change_ms) in changes() {
-        for _ in 0..effort(100, 2000) {
-            let time = change_ms + (random.below(240).cast_signed() - 120) * MINUTE_MS;
-            // The sensor's clock is up to 14 minutes ahead or behind.
-            let arrival_ms = time + (random.below(29).cast_signed() - 14) * MINUTE_MS;
-            assert_eq!(filed(&route, &[time], arrival_ms), [time], "{change_ms} {arrival_ms}");
+    Seeds::one(25).run(|seed| {
+        let mut random = Random::new(seed);
+        for (route, change_ms) in changes() {
+            for _ in 0..effort(100, 2000) {
+                let time = change_ms + (random.below(240).cast_signed() - 120) * MINUTE_MS;
+                // The sensor's clock is up to 14 minutes ahead or behind.
+                let arrival_ms = time + (random.below(29).cast_signed() - 14) * MINUTE_MS;
+                assert_eq!(filed(&route, &[time], arrival_ms), [time], "{change_ms} {arrival_ms}");
+            }
         }
-    }
+    });
 }
 
 #[test]
 fn local_times_that_are_sent_together_are_filed_by_their_order() {
-    let mut random = Random::new(26);
-    for (route, change_ms) in changes() {
-        for _ in 0..effort(60, 1000) {
-            let step_ms = [5, 10, 15, 20, 30, 60][usize::try_from(random.below(6)).unwrap()] * MINUTE_MS;
-            let is_whole_night = random.below(2) == 0 || step_ms >= 30 * MINUTE_MS;
-            let mut minutes =
-                || (random.below(120).cast_signed() + if is_whole_night { 150 } else { -30 }) * MINUTE_MS;
-            let (start, end) = (change_ms - minutes(), change_ms + minutes());
-            let mut times: Vec<i64> =
-                (0..).map(|count| start + count * step_ms).take_while(|time| *time <= end).collect();
-            let Some(&last) = times.last() else { continue };
-            if is_whole_night && random.below(2) == 0 {
-                times.reverse();
+    Seeds::one(26).run(|seed| {
+        let mut random = Random::new(seed);
+        for (route, change_ms) in changes() {
+            for _ in 0..effort(60, 1000) {
+                let step_ms = [5, 10, 15, 20, 30, 60][usize::try_from(random.below(6)).unwrap()] * MINUTE_MS;
+                let is_whole_night = random.below(2) == 0 || step_ms >= 30 * MINUTE_MS;
+                let mut minutes =
+                    || (random.below(120).cast_signed() + if is_whole_night { 150 } else { -30 }) * MINUTE_MS;
+                let (start, end) = (change_ms - minutes(), change_ms + minutes());
+                let mut times: Vec<i64> =
+                    (0..).map(|count| start + count * step_ms).take_while(|time| *time <= end).collect();
+                let Some(&last) = times.last() else { continue };
+                if is_whole_night && random.below(2) == 0 {
+                    times.reverse();
+                }
+                // A part of the night is sent as soon as it is measured, and a whole night at any later time.
+                let delay_ms =
+                    if is_whole_night { random.below(10_000).cast_signed() * MINUTE_MS } else { 1000 };
+                assert_eq!(filed(&route, &times, last + delay_ms), times, "{change_ms} {step_ms}");
             }
-            // A part of the night is sent as soon as it is measured, and a whole night at any later time.
-            let delay_ms = if is_whole_night { random.below(10_000).cast_signed() * MINUTE_MS } else { 1000 };
-            assert_eq!(filed(&route, &times, last + delay_ms), times, "{change_ms} {step_ms}");
         }
-    }
+    });
 }
 
 #[test]

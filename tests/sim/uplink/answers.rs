@@ -2,6 +2,7 @@
 
 use gatewayd_base::random::Random;
 use gatewayd_test_support::driver::World;
+use gatewayd_test_support::seeds::Seeds;
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
@@ -186,17 +187,19 @@ fn a_message_that_is_too_large_does_not_hold_up_a_bridge_in_either_direction() {
 
 #[test]
 fn garbled_answers_end_at_worst_a_connection() {
-    let mut random = Random::new(1);
-    for table in [AMQP, MQTT5, MQTT311, AMQP10] {
-        let mut site = Site::online(table, "backoff.max = '1s'");
-        for number in 0..60 {
-            site.publish([number]);
-            site.carry_up(usize::MAX);
-            let output = &mut site.session().output;
-            let at = usize::try_from(random.below(output.len() as u64)).unwrap();
-            output[at] = random.next().to_le_bytes()[0];
-            site.pass(200);
-            assert_eq!(site.status().waiting_messages, 0);
+    Seeds::one(1).run(|seed| {
+        let mut random = Random::new(seed);
+        for table in [AMQP, MQTT5, MQTT311, AMQP10] {
+            let mut site = Site::online(table, "backoff.max = '1s'");
+            for number in 0..60 {
+                site.publish([number]);
+                site.carry_up(usize::MAX);
+                let output = &mut site.session().output;
+                let at = usize::try_from(random.below(output.len() as u64)).unwrap();
+                output[at] = random.next().to_le_bytes()[0];
+                site.pass(200);
+                assert_eq!(site.status().waiting_messages, 0);
+            }
         }
-    }
+    });
 }

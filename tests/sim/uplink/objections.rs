@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
@@ -195,18 +196,21 @@ fn a_message_at_which_a_web_server_fails_is_parked_and_a_run_of_them_is_passed()
 
 #[test]
 fn a_web_server_that_fails_at_all_or_at_random_gets_few_requests_and_nothing_is_parked() {
-    for answer in [Answer::Fail, Answer::Deny] {
-        let mut site = site(HTTP, "", answer);
-        let count = effort(300, 1200);
-        site.publish_to("sensors/bad", 0..count);
-        site.go_online();
-        site.pass(1800);
-        assert!(site.cloud.offered < 1000 && site.status().troubled, "{}", site.cloud.offered);
-        let mut moods = gatewayd_base::random::Random::new(1);
-        site.cloud.answer = Box::new(move |_| if moods.below(10) == 0 { answer } else { Answer::Confirm });
-        site.pass(900);
-        assert_eq!((arrived(&site) as u64, site.status().parked, losses(&site)), (count, 0, 0));
-    }
+    Seeds::one(1).run(|seed| {
+        for answer in [Answer::Fail, Answer::Deny] {
+            let mut site = site(HTTP, "", answer);
+            let count = effort(300, 1200);
+            site.publish_to("sensors/bad", 0..count);
+            site.go_online();
+            site.pass(1800);
+            assert!(site.cloud.offered < 1000 && site.status().troubled, "{}", site.cloud.offered);
+            let mut moods = gatewayd_base::random::Random::new(seed);
+            site.cloud.answer =
+                Box::new(move |_| if moods.below(10) == 0 { answer } else { Answer::Confirm });
+            site.pass(900);
+            assert_eq!((arrived(&site) as u64, site.status().parked, losses(&site)), (count, 0, 0));
+        }
+    });
 }
 
 fn site_of_two_urls(table: &str) -> Site {
