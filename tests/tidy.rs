@@ -219,7 +219,7 @@ const MEND: &str = "Move the code to the side that may, pass the value as an arg
 const LINES_MAX: usize = 700;
 
 /// A program can call a `#[doc(hidden)]` item of the frozen library, so each one has to stay for ever.
-const HIDDEN_ITEMS_MAX: usize = 197;
+const HIDDEN_ITEMS_MAX: usize = 194;
 
 /// Lines of ARCHITECTURE.md: more and nobody reads it whole.
 const ARCHITECTURE_LINES_MAX: usize = 380;

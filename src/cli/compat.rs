@@ -4,8 +4,6 @@
 #![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
 
 pub mod target;
-#[cfg(test)]
-mod tests;
 
 use std::ffi::OsString;
 use std::io::{self, Write};

@@ -42,6 +42,8 @@ mod storage;
 mod support;
 mod table;
 mod target;
+#[cfg(test)]
+mod tests;
 mod trace;
 mod transfer;
 mod uplink;

@@ -67,8 +67,7 @@ pub fn payload(input: &[u8]) -> bool {
 }
 
 fn collector_of(config: &SiteConfig) -> Collector {
-    let collector = Collector::with_routes(config.route_settings().collect());
-    collector
+    Collector::with_routes(config.route_settings().collect())
 }
 
 /// A gateway whose collection `r` has a few readings of every type.

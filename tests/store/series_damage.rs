@@ -173,7 +173,8 @@ fn any_damage_costs_what_it_has_hit() {
     let cases = places.flat_map(|page| {
         Damage::ALL.into_iter().flat_map(|kind| [false, true].map(|runs| (*page, kind, runs)))
     });
-    let stride = std::env::var("DAMAGE_STRIDE").map_or_else(|_| effort(37, 23), |text| text.parse().unwrap());
+    let stride = gatewayd_test_support::seeds::number("DAMAGE_STRIDE")
+        .map_or_else(|| effort(37, 23), |pages| usize::try_from(pages).unwrap());
     let mut failed = Vec::new();
     for (page, kind, runs) in cases.step_by(stride) {
         let trial = || {

@@ -90,7 +90,9 @@ impl Backlog {
         let count = self.read(|transaction| {
             let table = transaction.open_table(SUMMARIES).map_err(redb_error)?;
             let value = table.get(number.0).map_err(redb_error)?;
-            Ok(value.and_then(|value| read_envelope(number, value.value()).and(u16_at(value.value(), 2))))
+            Ok(value.and_then(|value| {
+                read_envelope(number, value.value()).and_then(|_| u16_at(value.value(), 2))
+            }))
         });
         match count {
             Err(_) if self.is_searched() => Ok(1),

@@ -268,7 +268,7 @@ impl Salvage {
             let is_behind = |generation: u64| generation.saturating_add(1) < self.scan.generation;
             // redb's own tables do not outlive two commits. With them whole, it is the generation that is outdated.
             let is_stale = |generation: u64| is_behind(generation) && self.live.is_none();
-            if self.generation.map_or(self.live.is_none() && self.survey.has_orphans(), is_stale) {
+            if self.generation.map_or_else(|| self.live.is_none() && self.survey.has_orphans(), is_stale) {
                 self.replace_survey(Survey::of_nothing());
             }
         }

@@ -177,7 +177,7 @@ fn an_older_value_does_not_pass_for_the_newest() {
     let (mut daemon, first_ms) = filled();
     let mut sensor = Client::new(&daemon);
     for (n, field) in [(READINGS, "on_the_last_page"), (READINGS + 1, "value")] {
-        sensor.publish("sensors/a", &json!({"ts": first_ms + n * STEP_MS, field: n}).to_string());
+        sensor.publish("sensors/a", json!({"ts": first_ms + n * STEP_MS, field: n}).to_string());
     }
     damage(&mut daemon, "on_the_last_page");
     assert!(gaps(&get(&daemon, &format!("{QUERY}?agg=count"))).is_some());
@@ -242,7 +242,7 @@ fn kept_summaries_outlive_their_readings_and_replays_warn() {
     assert!(done(&daemon, &["rule", "test", "hourly"]).contains(WARNING));
 
     let late = json!({"ts": first_ms + MARKED * STEP_MS + 1, "value": MARKED});
-    Client::new(&daemon).publish("sensors/a", &late.to_string());
+    Client::new(&daemon).publish("sensors/a", late.to_string());
     wait_until("the revision is refused", || {
         done(&daemon, &["rule", "ls", "--json"]).contains("nor revised")
     });
@@ -267,7 +267,7 @@ fn a_revision_waits_for_readings_that_the_repair_brings_back() {
     });
 
     let late = json!({"ts": first_ms + MARKED * STEP_MS + 1, "value": MARKED});
-    Client::new(&daemon).publish("sensors/a", &late.to_string());
+    Client::new(&daemon).publish("sensors/a", late.to_string());
     wait_until("the window is revised", || !get(&daemon, "/api/v1/collections/hourly/query").body.is_empty());
     assert_eq!(rows(&daemon, &["query", "hourly"])[0]["count"], HOUR_MS / STEP_MS + 1);
 }

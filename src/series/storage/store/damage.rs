@@ -83,7 +83,7 @@ pub trait Salvaging: Sized {
     ///
     /// # Errors
     /// The file was never open.
-    fn entries_for_skipped(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>, StoreError>;
+    fn entries_for_skipped(&self) -> Result<Vec<Entry>, StoreError>;
 
     /// Sentences about what reads have skipped since the last repair.
     fn describe_skipped(&self) -> Vec<String>;

@@ -1,9 +1,14 @@
 //! The parser, through its released functions.
 
-use super::*;
+#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use crate::compat::{Invocation, Request, Show, parse};
 use crate::manual::completions;
 use crate::{argument, verbs};
-use gatewayd_host::admin::user::UserAction;
+use gatewayd_host::admin::user::{UserAction, UserCommand};
 
 fn parsed(line: &str) -> Invocation {
     parse(line.split(' ').map(OsString::from)).0
