@@ -11,8 +11,10 @@ use std::time::Duration;
 use crate::progress::Progress;
 use crate::state_folder;
 use crate::state_view::StateView;
-use gatewayd_base::time::calendar;
+use gatewayd_base::time::{Now, calendar};
+use gatewayd_broker::Recovered;
 use gatewayd_config::Config;
+use gatewayd_gateway::check_series_transaction;
 use gatewayd_host::backup::archive::{Ending, begin_archive, finish_archive};
 use gatewayd_host::backup::omissions::OmissionsTap;
 use gatewayd_host::backup::restore;
@@ -21,7 +23,7 @@ use gatewayd_host::files::{folder_of, sync_parent};
 use gatewayd_host::gateway_name::known_name;
 use gatewayd_host::settings::store_options;
 use gatewayd_host::terminal::{Exit, Io};
-use gatewayd_series::copy as series;
+use gatewayd_series::{SeriesStore, copy as series};
 use gatewayd_store::backend::lock_for_reading;
 use gatewayd_store::copy::{Omissions, finish_copy};
 use gatewayd_store::{self as store, Disk, OpenError, Store, StoreError, StoreOptions};
@@ -243,7 +245,9 @@ fn copy(
     let was_clean = store::stopped_cleanly(&*shadow);
     let options = StoreOptions { on_corrupt: store::OnCorrupt::Quarantine, ..store_options(config) };
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(CopyError::Open)?;
-    let of_series = match gatewayd_series::repair(&shadow) {
+    let mut recovered = Recovered::new();
+    store.replay(&mut |span, kind, body| recovered.row(span, kind, body))?;
+    let of_series = match gatewayd_series::repair(&shadow, recovered.series_transaction()) {
         // The messages are worth saving even so. The restored gateway notices that its readings are missing.
         Err(StoreError::Corrupted(what)) => {
             shadow.remove("series.redb").map_err(StoreError::from)?;
@@ -251,6 +255,7 @@ fn copy(
         }
         repaired => repaired?,
     };
+    let older = find_older_files(recovered, &mut store, &shadow);
 
     let mut writer =
         begin_archive(destination, newest, known_name(config).as_deref()).map_err(CopyError::Write)?;
@@ -272,8 +277,21 @@ fn copy(
     omissions.add(lost_files);
     omissions.add_recovery(found);
     omissions.add(of_series);
+    omissions.add(older);
     omissions.add(damaged.iter().map(|key| series::damage_message(key)));
     finish_archive(writer, &ending, &omissions).map(drop).map_err(CopyError::Write)
+}
+
+/// A sentence for each file that is behind the row log. One that is missing, empty or stale has no bad page, and still
+/// lacks data.
+fn find_older_files(mut recovered: Recovered, store: &mut Store, disk: &Arc<dyn Disk>) -> Vec<String> {
+    for chunk in store.take_chunks() {
+        recovered.chunk(chunk.number, chunk.charge, chunk.summary);
+    }
+    let of_backlog = recovered.check_backlog_age(Now::default(), store.highest_chunk());
+    let transaction = SeriesStore::peek_last_transaction(disk).unwrap_or(0);
+    let of_series = check_series_transaction(recovered.series_transaction(), transaction);
+    of_backlog.into_iter().chain(of_series).collect()
 }
 
 /// The time at which any file of the folder was last written.

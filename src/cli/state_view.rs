@@ -6,8 +6,11 @@ use std::{env, io};
 
 use rustix::io::Errno;
 
+use gatewayd_broker::Recovered;
+use gatewayd_config::Config;
+use gatewayd_host::settings::store_options;
 use gatewayd_store::backend::temporary_file;
-use gatewayd_store::{Disk, FILES, shadow};
+use gatewayd_store::{Disk, FILES, OnCorrupt, Store, StoreOptions, shadow};
 
 /// The repairs that stay in memory. Larger ones go on in a temporary file.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -38,6 +41,21 @@ impl StateView {
         }
         Ok(Self { disk, lost_files })
     }
+}
+
+/// The last transaction of `series.redb` that the row log has noted; 0 if that cannot be read. Writes nothing.
+pub(super) fn noted_series_transaction(disk: &Arc<dyn Disk>, config: &Config) -> u64 {
+    let read = || {
+        let view = StateView::new(Arc::clone(disk), None).ok()?.disk;
+        // A damaged backlog would be salvaged for nothing.
+        view.remove("backlog.redb").ok()?;
+        let options = StoreOptions { on_corrupt: OnCorrupt::Quarantine, ..store_options(config) };
+        let (mut store, _) = Store::open(view, options).ok()?;
+        let mut recovered = Recovered::new();
+        store.replay(&mut |span, kind, body| recovered.row(span, kind, body)).ok()?;
+        Some(recovered.series_transaction())
+    };
+    read().unwrap_or(0)
 }
 
 /// Whether the error is one that file systems give for an inode that is unreadable or corrupt.

@@ -147,7 +147,7 @@ impl History {
         flush(&mut store, Some(NOW));
         store.delete("readings", &|origin| &*origin.topic == "new", i64::MIN..i64::MAX).unwrap();
         let disk = disk.fork(2);
-        assert_eq!(repair(&disk.disk()).unwrap(), [""; 0]);
+        assert_eq!(repair(&disk.disk(), self.transaction).unwrap(), [""; 0]);
         assert_eq!(copy::verify(&disk.disk(), 1 << 20).unwrap().1, [""; 0]);
         assert_eq!(self.check(&self.open(&disk).unwrap()), lost);
         lost
@@ -250,7 +250,7 @@ fn a_gap_ends_with_retention_or_deletion() {
     let history = History::new();
     for deletes in [false, true] {
         let disk = history.with_bad_chunk(Damage::Ones);
-        assert_eq!(repair(&disk.disk()).unwrap().len(), 2);
+        assert_eq!(repair(&disk.disk(), history.transaction).unwrap().len(), 2);
         let mut store = history.open(&disk).unwrap();
         assert_eq!((store.gaps().len(), store.take_losses().len()), (1, 1));
         if deletes {
@@ -295,6 +295,20 @@ fn names_come_from_their_second_copy_and_else_the_readings_go_to_lost_and_found(
     let store = history.open(&disk).unwrap();
     assert!(store.collections().contains("lost-and-found"));
     assert_eq!(store.series().map(|(_, of)| of.extent.readings).sum::<u64>(), history.content.0.len() as u64);
+}
+
+#[test]
+fn a_repair_of_a_stopped_file_distrusts_names_that_are_older_than_the_row_log() {
+    let history = History::new();
+    for is_outdated in [false, true] {
+        let disk = history.disk.fork(1);
+        for offset in disk.find(FILE, b"room00") {
+            disk.damage(FILE, offset, Damage::Zeros);
+        }
+        // Version 0.5.0 commits without updating the second copies.
+        repair(&disk.disk(), history.transaction + u64::from(is_outdated)).unwrap();
+        assert_eq!(history.open(&disk).unwrap().collections().contains("lost-and-found"), is_outdated);
+    }
 }
 
 #[test]

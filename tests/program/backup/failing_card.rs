@@ -297,3 +297,19 @@ fn a_start_ends_an_export_whose_reader_stalls() {
         output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("export again")
     );
 }
+
+#[test]
+fn a_backup_of_a_state_that_has_lost_a_file_says_so_and_replaces_nothing() {
+    let card = Card::filled("card-without-file");
+    let check = |name: &str| {
+        let (code, _, err) = card.run("backup whole.backup");
+        assert!(code == Some(1) && err.contains(".incomplete-") && err.contains(name), "{name}: {err}");
+    };
+    for name in ["backlog.redb", "series.redb"] {
+        let path = card.daemon.state().join(name);
+        fs::write(&path, "").unwrap();
+        check(name);
+        fs::remove_file(&path).unwrap();
+        check(name);
+    }
+}

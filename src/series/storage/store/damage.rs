@@ -249,7 +249,10 @@ fn scrub_file(disk: &dyn Disk, file: &SeriesFile, slice: &ScrubSlice) -> Option<
 
 impl SeriesStore {
     /// See [`repair`](crate::storage::repair::repair).
-    pub(in crate::storage) fn repair_stopped(disk: &Arc<dyn Disk>) -> Result<Vec<String>, StoreError> {
+    pub(in crate::storage) fn repair_stopped(
+        disk: &Arc<dyn Disk>,
+        noted_transaction: u64,
+    ) -> Result<Vec<String>, StoreError> {
         let options = SeriesOptions {
             bytes_max: u64::MAX,
             reserve_free: 0,
@@ -270,6 +273,7 @@ impl SeriesStore {
         }
 
         store.integrity.reported_transaction = Self::peek_last_transaction(disk).unwrap_or(0);
+        store.integrity.facts.transaction = noted_transaction;
         store.repair_mut().plan.is_thorough = true;
         while let Err(error) = store.open_file() {
             if !store.is_repair_advancing() {
