@@ -22,6 +22,9 @@ impl fmt::Display for RequestError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Stopping => f.write_str("the gateway is stopping"),
+            Self::Store(StoreError::NotOpen) => {
+                f.write_str("a file is being repaired or does not open; see gatewayd status, and try again")
+            }
             Self::Store(error) => error.fmt(f),
             Self::TooManyCollections(why) | Self::FlushFailed(why) => f.write_str(why),
         }

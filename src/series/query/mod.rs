@@ -195,6 +195,9 @@ impl fmt::Display for QueryError {
         match self {
             Self::NoCollection(name) => write!(f, "no collection {name}"),
             Self::Store(StoreError::Io(why)) if why == TIMES_MOVED => f.write_str(why),
+            Self::Store(StoreError::NotOpen) => f.write_str(
+                "series.redb is being repaired or does not open; see gatewayd status, and try again",
+            ),
             Self::Store(error) => error.fmt(f),
             Self::Gone => f.write_str("the gateway is stopping"),
             Self::Abandoned => f.write_str("nobody waits for the answer"),
