@@ -69,6 +69,18 @@ fn a_pass_goes_on_after_power_cuts() {
 }
 
 #[test]
+fn runs_of_a_quarter_of_an_hour_complete_a_pass() {
+    let mut world = with_backlog();
+    for _ in 0..25 {
+        for seconds in [5, 600, 300] {
+            pass_s(&mut world, seconds);
+        }
+        world.cut_power();
+    }
+    assert_ne!(world.gateway.scrub_figures(ScrubTarget::Store).completed_at.0, 0);
+}
+
+#[test]
 fn the_scrub_adds_no_write_and_no_deadline_and_can_be_turned_off() {
     let whole = with_backlog();
     let [on, off] = [whole.setup.config.scrub.interval, None].map(|interval| {
