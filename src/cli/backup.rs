@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::progress::Progress;
 use crate::state_folder;
-use crate::state_view::StateView;
+use crate::state_view::{StateView, repair_series};
 use gatewayd_base::time::{Now, calendar};
 use gatewayd_broker::Recovered;
 use gatewayd_config::Config;
@@ -247,7 +247,7 @@ fn copy(
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(CopyError::Open)?;
     let mut recovered = Recovered::new();
     store.replay(&mut |span, kind, body| recovered.row(span, kind, body))?;
-    let of_series = match gatewayd_series::repair(&shadow, recovered.series_transaction()) {
+    let of_series = match repair_series(&shadow, recovered.series_transaction()) {
         // The messages are worth saving even so. The restored gateway notices that its readings are missing.
         Err(StoreError::Corrupted(what)) => {
             shadow.remove("series.redb").map_err(StoreError::from)?;

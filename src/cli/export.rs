@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::request::ApiRequest;
 use crate::state_folder::state_in;
-use crate::state_view::{StateView, in_temporary_folder, noted_series_transaction};
+use crate::state_view::{StateView, in_temporary_folder, noted_series_transaction, repair_series};
 use crate::target::Target;
 use gatewayd_config::{OnCorrupt, SiteConfig};
 use gatewayd_daemon::private_gateway::PrivateGateway;
@@ -42,8 +42,7 @@ pub(crate) fn export(
         WhileUnchanged { out: &mut *io.out, folder: folder.path().to_owned(), stamps: stamps(folder.path()) };
     let view = StateView::new(Arc::new(unlocked(folder)), None)?;
     // The answer itself tells of the gaps that this leaves.
-    gatewayd_series::repair(&view.disk, noted_series_transaction(&view.disk, &config))
-        .map_err(io::Error::other)?;
+    repair_series(&view.disk, noted_series_transaction(&view.disk, &config)).map_err(io::Error::other)?;
 
     let socket_folder = in_temporary_folder(None, PrivateFolder::create)?;
     let socket = socket_folder.0.join("control.sock");

@@ -8,9 +8,10 @@ use rustix::io::Errno;
 
 use gatewayd_broker::Recovered;
 use gatewayd_config::Config;
+use gatewayd_host::clock::Clock;
 use gatewayd_host::settings::store_options;
 use gatewayd_store::backend::temporary_file;
-use gatewayd_store::{Disk, FILES, OnCorrupt, Store, StoreOptions, shadow};
+use gatewayd_store::{Disk, FILES, OnCorrupt, Store, StoreError, StoreOptions, shadow};
 
 /// The repairs that stay in memory. Larger ones go on in a temporary file.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -41,6 +42,11 @@ impl StateView {
         }
         Ok(Self { disk, lost_files })
     }
+}
+
+/// [`gatewayd_series::repair`] at the present time.
+pub(super) fn repair_series(disk: &Arc<dyn Disk>, noted_transaction: u64) -> Result<Vec<String>, StoreError> {
+    gatewayd_series::repair(disk, noted_transaction, Clock::start().now().wall.0.cast_signed())
 }
 
 /// The last transaction of `series.redb` that the row log has noted; 0 if that cannot be read. Writes nothing.

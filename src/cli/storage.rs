@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::progress::Progress;
 use crate::state_folder::take;
-use crate::state_view::{StateView, noted_series_transaction};
+use crate::state_view::{StateView, noted_series_transaction, repair_series};
 use gatewayd_base::time::{Now, calendar};
 use gatewayd_broker::Recovered;
 use gatewayd_config::{Config, Files};
@@ -175,8 +175,7 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
         writeln!(out, "these include the stream {name:?}")?;
     }
 
-    let repaired =
-        gatewayd_series::repair(&shadow, recovered.series_transaction()).map(|found| damage.extend(found));
+    let repaired = repair_series(&shadow, recovered.series_transaction()).map(|found| damage.extend(found));
     match repaired.and_then(|()| series::verify(&shadow, READ_BYTES)) {
         Ok((chunks, found)) => {
             writeln!(out, "{chunks} chunks of readings")?;
@@ -248,7 +247,7 @@ pub(crate) fn repair(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit>
     let mut damage = found.unwrap_or_default();
     if is_checked
         && !damage.is_empty()
-        && let Err(error) = gatewayd_series::repair(&disk, noted_series_transaction(&disk, config))
+        && let Err(error) = repair_series(&disk, noted_series_transaction(&disk, config))
     {
         writeln!(io.err, "series.redb: {error}")?;
     }

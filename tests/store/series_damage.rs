@@ -147,7 +147,7 @@ impl History {
         flush(&mut store, Some(NOW));
         store.delete("readings", &|origin| &*origin.topic == "new", i64::MIN..i64::MAX).unwrap();
         let disk = disk.fork(2);
-        assert_eq!(repair(&disk.disk(), self.transaction).unwrap(), [""; 0]);
+        assert_eq!(repair(&disk.disk(), self.transaction, NOW).unwrap(), [""; 0]);
         assert_eq!(copy::verify(&disk.disk(), 1 << 20).unwrap().1, [""; 0]);
         assert_eq!(self.check(&self.open(&disk).unwrap()), lost);
         lost
@@ -250,7 +250,7 @@ fn a_gap_ends_with_retention_or_deletion() {
     let history = History::new();
     for deletes in [false, true] {
         let disk = history.with_bad_chunk(Damage::Ones);
-        assert_eq!(repair(&disk.disk(), history.transaction).unwrap().len(), 2);
+        assert_eq!(repair(&disk.disk(), history.transaction, NOW).unwrap().len(), 2);
         let mut store = history.open(&disk).unwrap();
         assert_eq!((store.gaps().len(), store.take_losses().len()), (1, 1));
         if deletes {
@@ -306,9 +306,17 @@ fn a_repair_of_a_stopped_file_distrusts_names_that_are_older_than_the_row_log() 
             disk.damage(FILE, offset, Damage::Zeros);
         }
         // Version 0.5.0 commits without updating the second copies.
-        repair(&disk.disk(), history.transaction + u64::from(is_outdated)).unwrap();
+        repair(&disk.disk(), history.transaction + u64::from(is_outdated), NOW).unwrap();
         assert_eq!(history.open(&disk).unwrap().collections().contains("lost-and-found"), is_outdated);
     }
+}
+
+#[test]
+fn the_gap_of_lost_transactions_reaches_the_time_of_the_repair() {
+    let history = History::new();
+    let disk = history.with_bad_chunk(Damage::Zeros);
+    repair(&disk.disk(), history.transaction + 1, NOW + DAY).unwrap();
+    assert!(history.open(&disk).unwrap().gaps().iter().any(|(_, gap)| gap.last_ms == NOW + DAY));
 }
 
 #[test]

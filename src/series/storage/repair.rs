@@ -24,16 +24,16 @@ pub(crate) static RULES: TableRules = TableRules {
 /// A sound file has none, and is not written. The next start writes the receipts.
 ///
 /// `noted_transaction` is the last one that the row log knows of, or 0. It exposes a stale header, and second copies
-/// that an earlier version has left behind.
+/// that an earlier version has left behind. The gap of lost transactions ends at `now_ms`.
 ///
 /// # Errors
 /// A newer format, or a disk that is full or fails.
-pub fn repair(disk: &Arc<dyn Disk>, noted_transaction: u64) -> Result<Vec<String>, StoreError> {
+pub fn repair(disk: &Arc<dyn Disk>, noted_transaction: u64, now_ms: i64) -> Result<Vec<String>, StoreError> {
     if disk.open(FILE, false)?.map_or(Ok(0), |file| file.len())? == 0 {
         return Ok(Vec::new());
     }
     SeriesStore::check_format(disk)?;
-    SeriesStore::repair_stopped(disk, noted_transaction)
+    SeriesStore::repair_stopped(disk, noted_transaction, now_ms)
 }
 
 /// It is strict, since the leaves of redb's own tables must not pass for ours.

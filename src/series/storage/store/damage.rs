@@ -252,6 +252,7 @@ impl SeriesStore {
     pub(in crate::storage) fn repair_stopped(
         disk: &Arc<dyn Disk>,
         noted_transaction: u64,
+        now_ms: i64,
     ) -> Result<Vec<String>, StoreError> {
         let options = SeriesOptions {
             bytes_max: u64::MAX,
@@ -274,6 +275,7 @@ impl SeriesStore {
 
         store.integrity.reported_transaction = Self::peek_last_transaction(disk).unwrap_or(0);
         store.integrity.facts.transaction = noted_transaction;
+        store.integrity.facts.now_ms = Some(now_ms);
         store.repair_mut().plan.is_thorough = true;
         while let Err(error) = store.open_file() {
             if !store.is_repair_advancing() {
