@@ -65,6 +65,7 @@ class Board:
         self.name = name
         self.is_pc = name == "x86-64"
         self.ssh_port, self.mqtt_port, self.https_port, self.process = free_port(), free_port(), free_port(), None
+        self.ssh_host = "127.0.0.1"
         self.numbers, self.acknowledged = itertools.count(), set()
         self.unplugged, self.restarter = threading.Event(), None
 
@@ -124,7 +125,7 @@ class Board:
         settings += ["ConnectTimeout=60", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={self.key}"]
         # The default key exchange is slow under emulation.
         settings += ["KexAlgorithms=curve25519-sha256"]
-        return ["ssh", "-qF", "none", *(f"-o{setting}" for setting in settings), "root@127.0.0.1", command]
+        return ["ssh", "-qF", "none", *(f"-o{setting}" for setting in settings), f"root@{self.ssh_host}", command]
 
     def ssh(self, command, **options):
         return run(*self.ssh_line(command), **options).strip()

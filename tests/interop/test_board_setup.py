@@ -292,6 +292,13 @@ def test_a_new_identity_keeps_the_settings_and_the_state(board):
     assert (board.root / "data/gatewayd/series.redb").exists() and "ann:" in board.read("gateway/passwd")
 
 
+def test_a_new_identity_names_an_id_that_it_keeps(board):
+    board.put("etc/gateway.d/zz-name.toml", 'gateway.id = "moved"')
+    assert "gateway.id" not in board.apply("new_identity = true\ngateway_toml = 'gateway.id = \"north\"'")
+    assert "warning: gateway.id is still 'north'" in board.apply("new_identity = true")
+    assert "gateway.id" not in board.apply("new_identity = true\ngateway_toml = 'gateway.id = \"auto\"'")
+
+
 @pytest.mark.parametrize("is_recent", [True, False])
 def test_the_settings_of_raspberry_pi_imager_are_taken(board, is_recent):
     """Earlier versions list the user, leave out the outer key of the network, and tell the kernel the country."""

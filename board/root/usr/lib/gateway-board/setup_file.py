@@ -16,6 +16,7 @@ from pathlib import Path
 import setup_gateway
 import setup_network
 import setup_text
+import setup_wireguard
 from setup_text import FILE_BYTES_MAX, Changes, Mistake, Table, require, run
 
 GATEWAYD_GROUP = 970
@@ -27,7 +28,13 @@ SETUP_NAME = re.compile(r"gateway[-_ ]?setup(\.toml|\.txt)*", re.I)
 UNFINISHED, PENDING, REPLACED = "setup-unfinished", "setup-pending", "setup-replaced"
 REPLACED_KEPT = 20
 ZONES = Path("/usr/share/zoneinfo")
-IDENTITY = ("machine-id", "gateway.d/zz-name.toml", "ssh/ssh_host_ed25519_key", "ssh/ssh_host_ed25519_key.pub")
+IDENTITY = (
+    "machine-id",
+    setup_gateway.INHERITED_ID,
+    "ssh/ssh_host_ed25519_key",
+    "ssh/ssh_host_ed25519_key.pub",
+    setup_wireguard.PRIVATE_KEY,
+)
 # The address of each chip on the I2C bus.
 CLOCK_CHIPS = {
     **dict.fromkeys(("ds1307", "ds1338", "ds3231", "pcf8523"), 0x68),
@@ -154,7 +161,10 @@ def apply(setup: Table, folder: Path, root: Path) -> list[str]:
     setup_text.check_shape(setup)
     plan_system(setup, root, changes)
     setup_network.plan(setup, root, changes)
+    setup_wireguard.plan(setup, etc, changes)
     setup_gateway.plan(setup, etc, group(), changes)
+    if setup.get("new_identity"):
+        setup_gateway.warn_of_kept_id(etc, changes)
     commit(etc, changes, setup.get("time_zone"))
     if setup.get("new_identity"):
         for name in ("gatewayd/gateway.id", "systemd/random-seed"):

@@ -11,6 +11,7 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
+import setup_wireguard
 from setup_text import GATEWAY_SECTIONS, Changes, Table, require, run
 
 PREFIX = b"/etc/gateway/"
@@ -20,6 +21,8 @@ SERVER = "gateway/certs/server.pem"
 SERVER_KEY = "gateway/certs/server.key"
 # While this file exists, the board keeps the certificate valid for its address. See renew-certificate.
 RENEWAL = "gateway-board/renew-certificate"
+# Holds the ID of a gateway that was moved here from another machine.
+INHERITED_ID = "gateway.d/zz-name.toml"
 
 
 def toml(value: object) -> str:
@@ -131,12 +134,14 @@ def add_users(users: Table, stage: Stage) -> None:
     stage.write(str(passwd.relative_to(stage.folder)), passwd.read_bytes())
 
 
-def certificate_names(setup: Table, stage: Stage, etc: Path) -> list[str]:
+def certificate_names(setup: Table, stage: Stage, etc: Path, changes: Changes) -> list[str]:
     """The names of the old certificate stay, unless the file lists others or this is another board."""
     hostname = setup.get("hostname") or (etc / "hostname").read_text().strip()
     names = [f"{hostname}.local", hostname, *setup.get("console", {}).get("names", [])]
     tables = (*setup["ethernet"], setup.get("wifi", {}))
     names += [table["address"].partition("/")[0] for table in tables if "address" in table]
+    if tunnel := setup_wireguard.planned_address(etc, changes):
+        names.append(str(tunnel.ip))
     if (stage.folder / SERVER).exists() and not setup.get("new_identity") and "names" not in setup.get("console", {}):
         old = run(["openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", str(stage.folder / SERVER)])
         names += re.findall(r"(?:DNS|IP Address):([^,\s]+)", old.stdout)
@@ -152,7 +157,7 @@ def foreign_certificate(stage: Stage) -> dict[str, bytes]:
 
 
 def add_console(setup: Table, stage: Stage, etc: Path, changes: Changes) -> None:
-    names = certificate_names(setup, stage, etc)
+    names = certificate_names(setup, stage, etc, changes)
     if setup.get("new_identity"):
         (stage.folder / SERVER).unlink(missing_ok=True)
         (stage.folder / SERVER_KEY).unlink(missing_ok=True)
@@ -177,13 +182,30 @@ def add_console(setup: Table, stage: Stage, etc: Path, changes: Changes) -> None
     changes.told.append(f"a certificate for {', '.join(name.removeprefix('--name=') for name in names)}")
 
 
+def configured_id(files: dict[str, bytes]) -> str:
+    with tempfile.TemporaryDirectory() as folder:
+        kept = {name: data for name, data in files.items() if name != INHERITED_ID}
+        return Stage(Path(folder), kept).value("gateway", "id") or "auto"
+
+
+def warn_of_kept_id(etc: Path, changes: Changes) -> None:
+    """An ID that was set by hand outlives `new_identity`, since rights and queues at a broker may be named after it."""
+    before = contents(etc)
+    after = before | {name: data for name, data in changes.files.items() if data is not None}
+    if (kept := configured_id(after)) != "auto" and kept == configured_id(before):
+        changes.told.append(
+            f"warning: gateway.id is still {kept!r}, since the configuration sets it; if the first board keeps that ID, "
+            'set another or "auto" where this one is set: in gateway_toml, /etc/gateway.toml or /etc/gateway.d'
+        )
+
+
 def plan(setup: Table, etc: Path, group: int, changes: Changes) -> None:
     users = dict(setup.get("users", {}))
     if (console := setup.get("console")) is not None:
         require({"admin", "password"} <= console.keys(), '[console] needs admin = "NAME" and password = "..."')
         is_same = users.setdefault(console["admin"], console["password"]) == console["password"]
         require(is_same, f"{console['admin']!r} has one password in [console] and another in [users]")
-    is_renamed = any(setup.get(key) for key in ("hostname", "new_identity", "ethernet", "wifi"))
+    is_renamed = any(setup.get(key) for key in ("hostname", "new_identity", "ethernet", "wifi", "wireguard"))
     needs_certificate = console or is_renamed and (etc / CA_KEY).exists() and (etc / RENEWAL).exists()
     if not (users or needs_certificate or {"gateway_toml", "files", *GATEWAY_SECTIONS} & setup.keys()):
         return

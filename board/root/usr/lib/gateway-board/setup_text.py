@@ -26,16 +26,19 @@ KEYS_OF: dict[str, dict[str, type]] = {
     "ethernet": {"port": str, **ADDRESSES},
     "wifi": {"ssid": str, "password": str, "country": str, **ADDRESSES},
     "modem": {"apn": str, "user": str, "password": str, "pin": str, "attach_apn": str, "ip_type": str},
+    "wireguard": {"address": str, "endpoint": str, "peer_public_key": str, "keepalive": int, "enabled": bool},
 }
 # Each [SECTION.NAME] of these goes to the gateway's configuration as it is.
 GATEWAY_SECTIONS = ("listener", "tls", "uplink", "bridge", "bus", "poll")
 TABLES = (*KEYS_OF, "users", "files", *GATEWAY_SECTIONS)
 # Under [users] these names are more likely the keys of a table whose first line is missing.
-NO_USERS = {key for keys in KEYS_OF.values() for key in keys} - {"admin", "user"} | {"url", "bind", "acl"}
+NO_USERS = {key for keys in KEYS_OF.values() for key in keys} | {"url", "bind", "acl"}
+NO_USERS -= {"admin", "user", "endpoint", "keepalive", "enabled"}
 FORMS = {
     str: 'a text in quotes: "..."',
     list: 'a list of texts: ["..."]',
     dict: "a table, under a line [NAME]",
+    int: "a whole number, without quotes",
     bool: "true or false, without quotes",
 }
 # Comments and the four kinds of string, so that a quote inside one of them begins no other.
@@ -124,7 +127,7 @@ def check_keys(table: Table, where: str, forms: dict[str, Any]) -> None:
         require(key in forms, f"{where}{key} is unknown; the keys are {', '.join(forms)}")
         if forms[key] is list and isinstance(value, str):
             table[key] = value = [value]
-        fits = isinstance(value, forms[key]) and (forms[key] is not list or all(isinstance(v, str) for v in value))
+        fits = type(value) is forms[key] and (forms[key] is not list or all(isinstance(v, str) for v in value))
         require(fits, f"{where}{key} must be {FORMS[forms[key]]}")
 
 

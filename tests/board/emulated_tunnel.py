@@ -1,0 +1,106 @@
+"""The tunnel of the PC image under qemu, with the kernel's WireGuard: SSH, --url, an update, and wrong clocks.
+
+usage: emulated_tunnel.py FOLDER PROGRAM      FOLDER has the image and its update; PROGRAM is gatewayd for this machine
+
+qemu is the site's NAT, and takes the board's packets for 10.0.2.2 to the hub. Every SSH command goes through the tunnel.
+"""
+
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from qemu_board import Board, run, wait
+from wireguard_hub import BOARD, Hub, isolate
+
+FOLDER, PROGRAM = Path(sys.argv[1]), sys.argv[2]
+UPLINK = '[uplink.cloud]\nurl = "amqp://10.0.2.2"\ninsecure = true\nsource = ["sensors/#"]\nconnect_interval = "1h"\n'
+
+
+def await_handshake(hub):
+    """Sends nothing meanwhile, so that the handshake is the board's."""
+    began = time.time()
+    wait(lambda: hub.latest_handshake() > began, "the hub accepts no handshake", pause_s=1)
+
+
+def restart_tunnel(board, shift):
+    """With the clock shifted, and no record of that on the card."""
+    script = f'sleep 2; systemctl stop gateway-tunnel; date -s "{shift}"; systemctl start gateway-tunnel'
+    board.ssh(f"systemctl stop systemd-timesyncd; sync; systemd-run -q sh -c '{script}'")
+    time.sleep(15)
+
+
+def the_guide_leads_to_ssh_and_the_api(board, hub):
+    run("cp", "--sparse=always", FOLDER / board.image.name, board.card)
+    os.truncate(board.card, 4 << 30)
+    run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", board.key)
+    text = hub.setup_file(Path(f"{board.key}.pub").read_text()).replace("hub.example.org", "10.0.2.2")
+    board.write_setup(f'time_servers = "10.0.2.2"\n{text}{UPLINK}')
+    board.plug_in(BOARD_NAT="yes")
+    wait(lambda: "tunnel   public key" in board.said() or "NOT applied" in board.said(), "no key is shown")
+    hub.add(board.read_boot("gateway-setup.result.txt"))
+    await_handshake(hub)
+
+    board.await_slot("A")
+    wait(lambda: f"{BOARD}/24 is up" in board.ssh("gateway-where"), "the board does not know that its tunnel is up")
+    board.tell(board.ssh("gateway-where; ip route; systemctl show gateway-tunnel -p MemoryCurrent"))
+    Path("/run/ca.pem").write_text(board.ssh("cat /etc/gateway/certs/ca.pem"))
+    assert "cloud" in hub.ask_status(PROGRAM, "/run/ca.pem")
+
+
+def an_update_stays_after_a_power_cut_that_resets_the_clock(board, hub):
+    wait(lambda: board.holds("gatewayd uplink ls | grep -q idle"), "the uplink does not work")
+    board.ssh("echo CHECKS_IN_A_ROW=2 >/etc/default/gateway-trial")
+    with (FOLDER / "gateway-x86-64.raucb").open("rb") as file:
+        board.ssh("cat >/data/gateway.raucb && rauc install /data/gateway.raucb", stdin=file)
+    assert {"the tunnel", "cloud"} <= set(board.ssh("sync; cat /data/rauc/*-before").splitlines())
+
+    board.pull_plug()
+    board.plug_in(BOARD_NAT="yes", BOARD_CLOCK="2001-01-01")
+    await_handshake(hub)
+    board.await_slot("B")
+    assert board.ssh("cat /sys/class/rtc/rtc0/date").startswith("2001")
+    wait(lambda: board.holds("grep -q 'healthy and stays$' /data/log/warnings"), "the update is not kept", pause_s=10)
+
+
+def a_boot_a_day_behind_the_last_handshake_waits_for_the_time_server(board, hub):
+    restart_tunnel(board, "+1 day")
+    await_handshake(hub)
+    board.pull_plug()
+    before, said = hub.latest_handshake(), len(board.said())
+
+    board.plug_in(BOARD_NAT="yes")
+    wait(lambda: "no answer from" in board.said()[said:], "the board does not say that its tunnel is down")
+    time.sleep(15)
+    assert hub.latest_handshake() == before, "the hub has accepted an old date, so this step shows nothing"
+    subprocess.Popen([sys.executable, Path(__file__).with_name("time_server.py"), "86400"])
+    await_handshake(hub)
+    board.await_slot("B")
+
+
+def main(folder):
+    Path("/run/centre.toml").write_text('storage.path = "/run/centre"\nlog.level = "error"\n')
+    subprocess.Popen([PROGRAM, "run", "--config", "/run/centre.toml"])
+    board, hub = Board(folder, "x86-64"), Hub()
+    board.ssh_host, board.ssh_port = BOARD, 22
+    try:
+        for step in (
+            the_guide_leads_to_ssh_and_the_api,
+            an_update_stays_after_a_power_cut_that_resets_the_clock,
+            a_boot_a_day_behind_the_last_handshake_waits_for_the_time_server,
+        ):
+            began = time.monotonic()
+            step(board, hub)
+            board.tell(f"ok {step.__name__}, {time.monotonic() - began:.0f} s")
+    except Exception:
+        board.tell(board.said()[-4000:].replace("\x1b", ""))
+        raise
+    finally:
+        board.pull_plug()
+
+
+isolate()
+with tempfile.TemporaryDirectory(dir=FOLDER) as scratch:
+    main(Path(scratch))
