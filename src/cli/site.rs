@@ -1,0 +1,137 @@
+//! `site`: the gateways that report to this one.
+
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+
+use crate::argument::{Argument, word};
+use crate::cell::{cell, label};
+use crate::printer::Layout::{Count, TextInZone};
+use crate::table::render_table;
+use crate::verb::{Verb, ask, group};
+use gatewayd_base::text::replace_controls;
+use gatewayd_documents::{Document, Site, SiteDetails, SiteList};
+use gatewayd_http::routes::Operation;
+use gatewayd_http::sites::SiteOperation::{Acknowledge, Forget, List, Show};
+
+const ID: Argument = word("SITE", "The site's id, as site ls shows it");
+
+pub(super) const SITE: Verb = group(
+    "site",
+    "List and inspect the gateways that report to this one",
+    &[
+        ask("ls", Operation::Site(List), TextInZone(list_text)).examples(&["gatewayd site ls"]),
+        ask("show", Operation::Site(Show), TextInZone(details_text))
+            .with(&[ID])
+            .examples(&["gatewayd site show north"]),
+        ask("ack", Operation::Site(Acknowledge), Count("id", "acknowledged the losses of site #"))
+            .with(&[ID])
+            .examples(&["gatewayd site ack north"]),
+        ask(
+            "forget",
+            Operation::Site(Forget),
+            Count("id", "forgot site #; it is listed again if it reports"),
+        )
+        .with(&[ID])
+        .examples(&["gatewayd site forget north"]),
+    ],
+);
+
+const COLUMNS: [&str; 10] =
+    ["site", "state", "last_contact", "version", "config", "trial", "problems", "alarms", "spool", "lost"];
+
+fn time(ms: &Value, zone: Option<&TimeZone>) -> String {
+    cell("_at_ms", ms, zone)
+}
+
+fn row(site: &Site, zone: Option<&TimeZone>) -> Value {
+    let mut row = json!({
+        "site": site.id,
+        "state": site.state,
+        "last_contact": time(&site.last_contact_ms.into(), zone),
+        "lost": site.lost_messages,
+    });
+    // A loss receipt tells nothing of the rest.
+    if site.interval_s > 0 {
+        row["version"] = site.version.to_value();
+        row["config"] = site.config_hash.to_value();
+        row["trial"] = site.trial.to_value();
+        row["problems"] = site.problems_open.into();
+        row["alarms"] = site.alarms_open.into();
+        row["spool"] = site.spool_messages.into();
+    }
+    row
+}
+
+fn list_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    let SiteList { enabled, sites, ignored, last_ignored, .. } = serde_json::from_slice(answer)?;
+    let mut text = String::new();
+    if !sites.is_empty() {
+        let rows: Vec<_> = sites.iter().map(|site| row(site, zone)).collect();
+        render_table(&rows, &COLUMNS, usize::MAX, zone, &mut text);
+    }
+
+    if !enabled {
+        text += "status reports are not collected: set enabled = true under [sites]\n";
+    } else if sites.is_empty() {
+        text += "no sites; a site reports when its uplink or bridge has a key such as report = \"5m\"\n";
+    }
+    if let Some(last) = last_ignored {
+        let counts = ignored.iter().filter(|(_, count)| **count > 0);
+        let counts: Vec<_> = counts.map(|(reason, count)| format!("{count} {}", label(reason))).collect();
+        text +=
+            &replace_controls(&format!("ignored reports: {}; the last on {last}", counts.join(", ")), ' ');
+        text.push('\n');
+    }
+    Ok(text)
+}
+
+fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    let SiteDetails { site, report } = serde_json::from_slice(answer)?;
+    let mut text = String::new();
+    let mut line =
+        |name: &str, value: Value| text += &format!("{:14}{}\n", label(name), cell(name, &value, zone));
+
+    let mut row = row(&site, zone);
+    row["lost"] = format!("{}, {} not acknowledged", site.lost_messages, site.lost_unacknowledged).into();
+    for name in COLUMNS {
+        line(name, row[name].take());
+    }
+    line("topic", site.topic.into());
+    line("via", site.via.into());
+    let Some(report) = report else { return Ok(text) };
+
+    let trust = if report.clock_trusted { "" } else { " (clock not synchronised)" };
+    line("site_time", (time(&report.time_ms.into(), zone) + trust).into());
+    line("interval_s", report.interval_s.into());
+    line("uptime_s", report.uptime_s.into());
+    line("labels", report.labels.iter().map(|(name, value)| format!("{name}={value}")).collect());
+    if let Some(reason) = report.trial.and_then(|trial| trial.reason) {
+        line("trial_failure", reason.into());
+    }
+
+    let mut section = |title: &str, mut rows: Value, total: u64, columns: &[&str]| {
+        let Some(rows) = rows.as_array_mut().filter(|rows| !rows.is_empty()) else { return };
+        for row in rows.iter_mut() {
+            row["since"] = time(&row["since_ms"], zone).into();
+        }
+        text += &format!("\n{title}\n");
+        render_table(rows, columns, usize::MAX, zone, &mut text);
+        if let more @ 1.. = total.saturating_sub(rows.len() as u64) {
+            text += &format!("and {more} more\n");
+        }
+    };
+    section(
+        "PROBLEMS",
+        report.problems.to_value(),
+        report.problems_open,
+        &["since", "name", "critical", "what"],
+    );
+    section(
+        "ALARMS",
+        report.alarms.to_value(),
+        report.alarms_open,
+        &["since", "rule", "topic", "state", "text"],
+    );
+    section("UPLINKS", report.uplinks.to_value(), 0, &["name", "state", "waiting_messages", "oldest_age_ms"]);
+    Ok(text)
+}

@@ -1,0 +1,69 @@
+//! Status reports: the key `report` with which a site sends them, and `[sites]`, with which a gateway collects them.
+
+use std::time::Duration;
+
+use gatewayd_base::units::{DAY, SECOND};
+
+use super::SiteConfig;
+use super::findings::Findings;
+use super::form::{Count, Flag, List, OrEmpty, Text, Time};
+use super::futile_keys::table_of;
+use super::table::table;
+use super::uplink::{Body, Uplink, is_mail};
+
+/// Stands for a site's id in `sites.prefixes`.
+pub const SITE_PLACEHOLDER: &str = "{site}";
+
+table! {
+    /// The status reports of an uplink or a bridge.
+    pub struct Reporting {
+        /// Sends this gateway's status to `gateway/ID/status` at this interval, such as `"5m"`.
+        report: Option<Duration> = None, OrEmpty(Time(SECOND, 7 * DAY), "none");
+    }
+}
+
+table! {
+    /// `[sites]`.
+    pub struct SitesSettings {
+        /// Lists the gateways that send status reports, and watches them for silence.
+        enabled: bool = false, Flag;
+        /// What may stand before `gateway/ID/status` in a report's topic. `{site}` must be that ID.
+        prefixes: Vec<String> = vec![String::new(), "{site}/".to_owned()],
+            List(Text("a topic prefix", parse_prefix, String::clone));
+        /// Reports of further sites are ignored.
+        sites_max: u32 = 1000, Count(1, 10_000);
+    }
+}
+
+fn parse_prefix(text: &str) -> Result<String, String> {
+    if text.replace(SITE_PLACEHOLDER, "").contains(['+', '#', '{', '}']) {
+        return Err(
+            "may hold {site}, but no wildcard or other placeholder, as in \"plants/{site}/\"".to_owned()
+        );
+    }
+    if !text.is_empty() && !text.ends_with('/') {
+        return Err("must be empty or end with a slash, as in \"plants/{site}/\"".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
+impl SiteConfig {
+    /// The time between an uplink's reports. They do not bring it online more often than `connect_interval` allows.
+    pub(crate) fn report_interval(&self, uplink: &Uplink) -> Option<Duration> {
+        let section = if uplink.protocol.is_mqtt() { &self.bridge_reporting } else { &self.uplink_reporting };
+        Some(section.of(&uplink.name).report?.max(uplink.connect_interval.unwrap_or_default()))
+    }
+}
+
+pub(super) fn check(config: &mut SiteConfig, findings: &mut Findings) {
+    for uplink in config.all_uplinks().filter(|uplink| config.report_interval(uplink).is_some()) {
+        if is_mail(uplink) || uplink.body != Body::Payload || config.webhooks.of(&uplink.name).is_shaped() {
+            let text = "a report is JSON of its own, which e-mail, line protocol and json cannot carry; set this \
+                        key on an uplink to a broker or to a plain webhook";
+            findings.refuse(&format!("{}.report", table_of(uplink)), text);
+        }
+    }
+    if config.sites.enabled && config.sites.prefixes.is_empty() {
+        findings.refuse("sites.prefixes", "would accept no report; write [\"\"] for topics without a prefix");
+    }
+}

@@ -1,0 +1,280 @@
+//! One site of the list: its last report, its silence, its problems, and its memo.
+
+use std::time::Duration;
+
+use gatewayd_base::time::{Mono, Now, calendar};
+use gatewayd_base::units::show_duration;
+use gatewayd_broker::Broker;
+use gatewayd_documents::{Document, Problem, Site, SiteReport};
+use gatewayd_uplink::{Listening, UplinkReports, Uplinks};
+use sha2::{Digest, Sha256};
+
+use super::report::cut_lists;
+use super::runs::{Runs, SavedRuns, Sighting};
+use crate::problem::{ProblemKind, with_remedies};
+
+/// A site is dark when it has missed so many reports.
+const MISSED_MAX: u32 = 3;
+/// After a start, a site has this long to reconnect before its earlier silence makes it dark.
+const RECONNECT_TIME: Duration = Duration::from_secs(600);
+/// So many loss receipts are remembered, in order to count a repeated one once.
+const RECEIPTS_MAX: usize = 16;
+
+/// Topic, uplink, last contact, silence in seconds, acknowledged losses, digests of receipts, runs and summary. The
+/// tuple is the format on flash, as JSON.
+type Memo = (String, Option<String>, u64, u64, u64, Vec<u32>, SavedRuns, SiteReport);
+
+#[derive(Debug, Default)]
+pub(super) struct Entry {
+    pub memo: u64,
+    pub topic: String,
+    via: Option<String>,
+    /// The last report with one entry of each list, which is all that the list of sites and the memo need.
+    summary: SiteReport,
+    /// The whole report, which takes less memory as text. It is empty after a restart.
+    json: Box<str>,
+    last_contact_ms: u64,
+    /// The listening time since the last report.
+    silence: Duration,
+    /// When `silence` was last updated, and the listening time of `via` then.
+    counted: (Mono, Duration),
+    saved_silence: Duration,
+    /// The site's count of lost messages when an operator acknowledged them here.
+    lost_acknowledged: u64,
+    receipts: Vec<u32>,
+    runs: Runs,
+}
+
+impl Entry {
+    pub fn new(memo: u64, id: &str) -> Self {
+        Self { memo, summary: SiteReport { id: id.to_owned(), ..SiteReport::default() }, ..Self::default() }
+    }
+
+    pub fn restored(now: Mono, memo: u64, content: &[u8]) -> Option<Self> {
+        let (topic, via, last_contact_ms, silence_s, lost_acknowledged, receipts, runs, summary): Memo =
+            serde_json::from_slice(content).ok()?;
+        let silence = Duration::from_secs(silence_s);
+        let mut entry = Self {
+            memo,
+            topic,
+            via,
+            summary,
+            json: Box::default(),
+            last_contact_ms,
+            silence,
+            counted: (now, Duration::ZERO),
+            saved_silence: silence,
+            lost_acknowledged,
+            receipts,
+            runs: Runs::restored(runs),
+        };
+        if !entry.is_dark() {
+            entry.silence = silence.min(entry.silence_max().saturating_sub(RECONNECT_TIME));
+        }
+        Some(entry)
+    }
+
+    pub fn save(&mut self, now: Now, broker: &mut Broker) {
+        let mut summary = self.summary.clone();
+        if !broker.memos_are_below(super::ROOM_PERCENT) {
+            // Sites that are listed already must not grow into the room of the rules.
+            cut_lists(&mut summary, 0);
+            summary.labels.clear();
+        }
+        let memo: Memo = (
+            self.topic.clone(),
+            self.via.clone(),
+            self.last_contact_ms,
+            self.silence.as_secs(),
+            self.lost_acknowledged,
+            self.receipts.clone(),
+            self.runs.saved(),
+            summary,
+        );
+        broker.put_memo(now, self.memo, Some(&serde_json::to_vec(&memo).expect("plain data")));
+        self.saved_silence = self.silence;
+    }
+
+    pub fn id(&self) -> &str {
+        &self.summary.id
+    }
+
+    /// False for a site that is known only by its loss receipts.
+    pub const fn sends_reports(&self) -> bool {
+        self.summary.interval_s > 0
+    }
+
+    pub const fn has_alarms(&self) -> bool {
+        self.summary.alarms_open > 0
+    }
+
+    const fn interval(&self) -> Duration {
+        Duration::from_secs(self.summary.interval_s)
+    }
+
+    const fn silence_max(&self) -> Duration {
+        self.interval().saturating_mul(MISSED_MAX)
+    }
+
+    pub fn is_dark(&self) -> bool {
+        self.sends_reports() && self.silence >= self.silence_max()
+    }
+
+    fn lost_unacknowledged(&self) -> u64 {
+        self.summary
+            .lost_unacknowledged
+            .min(self.summary.lost_messages.saturating_sub(self.lost_acknowledged))
+    }
+
+    pub const fn acknowledge_losses(&mut self) {
+        self.lost_acknowledged = self.summary.lost_messages;
+    }
+
+    /// What decides the site's problems. A change of it is saved at once, so that a restart neither ends an incident
+    /// nor opens it again.
+    pub fn condition(&self) -> (bool, bool, bool, u64, u64) {
+        let has_losses = self.lost_unacknowledged() > 0;
+        (self.is_dark(), self.runs.is_cloned(), has_losses, self.summary.interval_s, self.lost_acknowledged)
+    }
+
+    /// True when the memo holds a missed report that the site has made up for.
+    pub fn is_saved_as_overdue(&self) -> bool {
+        self.saved_silence > self.interval() && self.silence < self.saved_silence
+    }
+
+    fn listening(&self, now: Mono, uplinks: &Uplinks) -> Option<Listening> {
+        uplinks.listening(now, self.via.as_ref()?)
+    }
+
+    /// The listening time since the last call. Without its uplink, all the time counts: the site must not look well
+    /// for ever because that was removed.
+    pub fn take_listening_time(&mut self, now: Mono, uplinks: &Uplinks) -> Duration {
+        let total = self.listening(now, uplinks).map(|listening| listening.total);
+        let (then, total_then) = self.counted;
+        self.counted = (now, total.unwrap_or(total_then));
+        total.map_or_else(|| now.since(then), |total| total.saturating_sub(total_then))
+    }
+
+    pub fn count_silence(&mut self, now: Mono, uplinks: &Uplinks) {
+        let time = self.take_listening_time(now, uplinks);
+        if self.sends_reports() {
+            self.silence = self.silence.saturating_add(time);
+            self.runs.pass(time, self.silence_max());
+        }
+    }
+
+    pub fn note_contact(&mut self, now: Now, uplinks: &Uplinks, topic: &str, via: Option<String>) {
+        topic.clone_into(&mut self.topic);
+        self.via = via;
+        self.last_contact_ms = now.wall.0;
+        self.silence = Duration::ZERO;
+        self.take_listening_time(now.mono, uplinks);
+    }
+
+    /// False for a repeat.
+    pub fn take_report(&mut self, mut report: SiteReport) -> bool {
+        match self.runs.note(&report.run, report.sequence, self.silence_max()) {
+            Sighting::Repeat => return false,
+            // The list stays with one of two clones, so that its losses do not come and go.
+            Sighting::Return if report.run != self.summary.run => return true,
+            Sighting::NewRun | Sighting::SameRun | Sighting::Return => {}
+        }
+        if report.lost_messages < self.summary.lost_messages {
+            // The site counts anew, as on a new card.
+            self.lost_acknowledged = 0;
+        }
+        self.json = report.to_json().into();
+        cut_lists(&mut report, 1);
+        // A copy has no spare capacity.
+        self.summary = SiteReport::clone(&report);
+        true
+    }
+
+    /// False for a repeat. The body tells receipts apart, since it has the times of the lost messages.
+    pub fn take_receipt(&mut self, body: &[u8], messages: u64) -> bool {
+        let digest = Sha256::digest(body);
+        let digest = u32::from_le_bytes([digest[0], digest[1], digest[2], digest[3]]);
+        if self.receipts.contains(&digest) {
+            return false;
+        }
+        self.receipts.insert(0, digest);
+        self.receipts.truncate(RECEIPTS_MAX);
+        self.summary.lost_messages = self.summary.lost_messages.saturating_add(messages);
+        self.summary.lost_unacknowledged = self.summary.lost_messages;
+        true
+    }
+
+    pub fn report(&self) -> Option<SiteReport> {
+        self.sends_reports()
+            .then(|| serde_json::from_str(&self.json).unwrap_or_else(|_| self.summary.clone()))
+    }
+
+    pub fn state(&self, now: Mono, uplinks: &Uplinks) -> &'static str {
+        if self.is_dark() {
+            "dark"
+        } else if self.runs.is_cloned() {
+            "cloned"
+        } else if !self.sends_reports() || self.listening(now, uplinks).is_some_and(|link| !link.is_up) {
+            "unknown"
+        } else if self.summary.problems_critical > 0 {
+            "critical"
+        } else if self.summary.problems_open > 0 {
+            "warning"
+        } else {
+            "ok"
+        }
+    }
+
+    pub fn document(&self, now: Mono, uplinks: &Uplinks) -> Site {
+        let report = &self.summary;
+        Site {
+            id: report.id.clone(),
+            state: self.state(now, uplinks).to_owned(),
+            last_contact_ms: self.last_contact_ms,
+            silent_s: self.silence.as_secs(),
+            interval_s: report.interval_s,
+            topic: self.topic.clone(),
+            via: self.via.clone(),
+            version: report.version.clone(),
+            config_hash: report.config_hash.clone(),
+            trial: report.trial.as_ref().map(|trial| trial.state.clone()),
+            labels: report.labels.clone(),
+            problems_open: report.problems_open,
+            first_problem: report.problems.first().map(|problem| problem.what.clone()),
+            alarms_open: report.alarms_open,
+            first_alarm: report.alarms.first().map(|alarm| alarm.text.clone()),
+            spool_messages: report.spool_messages,
+            spool_bytes: report.spool_bytes,
+            spool_fill: report.spool_fill,
+            lost_messages: report.lost_messages,
+            lost_unacknowledged: self.lost_unacknowledged(),
+        }
+    }
+
+    /// Every viewer sees problems, so they quote nothing of a report but the id and numbers.
+    pub fn add_problems(&self, problems: &mut Vec<Problem>) {
+        let id = self.id();
+        if self.is_dark() {
+            let what = format!(
+                "site {id} is dark: it reports every {}, and was last heard at {}",
+                show_duration(self.interval()),
+                calendar::show((self.last_contact_ms / 1000 * 1000).cast_signed())
+            );
+            let advice = format!("check its power and its line; if it is retired, gatewayd site forget {id}");
+            problems.push(with_remedies(ProblemKind::SiteDark.about(id, what, &advice), &["forget_site"]));
+        }
+        if self.runs.is_cloned() {
+            let what = format!("two or more gateways have the id {id}, as after a card was copied");
+            let advice =
+                "give each its own gateway.id and its own login; until then they share their commands";
+            problems.push(ProblemKind::SiteCloned.about(id, what, advice));
+        }
+        if let lost @ 1.. = self.lost_unacknowledged() {
+            let what = format!("site {id} has dropped {lost} messages");
+            let advice =
+                format!("see why with gatewayd losses ls at the site; then gatewayd site ack {id} here");
+            problems
+                .push(with_remedies(ProblemKind::SiteLoss.about(id, what, &advice), &["acknowledge_site"]));
+        }
+    }
+}

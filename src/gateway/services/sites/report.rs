@@ -1,0 +1,125 @@
+//! The bounds of a status report, which sender and receiver both apply, and the parsers of what a site sends.
+
+use gatewayd_base::text::replace_controls;
+use gatewayd_documents::{Document, SiteReport};
+use serde_json::Value;
+
+/// A longer report is ignored.
+pub const REPORT_BYTES_MAX: usize = 4096;
+/// The most entries of each list.
+pub(super) const ENTRIES_MAX: usize = 16;
+const LABELS_MAX: usize = 8;
+const WORD_BYTES_MAX: usize = 32;
+const NAME_BYTES_MAX: usize = 64;
+const SENTENCE_BYTES_MAX: usize = 240;
+/// The longest `connect_interval`.
+const INTERVAL_S_MAX: u64 = 30 * 24 * 3600;
+
+/// Reads a report, and cuts it to its bounds. Unknown members are skipped, since a site may have a later version.
+///
+/// # Errors
+/// What is wrong with it, without quoting it.
+pub fn parse_report(body: &[u8]) -> Result<SiteReport, String> {
+    // serde would also take an array for a structure.
+    if !body.trim_ascii_start().starts_with(b"{") {
+        return Err("it is no JSON object".to_owned());
+    }
+    let mut report: SiteReport = serde_json::from_slice(body).map_err(|error| {
+        let fault = if error.is_data() { "a member has the wrong type" } else { "it is no valid JSON" };
+        format!("{fault}, at line {} column {}", error.line(), error.column())
+    })?;
+
+    if !is_name(&report.id, NAME_BYTES_MAX) {
+        return Err(format!("id must be 1 to {NAME_BYTES_MAX} of the characters a-z A-Z 0-9 - _ ."));
+    }
+    if !is_name(&report.run, WORD_BYTES_MAX) {
+        return Err(format!("run must be 1 to {WORD_BYTES_MAX} of the characters a-z A-Z 0-9 - _ ."));
+    }
+    if report.sequence == 0 {
+        return Err("sequence must be 1 or more".to_owned());
+    }
+    if !(1..=INTERVAL_S_MAX).contains(&report.interval_s) {
+        return Err(format!("interval_s must be 1 to {INTERVAL_S_MAX}"));
+    }
+    fit(&mut report);
+    Ok(report)
+}
+
+/// Reads an uplink's loss receipt: the gateway's id, and the number of messages.
+#[must_use]
+pub fn parse_loss_receipt(body: &[u8]) -> Option<(String, u64)> {
+    let receipt: Value = serde_json::from_slice(body).ok()?;
+    let id = receipt["gateway"].as_str().filter(|id| is_name(id, NAME_BYTES_MAX))?;
+    receipt["uplink"].as_str()?;
+    Some((id.to_owned(), receipt["messages"].as_u64()?))
+}
+
+fn is_name(text: &str, bytes_max: usize) -> bool {
+    (1..=bytes_max).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+}
+
+/// Cuts texts and lists until the report's JSON has at most [`REPORT_BYTES_MAX`], and returns that JSON.
+pub(super) fn fit(report: &mut SiteReport) -> String {
+    cut_lists(report, ENTRIES_MAX);
+    cut_texts(report);
+    report.spool_fill = (report.spool_fill.clamp(0.0, 1.0) * 1000.0).round() / 1000.0;
+
+    // All lists shrink to the same length, so that many problems do not hide every alarm.
+    let mut entries = ENTRIES_MAX;
+    loop {
+        let json = report.to_json();
+        if json.len() <= REPORT_BYTES_MAX || entries == 0 {
+            return json;
+        }
+        entries -= 1;
+        cut_lists(report, entries);
+    }
+}
+
+pub(super) fn cut_lists(report: &mut SiteReport, entries: usize) {
+    report.problems.truncate(entries);
+    report.alarms.truncate(entries);
+    report.uplinks.truncate(entries);
+}
+
+fn cut_texts(report: &mut SiteReport) {
+    cut(&mut report.version, WORD_BYTES_MAX);
+    cut(&mut report.config_hash, WORD_BYTES_MAX);
+    let labels = std::mem::take(&mut report.labels).into_iter().filter(|(_, value)| !value.is_empty());
+    for (mut name, mut value) in labels.take(LABELS_MAX) {
+        cut(&mut name, WORD_BYTES_MAX);
+        cut(&mut value, NAME_BYTES_MAX);
+        report.labels.insert(name, value);
+    }
+    if let Some(trial) = &mut report.trial {
+        cut(&mut trial.state, WORD_BYTES_MAX);
+        cut(&mut trial.config_hash, WORD_BYTES_MAX);
+        trial.reason.iter_mut().for_each(|reason| cut(reason, SENTENCE_BYTES_MAX));
+    }
+
+    for problem in &mut report.problems {
+        cut(&mut problem.name, WORD_BYTES_MAX);
+        cut(&mut problem.about, NAME_BYTES_MAX);
+        cut(&mut problem.what, SENTENCE_BYTES_MAX);
+    }
+    for alarm in &mut report.alarms {
+        cut(&mut alarm.rule, NAME_BYTES_MAX);
+        cut(&mut alarm.topic, SENTENCE_BYTES_MAX);
+        cut(&mut alarm.state, WORD_BYTES_MAX);
+        alarm.severity.iter_mut().for_each(|severity| cut(severity, WORD_BYTES_MAX));
+        cut(&mut alarm.text, SENTENCE_BYTES_MAX);
+    }
+    for uplink in &mut report.uplinks {
+        cut(&mut uplink.name, NAME_BYTES_MAX);
+        cut(&mut uplink.state, WORD_BYTES_MAX);
+    }
+}
+
+fn cut(text: &mut String, bytes_max: usize) {
+    if text.len() > bytes_max {
+        text.truncate(text.floor_char_boundary(bytes_max - "...".len()));
+        text.push_str("...");
+    }
+    *text = replace_controls(text, ' ').into_owned();
+}
