@@ -1,0 +1,174 @@
+//! Splits a candidate into the changes that run during its trial and those that wait for the confirmation.
+//!
+//! The interim configuration starts as the running one, and takes over only what a revert undoes without loss. So a
+//! section that this file does not know waits. Looser limits wait too, since the revert would tighten them.
+
+use std::path::Path;
+
+use gatewayd_config::rules::Rule;
+use gatewayd_config::uplink::{Uplink, Url};
+use gatewayd_config::{Auth, SiteConfig, UplinkSettings};
+
+use crate::Gateway;
+
+/// What a trial does with a candidate.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The configuration during the trial. It goes with the candidate's users and the running access rules: a
+    /// message that new rules deny would be gone.
+    pub interim: SiteConfig,
+    /// The new and changed uplinks, as the candidate has them.
+    pub probed: Vec<UplinkSettings>,
+    /// The uplinks that connect with the candidate's credentials during the trial.
+    pub reconnected: Vec<String>,
+    /// The sections and uplinks in which `interim` is not the candidate.
+    pub deferred: Vec<String>,
+}
+
+impl Plan {
+    /// Both configurations hold their uplinks' secrets. `is_staged` says whether the candidate changes a file.
+    #[must_use]
+    pub fn new(
+        gateway: &Gateway,
+        running: &SiteConfig,
+        candidate: &SiteConfig,
+        is_staged: &dyn Fn(&Path) -> bool,
+    ) -> Self {
+        let mut interim = running.clone();
+        take_client_settings(&mut interim, candidate);
+
+        // Labels wait, because they may name a remote queue or an alarm's topic. So does whatever may expand them.
+        let has_same_labels = running.gateway.labels == candidate.gateway.labels;
+        if has_same_labels {
+            interim.buses.clone_from(&candidate.buses);
+            interim.polls.clone_from(&candidate.polls);
+            interim.profiles.clone_from(&candidate.profiles);
+        }
+        if has_same_labels && keeps_state_of_rules(running, candidate) {
+            interim.rules.clone_from(&candidate.rules);
+            interim.on_call.clone_from(&candidate.on_call);
+        }
+
+        let uplinks_of = |config: &SiteConfig| config.uplink_settings(&gateway.policy.id).collect::<Vec<_>>();
+        let (old_uplinks, new_uplinks) = (uplinks_of(running), uplinks_of(candidate));
+        let (mut probed, mut reconnected) = (Vec::new(), Vec::new());
+        for new in new_uplinks.iter().filter(|new| new.enabled) {
+            let old = old_uplinks.iter().find(|old| old.path() == new.path());
+            if old == Some(new) && !has_other_certificates(new, running, candidate, is_staged) {
+                continue;
+            }
+            probed.push(new.clone());
+            if has_same_labels && old.is_some_and(|old| old.enabled && has_same_far_end(old, new)) {
+                take_link_settings(&mut interim, candidate, &new.name);
+                reconnected.push(new.name.clone());
+            }
+        }
+
+        let mut deferred = differences(&interim, candidate, &uplinks_of(&interim), &new_uplinks);
+        let acl_file = &candidate.auth.acl_file;
+        if *acl_file != running.auth.acl_file || acl_file.as_deref().is_some_and(is_staged) {
+            deferred.push("auth.acl_file".to_owned());
+        }
+        Self { interim, probed, reconnected, deferred }
+    }
+}
+
+/// Takes over how clients connect and log in.
+fn take_client_settings(interim: &mut SiteConfig, candidate: &SiteConfig) {
+    interim.listeners.clone_from(&candidate.listeners);
+    interim.later_listeners.clone_from(&candidate.later_listeners);
+    interim.tls.extend(candidate.tls.clone());
+    interim.auth = Auth { acl_file: interim.auth.acl_file.clone(), ..candidate.auth.clone() };
+    interim.limits.connections_max = candidate.limits.connections_max;
+    interim.limits.inflight_max = candidate.limits.inflight_max;
+    interim.limits.keep_alive_max = candidate.limits.keep_alive_max;
+    interim.log = candidate.log;
+}
+
+/// True when the candidate only adds rules or changes their thresholds. Rules are tried all or none, since a mixture
+/// of two valid sets may have a cycle.
+fn keeps_state_of_rules(running: &SiteConfig, candidate: &SiteConfig) -> bool {
+    let is_kept = |(name, old): (&String, &Rule)| {
+        let Some(new) = candidate.rules.get(name) else { return false };
+        let Rule { raise, clear, hold, deadband, repeat, .. } = new.clone();
+        new.kind() == old.kind() && *new == Rule { raise, clear, hold, deadband, repeat, ..old.clone() }
+    };
+    running.routes == candidate.routes
+        && running.collections.keys().eq(candidate.collections.keys())
+        && running.rules.iter().all(is_kept)
+}
+
+fn has_other_certificates(
+    uplink: &Uplink,
+    running: &SiteConfig,
+    candidate: &SiteConfig,
+    is_staged: &dyn Fn(&Path) -> bool,
+) -> bool {
+    let Some((name, table)) = uplink.tls.as_ref().and_then(|name| candidate.tls.get_key_value(name)) else {
+        return false;
+    };
+    let mut files = [&table.cert, &table.key].into_iter().chain(&table.ca).chain(&table.crl);
+    running.tls.get(name) != Some(table) || files.any(|file| is_staged(file))
+}
+
+/// True when `new` sends only where `old` does. A message that a wrong server has confirmed leaves the spool for good.
+fn has_same_far_end(old: &UplinkSettings, new: &UplinkSettings) -> bool {
+    let is_known = |url: &Url| {
+        old.urls
+            .iter()
+            .any(|known| (&known.host, known.port, &known.path) == (&url.host, url.port, &url.path))
+    };
+    new.urls.iter().all(is_known)
+        && new.protocol == old.protocol
+        && new.body == old.body
+        && new.batch_topic == old.batch_topic
+        && new.webhook.to == old.webhook.to
+}
+
+/// Takes over how an uplink connects and sends. What enters its spool and stays there, and its remote session, wait.
+fn take_link_settings(interim: &mut SiteConfig, candidate: &SiteConfig, name: &str) {
+    let new = candidate.all_uplinks().find(|uplink| uplink.name == name);
+    let Some((uplink, new)) = interim.all_uplinks_mut().find(|uplink| uplink.name == name).zip(new) else {
+        return;
+    };
+    let old = std::mem::take(uplink);
+    *uplink = Uplink {
+        sources: old.sources,
+        topics: old.topics,
+        downlink: old.downlink,
+        durability: old.durability,
+        messages_max: old.messages_max,
+        bytes_max: old.bytes_max,
+        age_max: old.age_max,
+        overflow: old.overflow,
+        client_id: old.client_id,
+        clean_session: old.clean_session,
+        ..new.clone()
+    };
+
+    if new.protocol.is_mqtt() {
+        interim.bridge_batching.of_mut(name).clone_from(candidate.bridge_batching.of(name));
+    } else {
+        interim.uplink_batching.of_mut(name).clone_from(candidate.uplink_batching.of(name));
+        interim.webhooks.of_mut(name).clone_from(candidate.webhooks.of(name));
+    }
+}
+
+fn differences(
+    interim: &SiteConfig,
+    candidate: &SiteConfig,
+    tried: &[UplinkSettings],
+    wanted: &[UplinkSettings],
+) -> Vec<String> {
+    // Uplinks are named one by one, and the caller names the one key of `auth` that waits.
+    let sections = interim.differing_sections(candidate).into_iter();
+    let mut names: Vec<_> =
+        sections.filter(|name| !["uplink", "bridge", "auth"].contains(name)).map(str::to_owned).collect();
+    for uplink in tried.iter().chain(wanted) {
+        let is_in_both = tried.contains(uplink) && wanted.contains(uplink);
+        if !is_in_both && !names.contains(&uplink.path()) {
+            names.push(uplink.path());
+        }
+    }
+    names
+}
