@@ -6,8 +6,8 @@ use std::time::Duration;
 use gatewayd_base::time::zone;
 use gatewayd_base::units::{DAY, HOUR, KIB, MIB, MINUTE, TIB, parse_duration, show_duration};
 use gatewayd_ingest::route::{
-    Decimal, Durability, Filter, Path, Pattern, PayloadFormat, Route, TimeFormat, TimePattern, Zone,
-    parse_pattern, references, tag_name,
+    Decimal, Durability, Filter, GATEWAY_NAME, Path, Pattern, PayloadFormat, Route, TimeFormat, TimePattern,
+    Zone, parse_pattern, references, tag_name,
 };
 use gatewayd_series::Rules;
 
@@ -98,7 +98,8 @@ keys! {
         filters as "topics": Vec<Filter>, Required(List(FILTER), "a list such as [\"sensors/#\"]");
         /// Target collection; by default the route's name.
         collection: String, COLLECTION;
-        /// Tag templates: `{ place = "{site}-{room}" }`. If empty, each name is a tag.
+        /// Tag templates: `{ place = "{site}-{room}" }`. If empty, each name is a tag. `{_gateway}` is the first
+        /// gateway of a forwarded message.
         tags: BTreeMap<String, String>, Labels;
         /// Payload fields that are tags too, to tell apart sensors that share a topic.
         tag_fields: Vec<Path>, List(FIELD);
@@ -283,7 +284,7 @@ fn check_tags(route: &Route) -> Result<(), String> {
     let known = route.capture_names();
     for (tag, template) in &route.tags {
         let names = references(template).map_err(|reason| format!("tag {tag} {reason}"))?;
-        if let Some(name) = names.iter().find(|name| !known.contains(name)) {
+        if let Some(name) = names.iter().find(|name| !known.contains(name) && *name != GATEWAY_NAME) {
             return Err(format!(
                 "tag {tag} refers to `{name}`, which no level and no group of this route is called"
             ));

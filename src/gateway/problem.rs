@@ -64,6 +64,7 @@ problem_kinds! {
 
     RouteMalformed: "route_malformed", "route", Warning;
     DeviceClock: "device_clock", "collection", Warning;
+    SitesMerged: "sites_merged", "collection", Warning;
     ReadingsOverdue: "readings_overdue", "collection", Warning;
 
     RuleStalled: "rule_stalled", "rule", Warning;
@@ -78,8 +79,16 @@ problem_kinds! {
     PollSkipping: "poll_skipping", "poll", Warning;
 
     UplinkTroubled: "uplink_troubled", "uplink", Warning;
+    UplinkUnrouted: "uplink_unrouted", "uplink", Warning;
+    DownlinkRejecting: "downlink_rejecting", "uplink", Warning;
     SpoolFilling: "spool_filling", "uplink", Warning;
     MessagesParked: "messages_parked", "uplink", Warning;
+    ReportRefused: "report_refused", "uplink", Warning;
+
+    SiteDark: "site_dark", "site", Warning;
+    SiteLoss: "site_loss", "site", Warning;
+    SiteCloned: "site_cloned", "site", Warning;
+    SitesFull: "sites_full", "site", Warning;
 }
 
 impl ProblemKind {

@@ -82,8 +82,16 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[flag("send", "Send a test alarm to each URL too")],
-        errors: &[BAD_PARAMETER, NOT_FOUND, (424, "A step failed; the answer lists the steps too")],
+        parameters: &[
+            flag("send", "Send a test alarm to each URL too"),
+            flag("saved", "Test the settings in the files, which a reload would put in force"),
+        ],
+        errors: &[
+            BAD_PARAMETER,
+            NOT_FOUND,
+            (409, "The saved settings have mistakes"),
+            (424, "A step failed; the answer lists the steps too"),
+        ],
         ..control::<UplinkTest>(
             Test,
             "/api/v1/uplinks/{uplink}/test",
@@ -97,9 +105,16 @@ pub(super) static ROUTES: &[Route] = &[
             text("from", "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, or Unix time [default: all]"),
             text("to", "Before this moment [default: now]"),
             text("topic", "Topics, as an MQTT filter"),
+            flag("arrived", "Select readings by their arrival at this gateway, not by their own time"),
+            flag("all", "Also send the topics that the uplink does not forward"),
             flag("cancel", "End the replay that runs; what it has spooled is still sent"),
         ],
-        errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The uplink is replaying already, or not enabled"), FLASH],
+        errors: &[
+            BAD_PARAMETER,
+            NOT_FOUND,
+            (409, "The uplink is replaying already, not enabled, or forwards none of the topics"),
+            FLASH,
+        ],
         ..control::<UplinkStatus>(
             Replay,
             "/api/v1/collections/{collection}/replay",

@@ -119,6 +119,7 @@ fn in_uploads(outcome: &Outcome, route: &RouteSettings) -> Vec<bool> {
 
 /// Forgets the series that have sent nothing for a day.
 pub fn forget_quiet(collector: &mut Collector, now_ms: i64) {
+    collector.merged_sites.forget_quiet(now_ms);
     for known in collector.wrong_clocks.by_collection.values_mut() {
         known.retain(|_, (_, arrival_ms)| now_ms.saturating_sub(*arrival_ms) < REMEMBERED_MS);
     }

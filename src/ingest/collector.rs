@@ -16,11 +16,12 @@ use super::clocks::WrongClocks;
 pub use super::decoder::fault;
 use super::decoder::{Decoded, Decoder, Outcome};
 use super::faults::{Fault, Noted, is_remark};
-use super::forwarded::{self, Forwarded};
+use super::forwarded::{self, Declared, Forwarded, Undated};
 use super::lane::Record;
 pub use super::lane::{Example, Lane};
+use super::merged_sites::MergedSites;
 use super::points::{Point, Points};
-use super::route::{PayloadFormat, Route};
+use super::route::{PayloadFormat, Route, gateway_tags};
 use super::sparkplug::{self, Births};
 use super::{DATABASE_TOPICS, RouteSettings, Routing, import, is_write_to, verbatim};
 
@@ -88,6 +89,8 @@ pub struct Collector {
     origins: Map<u64, (Arc<str>, Routed)>,
     births: Births,
     pub(super) wrong_clocks: WrongClocks,
+    pub(super) merged_sites: MergedSites,
+    undated: Undated,
     /// Bytes of the origins.
     origins_bytes: usize,
     lanes: BTreeMap<Box<str>, Lane>,
@@ -103,6 +106,8 @@ impl Routing for Collector {
             released_layouts: Layouts::new(),
             births: Births::default(),
             wrong_clocks: WrongClocks::default(),
+            merged_sites: MergedSites::default(),
+            undated: Undated::default(),
             origins: Map::default(),
             origins_bytes: 0,
             lanes: BTreeMap::new(),
@@ -116,6 +121,9 @@ impl Routing for Collector {
             unchanged.map(|at| std::mem::take(&mut self.records[at])).unwrap_or_default()
         };
         self.records = routes.iter().map(&mut record).collect();
+        if self.routes != routes {
+            self.merged_sites = MergedSites::default();
+        }
         self.routes = routes;
         // The retention may be longer now. A clock that is still wrong shows again with its next reading.
         self.wrong_clocks = WrongClocks::default();
@@ -142,7 +150,7 @@ impl Collector {
 
     /// Makes readings of a message and gives them to the store.
     pub fn take(&mut self, taken: Taken, store: &mut SeriesStore) {
-        self.take_showing(taken, Freshness::Live, store, &mut |_| {});
+        self.take_showing(taken, &Declared::default(), store, &mut |_| {});
     }
 
     /// As [`Collector::take`], and calls `show` with each reading first. `declared` is what the message says of them.
@@ -150,7 +158,7 @@ impl Collector {
     pub fn take_showing(
         &mut self,
         taken: Taken,
-        declared: Freshness,
+        declared: &Declared,
         store: &mut SeriesStore,
         show: &mut dyn FnMut(&Reading),
     ) {
@@ -160,40 +168,55 @@ impl Collector {
             store.push_from(&provenance, readings, import::twins(&taken));
             return;
         }
-        let (origin, mut route) = self.origin_of_message(&taken);
+        let gateway = declared.gateway.as_deref();
+        if self.undated.is_repeat(&taken, gateway) {
+            return;
+        }
+
+        // A gateway may replay what it has got from others, which says nothing about where the sensor is.
+        let mut show = |merged_sites: &mut MergedSites, reading: &Reading| {
+            if declared.freshness != Freshness::History {
+                merged_sites.note(reading, declared.gateway.as_ref());
+            }
+            show(reading);
+        };
+        let (origin, mut route) = self.origin_of_message(&taken, gateway);
         let own_route = route.map(|at| &self.routes[at]);
         let twins = twins(&taken, own_route);
         let provenance = Provenance {
-            declared,
+            declared: declared.freshness,
+            forwarded_time: forwarded::exact_time(&taken),
             first_arrival_ms: forwarded::first_arrival_ms(&taken),
             ..Provenance::default()
         };
         if own_route.is_some_and(|route| verbatim::applies(&taken, route, &origin)) {
             self.note(&taken, route, &[]);
             let (reading, fraction_ns) = verbatim::reading(taken, origin);
-            show(&reading);
+            show(&mut self.merged_sites, &reading);
             store.push_from(&provenance, std::iter::once((reading, fraction_ns)), twins);
             return;
         }
         let mut decoder = Decoder::new(&taken, own_route, origin);
-        let pushed = decoder
-            .points()
-            .map(|points| store.push_from(&provenance, points.inspect(|(of, _)| show(of)), twins));
+        let pushed = decoder.points().map(|points| {
+            store.push_from(&provenance, points.inspect(|(of, _)| show(&mut self.merged_sites, of)), twins)
+        });
         let faults = if pushed.is_some() {
             decoder.into_faults()
         } else {
             let mut outcome = decoder.decode(&mut self.births, Some(store));
-            route = self.try_later_routes(&taken, route, &mut outcome, |decoder| decoder);
+            route = self.try_later_routes(&taken, gateway, route, &mut outcome, |decoder| decoder);
             let own_route = route.map(|at| &self.routes[at]);
             // A write keeps any time, and its answer says which points were too old.
             if let Some(route) = own_route
-                && declared == Freshness::Live
+                && declared.freshness == Freshness::Live
                 && !is_write_to(&taken.collection, &taken.topic)
             {
                 self.wrong_clocks.check(&taken, route, &mut outcome, store);
             }
             let Outcome { readings, fractions_ns, buffered_ms, faults, .. } = outcome;
-            readings.iter().for_each(show);
+            for reading in &readings {
+                show(&mut self.merged_sites, reading);
+            }
             let readings = readings.into_iter().zip(fractions_ns.into_iter().chain(std::iter::repeat(0)));
             store.push_from(
                 &Provenance { buffered_ms, ..provenance },
@@ -224,12 +247,23 @@ impl Collector {
     /// [`Points::birth`] of a topic.
     #[doc(hidden)]
     pub fn points<'b>(&mut self, taken: &Taken, birth: &dyn Fn(&str) -> Option<&'b str>) -> Points {
+        self.points_from(taken, None, birth)
+    }
+
+    /// The same for a message that `gateway` has received first.
+    #[doc(hidden)]
+    pub fn points_from<'b>(
+        &mut self,
+        taken: &Taken,
+        gateway: Option<&str>,
+        birth: &dyn Fn(&str) -> Option<&'b str>,
+    ) -> Points {
         if import::is_import(taken) {
             let point = |(reading, fraction_ns)| Point { reading, fraction_ns, integers: Vec::new() };
             let points = import::readings(taken, &self.routes).map(point).collect();
             return Points { points, merges: import::twins(taken) == Twins::Merged, birth: None };
         }
-        let (origin, first) = self.origin_of_message(taken);
+        let (origin, first) = self.origin_of_message(taken, gateway);
         let route = first.map(|at| &self.routes[at]);
         let mut is_birth = false;
         if route.is_some_and(|route| route.format == PayloadFormat::SparkplugB) {
@@ -239,7 +273,8 @@ impl Collector {
         }
         let decoder = Decoder::new(taken, route, origin).noting_integers();
         let mut outcome = decoder.decode(&mut self.births, None);
-        let route = self.try_later_routes(taken, first, &mut outcome, |decoder| decoder.noting_integers());
+        let route =
+            self.try_later_routes(taken, gateway, first, &mut outcome, |decoder| decoder.noting_integers());
         let route = route.map(|at| &self.routes[at]);
         let Outcome { readings, fractions_ns, mut integers, .. } = outcome;
         let birth =
@@ -276,10 +311,10 @@ impl Collector {
 
     /// What a message is decoded to, and the position of its route.
     fn outcome(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Outcome, Option<usize>) {
-        let (origin, route) = self.origin_of_message(taken);
+        let (origin, route) = self.origin_of_message(taken, None);
         let decoder = Decoder::new(taken, route.map(|at| &self.routes[at]), origin);
         let mut outcome = decoder.decode(&mut self.births, store);
-        let route = self.try_later_routes(taken, route, &mut outcome, |decoder| decoder);
+        let route = self.try_later_routes(taken, None, route, &mut outcome, |decoder| decoder);
         (outcome, route)
     }
 
@@ -288,6 +323,7 @@ impl Collector {
     fn try_later_routes(
         &mut self,
         taken: &Taken,
+        gateway: Option<&str>,
         first: Option<usize>,
         outcome: &mut Outcome,
         prepare: fn(Decoder<'_>) -> Decoder<'_>,
@@ -299,7 +335,7 @@ impl Collector {
         let first = &self.routes[chosen];
         let later = self.routes.iter().enumerate().skip(chosen + 1);
         for (at, route) in later.filter(|(_, route)| *route.collection == *taken.collection) {
-            let Some(tags) = route.tags_of(&taken.topic) else { continue };
+            let Some(tags) = route.tags_at_site(&taken.topic, gateway) else { continue };
             if outcome.declined.is_empty() || !first.falls_back_on(route, &taken.topic) {
                 break;
             }
@@ -314,8 +350,14 @@ impl Collector {
         Some(chosen)
     }
 
-    fn origin_of_message(&mut self, taken: &Taken) -> Routed {
+    fn origin_of_message(&mut self, taken: &Taken, gateway: Option<&str>) -> Routed {
         let (mut origin, route) = self.origin(&taken.collection, &taken.topic);
+        if gateway.is_some()
+            && let Some(route) = route.map(|at| &self.routes[at])
+            && gateway_tags(route).next().is_some()
+        {
+            origin.tags = route.tags_at_site(&taken.topic, gateway).unwrap_or_default();
+        }
         taken.add_tag_to(&mut origin);
         (origin, route)
     }

@@ -1,10 +1,9 @@
 //! What the library offers of this crate, and the daemon no longer uses.
 
-use gatewayd_base::freshness::Freshness;
 use gatewayd_series::{Reading, SeriesStore};
 
 use crate::binary::Layouts;
-use crate::{Collector, Route, RouteSettings, Routing, Taken};
+use crate::{Collector, Declared, Route, RouteSettings, Routing, Taken};
 
 impl Collector {
     /// Replaces the routes. The tags of each topic are decided anew, and a route that has changed is judged
@@ -37,6 +36,6 @@ impl Collector {
 
     /// As [`Collector::take`], and calls `show` with each reading first.
     pub fn take_and_show(&mut self, taken: &Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
-        self.take_showing(taken.clone(), Freshness::Live, store, show);
+        self.take_showing(taken.clone(), &Declared::default(), store, show);
     }
 }

@@ -12,11 +12,17 @@ pub use gatewayd_series::condition::Pattern;
 
 pub use super::fallback::filter_covers;
 pub use super::route_settings::RouteSettings;
+use super::tags::Tag;
 pub use super::tags::name_of as tag_name;
 pub use super::time::TimePattern;
 
 /// Bytes of a filter, a tag's template or a pattern.
 const TEXT_BYTES_MAX: usize = 1024;
+
+/// The name by which the template of a tag refers to the first gateway of a forwarded message.
+pub const GATEWAY_NAME: &str = "_gateway";
+/// The template that is nothing but that gateway.
+pub const GATEWAY_TEMPLATE: &str = "{_gateway}";
 
 /// Whether a reading's acknowledgement waits for the flash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -179,12 +185,20 @@ impl Route {
     /// The tags of a reading on `topic`; `None` when no filter takes it.
     #[must_use]
     pub fn tags_of(&self, topic: &str) -> Option<Vec<(Box<str>, Box<str>)>> {
+        self.tags_at_site(topic, None)
+    }
+
+    /// The same for a message that `gateway` has received first. Without one, the tags that name it are left out.
+    pub(crate) fn tags_at_site(&self, topic: &str, gateway: Option<&str>) -> Option<Vec<Tag>> {
         let filter = self.filters.iter().find(|filter| topic::matches_text(&filter.plain, topic))?;
         let matched = self.topic_regex.as_ref().and_then(|regex| regex.captures(topic));
         let value = |name: &str| {
             let by_pattern =
                 matched.as_ref().and_then(|matched| matched.name(name)).map(|found| found.as_str());
-            by_pattern.or_else(|| filter.captured(name, topic)).unwrap_or_default()
+            by_pattern
+                .or_else(|| filter.captured(name, topic))
+                .or_else(|| gateway.filter(|_| name == GATEWAY_NAME && !self.captures_gateway()))
+                .unwrap_or_default()
         };
         if self.tags.is_empty() {
             let mut tags: Vec<(Box<str>, Box<str>)> = self
@@ -201,14 +215,31 @@ impl Route {
         Some(
             self.tags
                 .iter()
+                .filter(|(_, text)| gateway.is_some() || !self.names_gateway(text))
                 .map(|(name, text)| (name.as_str().into(), filled(text, &value).into()))
                 .collect(),
         )
     }
 
+    fn names_gateway(&self, template: &str) -> bool {
+        template.contains(GATEWAY_TEMPLATE) && !self.captures_gateway()
+    }
+
+    /// A level or a group may have had that name before it got its meaning.
+    fn captures_gateway(&self) -> bool {
+        let levels = self.filters.iter().flat_map(|filter| &filter.captures).map(|(_, name)| name.as_str());
+        let groups = self.topic_regex.iter().flat_map(|regex| regex.capture_names().flatten());
+        levels.chain(groups).any(|name| name == GATEWAY_NAME)
+    }
+
     fn pattern_names(&self) -> Vec<String> {
         self.topic_regex.iter().flat_map(|regex| regex.capture_names().flatten().map(str::to_owned)).collect()
     }
+}
+
+/// The names of the tags that a route makes of the first gateway of a message.
+pub fn gateway_tags(route: &Route) -> impl Iterator<Item = &String> {
+    route.tags.iter().filter(|(_, template)| route.names_gateway(template)).map(|(name, _)| name)
 }
 
 /// Reads a pattern with named groups.

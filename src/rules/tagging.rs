@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use gatewayd_config::Config;
 use gatewayd_config::rules::{is_written_topic, takes_payload_tags};
-use gatewayd_ingest::route::{PayloadFormat, Route};
+use gatewayd_ingest::route::{PayloadFormat, Route, gateway_tags};
 use gatewayd_series::{DATABASE_TOPICS, MEASUREMENT_TAG, Origin};
 
 /// The tag that a publisher's filter value of a stream becomes, on any route.
@@ -36,7 +36,8 @@ impl Tagging {
         let summarised = config.rules.get(collection).filter(|rule| rule.keep.is_some());
         let sources = summarised.map(|rule| routes_to(&rule.collection)).unwrap_or_default();
         let names = |route: &Route| {
-            if route.tags.is_empty() { route.capture_names() } else { route.tags.keys().cloned().collect() }
+            let of_topic = route.tags.keys().filter(|name| gateway_tags(route).all(|tag| tag != *name));
+            if route.tags.is_empty() { route.capture_names() } else { of_topic.cloned().collect() }
         };
         let inherited = sources.iter().flat_map(names).collect();
         Self { collection: collection.to_owned(), routes: routes_to(collection), inherited }
@@ -128,6 +129,7 @@ impl Tagging {
         let mut parts = vec![format.to_owned()];
         parts.extend(route.tags_from.iter().chain(&route.tag_fields).map(ToString::to_string));
         parts.extend(made.iter().map(|(name, value)| format!("{name}={value}")));
+        parts.extend(gateway_tags(route).map(|name| format!("{name}={}", route.tags[name])));
         parts.sort();
         crc32fast::hash(parts.join("\0").as_bytes())
     }

@@ -22,10 +22,13 @@ mod query;
 mod storage;
 mod terms;
 
+pub use encoding::stamps::RANK_BITS;
 pub use output::captions::CsvCaptions;
 pub use output::format::{Dialect, Format, Out, Writer, put_json};
 pub use output::gauges::{gauges, put_label_value};
-pub use output::lines::{KnownType, LinePoint, LineStyle, LineType, LineWriter, line_name};
+pub use output::lines::{
+    KnownType, LinePoint, LineStyle, LineType, LineWriter, line_name, origin_as_written,
+};
 pub use output::record::record_csv;
 pub use query::aggregate::{Aggregate, Function};
 pub use query::condition::{Condition, ConditionError, FieldRef};
@@ -42,6 +45,7 @@ pub use query::{
     times_stored_before, wants,
 };
 pub use storage::clock::{EstimatedBy, Start};
+pub use storage::copies::replayed_fraction_ns;
 pub use storage::copy;
 pub use storage::freshness::{Provenance, clocks_set_back, is_from_buffer};
 pub use storage::gaps::{Gap, ReadingsLost};

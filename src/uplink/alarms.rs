@@ -8,6 +8,7 @@
 //!
 //! The report of a past alarm is never restated: it is told once, and would not correct a retained message.
 
+mod open;
 mod unconfirmed;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +23,8 @@ use gatewayd_broker::{Broker, Settlement, SpoolIndex, SpoolLane};
 use serde::{Deserialize, Serialize};
 
 use super::parcel::{Item, Parcel};
-use super::{UplinkContext, Uplinks};
+use super::{Protocols, UplinkContext, Uplinks};
+pub(super) use open::send_open_alarms;
 use unconfirmed::Unconfirmed;
 
 /// How the alarms of rules and of the gateway's problems begin. The body tells an alarm also after it has passed
@@ -39,12 +41,31 @@ const SAVED_BYTES_MAX: usize = 32 * 1024;
 /// With so many topics of parked alarms, every topic counts as one.
 const PARKED_TOPICS_MAX: usize = 256;
 
-/// A topic, and whether the message is a deletion. A deletion is kept only while it is the topic's newest message.
-type Key = (Box<str>, bool);
+/// A topic, the first gateway if it is another, and whether the message is a deletion. Two sites may have alarms on one
+/// topic. A deletion is kept only while it is the alarm's newest message.
+type Key = (Box<str>, Option<String>, bool);
+
+/// Makes the keys of messages. The default reads no headers.
+#[derive(Clone, Copy, Debug, Default)]
+struct Keys(Option<Protocols>);
+
+impl Keys {
+    fn of(self, message: &Message) -> Key {
+        let gateway = self.0.and_then(|protocols| protocols.first_gateway(message));
+        (message.address.clone(), gateway, is_deletion(message))
+    }
+
+    /// The keys of the changes of a message's alarm, and of its deletion.
+    fn both(self, message: &Message) -> [Key; 2] {
+        let (topic, gateway, _) = self.of(message);
+        [(topic.clone(), gateway.clone(), false), (topic, gateway, true)]
+    }
+}
 
 /// What an uplink knows of the alarms that it carries.
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
+    keys: Keys,
     unconfirmed: Unconfirmed,
     /// The newest confirmed message of each alarm.
     newest: BTreeMap<Key, Newest>,
@@ -120,8 +141,9 @@ impl Uplinks {
 }
 
 impl Alarms {
-    pub fn restored(saved: &[SavedAlarm], parked_topics: BTreeSet<u32>) -> Self {
-        let mut alarms = Self { parked_topics, may_forget: true, ..Self::default() };
+    pub fn restored(saved: &[SavedAlarm], parked_topics: BTreeSet<u32>, protocols: Protocols) -> Self {
+        let mut alarms =
+            Self { keys: Keys(Some(protocols)), parked_topics, may_forget: true, ..Self::default() };
         for SavedAlarm { message, rank, is_stale } in saved {
             let record = BASE64_STANDARD.decode(message).unwrap_or_default();
             let Some(message) = read_message(&mut Reader::new(&record)) else { continue };
@@ -134,7 +156,7 @@ impl Alarms {
 
     /// Begins to follow the alarms in the spool of the uplink `name`.
     pub fn open(&mut self, now: Now, broker: &mut Broker, spool: SpoolIndex, name: &str) {
-        self.unconfirmed = Unconfirmed::load(now, broker, name);
+        self.unconfirmed = Unconfirmed::load(now, broker, name, self.keys);
         broker.watch_spool(spool, is_alarm);
     }
 
@@ -146,7 +168,7 @@ impl Alarms {
     fn note_entered(&mut self, now: Now, broker: &mut Broker, spool: SpoolIndex) {
         for (lane, message) in broker.take_watched(spool) {
             let is_outdated =
-                self.newest.get(&key_of(&message)).is_some_and(|one| one.rank > rank_of(&message));
+                self.newest.get(&self.keys.of(&message)).is_some_and(|one| one.rank > rank_of(&message));
             if lane != Some(SpoolLane::Replay) && !is_outdated && !is_past_report(&message) {
                 self.unconfirmed.entered(now, broker, lane, &message);
             }
@@ -212,7 +234,7 @@ impl Alarms {
             return false;
         }
         self.note_entered(context.now, context.broker, context.spool);
-        let key = key_of(message);
+        let key = self.keys.of(message);
         let confirmed = self.newest.get(&key).map(|newest| newest.rank);
         confirmed.max(self.unconfirmed.rank(&key)) > Some(rank_of(message))
     }
@@ -232,12 +254,11 @@ impl Alarms {
             self.note_entered(context.now, context.broker, context.spool);
             // A report names the state of its time, so it matters only behind a later change.
             let is_later = |newest: &Newest| newest.rank > rank_of(message);
-            if is_past_report(message) && !self.newest.get(&key_of(message)).is_some_and(is_later) {
+            if is_past_report(message) && !self.newest.get(&self.keys.of(message)).is_some_and(is_later) {
                 continue;
             }
             self.unconfirmed.settled(context.now, context.broker, message);
-            let mut pair =
-                [false, true].map(|is_deletion| self.remove(&(message.address.clone(), is_deletion)));
+            let mut pair = self.keys.both(message).map(|key| self.remove(&key));
             self.has_changed |= pair.iter().flatten().any(|newest| newest.is_saved);
             let own = &mut pair[usize::from(is_deletion(message))];
             own.get_or_insert_with(|| Newest::of(message)).confirmed(message, parcel.number);
@@ -294,7 +315,7 @@ impl Alarms {
         if !std::mem::take(&mut self.may_forget) {
             return;
         }
-        for ((topic, _), newest) in &mut self.newest {
+        for ((topic, ..), newest) in &mut self.newest {
             if newest.is_saved && !may_be_parked(&self.parked_topics, topic) {
                 newest.is_saved = false;
                 self.saved_bytes -= newest.message.charge();
@@ -305,7 +326,7 @@ impl Alarms {
 
     fn restate(&mut self, context: &mut UplinkContext<'_>, is_under_way: impl Fn(&str) -> bool) {
         self.restate_at = None;
-        for ((topic, _), newest) in self.newest.iter_mut().filter(|(_, newest)| newest.is_stale()) {
+        for ((topic, ..), newest) in self.newest.iter_mut().filter(|(_, newest)| newest.is_stale()) {
             if is_under_way(topic) {
                 self.restate_at = Some(context.now.mono + RESTATE_AFTER);
                 continue;
@@ -322,7 +343,7 @@ impl Alarms {
     fn insert(&mut self, newest: Newest) {
         self.bytes += newest.message.charge();
         self.saved_bytes += if newest.is_saved { newest.message.charge() } else { 0 };
-        self.newest.insert(key_of(&newest.message), newest);
+        self.newest.insert(self.keys.of(&newest.message), newest);
         while self.bytes > BYTES_MAX {
             let least = self.newest.iter().min_by_key(|(_, one)| (one.is_saved, one.is_stale(), one.rank));
             let Some(key) = least.map(|(key, _)| key.clone()) else { return };
@@ -350,10 +371,6 @@ pub(super) fn moved(message: &Message) -> Message {
 pub(super) fn of_parcel(parcel: &Parcel) -> Vec<Message> {
     let alarms = parcel.items.iter().filter(|item| item.is_alarm);
     alarms.map(|item| item.held.message.clone()).collect()
-}
-
-fn key_of(message: &Message) -> Key {
-    (message.address.clone(), is_deletion(message))
 }
 
 fn may_be_parked(parked_topics: &BTreeSet<u32>, topic: &str) -> bool {
@@ -409,7 +426,7 @@ fn may_have_overtaken(context: &UplinkContext<'_>, message: &Message) -> bool {
     has_backlog || oldest.is_some_and(|at| at <= message.received_at)
 }
 
-fn has_parked(context: &UplinkContext<'_>) -> bool {
+pub(super) fn has_parked(context: &UplinkContext<'_>) -> bool {
     let queue = context.broker.named_queue(&context.config.parking_queue());
     queue.and_then(|queue| context.broker.status_of_queue(queue)).is_some_and(|status| status.messages > 0)
 }

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use gatewayd_base::message::Message;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::Now;
-use gatewayd_config::SiteConfig;
 use gatewayd_config::uplink::{Protocol, Uplink, Url};
+use gatewayd_config::{SiteConfig, UplinkSettings};
 
+use super::by_hand::test_topic;
 use super::line_protocol::{Lines, Take};
 use super::link::{Link, LinkFactory, Offer, Token, Wire};
-use super::{Context, Protocols, Shared, Uplinks};
+use super::{Context, Protocols, Reason, Shared, Uplinks};
 
 /// How far a test of an uplink goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,10 +34,23 @@ pub trait UplinkControl {
 
     /// A link for a test. It consumes nothing.
     #[must_use]
-    fn open_probe(&self, config: &Uplink, url: &Url, probe: ProbeKind) -> Box<dyn Link>;
+    fn open_probe(&self, config: &UplinkSettings, url: &Url, probe: ProbeKind) -> Box<dyn Link>;
 
     /// Offers the link of a [`ProbeKind::Sending`] a test alarm.
-    fn offer_test_alarm(&self, now: Now, config: &Uplink, link: &mut dyn Link, wire: &mut Wire) -> Offer;
+    fn offer_test_alarm(
+        &self,
+        now: Now,
+        config: &UplinkSettings,
+        link: &mut dyn Link,
+        wire: &mut Wire,
+    ) -> Offer;
+
+    /// What a probe has heard, without the uplink's secrets and those of its shaped body.
+    #[must_use]
+    fn probe_reason(&self, now: Now, config: &UplinkSettings, said: &str) -> Reason;
+
+    /// Closes an uplink's connection, and opens another without any back-off.
+    fn reconnect(&mut self, context: &mut Context<'_>, name: &str);
 }
 
 impl UplinkControl for Uplinks {
@@ -53,6 +68,7 @@ impl UplinkControl for Uplinks {
             random,
             outputs,
             last_number: 0,
+            awaits_report: false,
         };
         Self { entries: BTreeMap::new(), shared, wall_trusted: false }
     }
@@ -61,27 +77,45 @@ impl UplinkControl for Uplinks {
         let wanted: Vec<_> = config.uplink_settings(&self.shared.gateway_id).collect();
         self.configure_entries(context, config, &wanted);
         self.prepare_lines(context, config, take);
+        self.note_carried_collections();
     }
 
-    fn open_probe(&self, config: &Uplink, url: &Url, probe: ProbeKind) -> Box<dyn Link> {
-        let webhook =
-            self.entries.get(&config.name).map(|entry| entry.config.webhook.clone()).unwrap_or_default();
+    fn open_probe(&self, config: &UplinkSettings, url: &Url, probe: ProbeKind) -> Box<dyn Link> {
+        let webhook = &config.webhook;
         // A probe over AMQP 1.0 is attached to no routing key, so sending takes an ordinary link without commands.
         if probe == ProbeKind::Sending && config.protocol == Protocol::Amqp10 {
             let (is_probe, seed) = (false, 0);
             return self.shared.open_link(
-                &Uplink { downlink: None, ..config.clone() },
-                &webhook,
+                &Uplink { downlink: None, ..config.base.clone() },
+                webhook,
                 url,
                 is_probe,
                 seed,
             );
         }
         let is_probe = true;
-        self.shared.open_link(config, &webhook, url, is_probe, !self.shared.random.clone().next())
+        self.shared.open_link(config, webhook, url, is_probe, !self.shared.random.clone().next())
     }
 
-    fn offer_test_alarm(&self, now: Now, config: &Uplink, link: &mut dyn Link, wire: &mut Wire) -> Offer {
+    fn offer_test_alarm(
+        &self,
+        now: Now,
+        config: &UplinkSettings,
+        link: &mut dyn Link,
+        wire: &mut Wire,
+    ) -> Offer {
         self.with_test_alarm(now, config, |alarm| link.offer(now, Token(0), alarm, wire))
+    }
+
+    fn probe_reason(&self, now: Now, config: &UplinkSettings, said: &str) -> Reason {
+        let shaped = self.shared.shaped(&config.webhook, &Message::received(now, &test_topic(config), b"{}"));
+        Reason::new(said, config, shaped.iter().map(|message| &message.body[..]))
+    }
+
+    fn reconnect(&mut self, context: &mut Context<'_>, name: &str) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+        machine.close(context);
+        machine.wake(Some(context.now.mono));
     }
 }

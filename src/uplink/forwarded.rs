@@ -4,11 +4,16 @@ use gatewayd_base::freshness::{DELAYED_HEADER, Freshness, REPLAYED_HEADER};
 use gatewayd_base::message::{Message, Value};
 use gatewayd_base::time::Wall;
 use gatewayd_codec::batch::{ESTIMATED_HEADER, ID_HEADER, PATH_HEADER, TIME_HEADER};
+use gatewayd_ingest::{Declared, Forwarded};
+use gatewayd_series::replayed_fraction_ns;
 
 use super::Protocols;
 
 /// A collection keeps the hash of an identifier as the nanoseconds after the reading's millisecond.
 const ID_HASHES: u32 = 1_000_000;
+
+/// A longer name is not that of a gateway.
+const GATEWAY_BYTES_MAX: usize = 160;
 
 /// The header with the identifier that the first gateway gave a message, once a second one forwards it.
 pub(super) const FIRST_ID_HEADER: &str = "x-first-id";
@@ -27,11 +32,55 @@ pub(super) fn split_serial(id: &str) -> Option<(&str, u64)> {
     Some((spool, serial.parse().ok()?))
 }
 
+/// When a message was first received, if another gateway has forwarded it, and what else its headers tell a collection.
+#[must_use]
+pub fn provenance(protocols: Protocols, message: &Message) -> (Option<Forwarded>, Declared) {
+    let freshness = protocols.freshness(message);
+    let Some(path) = protocols.path_of(message) else { return (None, Declared { freshness, gateway: None }) };
+    let forwarded = protocols.stated_arrival(message).map(|arrival| {
+        let received_at = arrival.at.0.cast_signed().min(Forwarded::RECEIVED_AT_MAX);
+        let id_hash = protocols.stated_id(message).map_or(0, |id| hash_of(&id, freshness));
+        let forwarded = Forwarded { received_at, id_hash };
+        if arrival.is_estimated { forwarded.estimated() } else { forwarded }
+    });
+    (forwarded, Declared { freshness, gateway: first_of(&path).map(Into::into) })
+}
+
+fn first_of(path: &str) -> Option<&str> {
+    path.split(',').next().filter(|name| is_gateway_name(name))
+}
+
+pub(super) fn is_gateway_name(name: &str) -> bool {
+    (1..=GATEWAY_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
+}
+
+fn hash_of(id: &str, freshness: Freshness) -> u32 {
+    let (spool, serial) = split_serial(id).unwrap_or((id, 0));
+    let spool_hash = crc32fast::hash(spool.as_bytes());
+    let place = u32::try_from(serial % u64::from(ID_HASHES)).expect("it is below a million");
+    if freshness == Freshness::History {
+        replayed_fraction_ns(spool_hash, place)
+    } else {
+        (spool_hash % ID_HASHES + place) % ID_HASHES
+    }
+}
+
 impl Protocols {
+    /// The gateway that received a message first, if that is another one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn first_gateway(&self, message: &Message) -> Option<String> {
+        first_of(&self.path_of(message)?).map(str::to_owned)
+    }
+
     /// The arrival at the first gateway, for a message that another gateway has forwarded.
     #[must_use]
     pub fn first_arrival(&self, message: &Message) -> Option<Arrival> {
         self.path_of(message)?;
+        self.stated_arrival(message)
+    }
+
+    fn stated_arrival(self, message: &Message) -> Option<Arrival> {
         let at_ms = match (self.header)(message, TIME_HEADER)? {
             Value::Integer(ms) => ms,
             Value::Bytes(digits) => str::from_utf8(&digits).ok()?.parse().ok()?,
@@ -69,15 +118,16 @@ impl Protocols {
     /// differs for any million serial numbers in a row.
     #[must_use]
     pub fn forwarded_id_hash(&self, message: &Message) -> u32 {
-        let id = self.forwarded_id(message).unwrap_or_default();
-        let (spool, serial) = split_serial(&id).unwrap_or((&id, 0));
-        let place = u32::try_from(serial % u64::from(ID_HASHES)).expect("it is below a million");
-        (crc32fast::hash(spool.as_bytes()) % ID_HASHES + place) % ID_HASHES
+        hash_of(&self.forwarded_id(message).unwrap_or_default(), Freshness::Live)
     }
 
     /// That identifier.
     pub(super) fn forwarded_id(&self, message: &Message) -> Option<String> {
         self.path_of(message)?;
+        self.stated_id(message)
+    }
+
+    fn stated_id(self, message: &Message) -> Option<String> {
         self.text(message, FIRST_ID_HEADER).or_else(|| self.last_id(message))
     }
 

@@ -17,6 +17,7 @@ mod by_hand;
 pub mod compat;
 mod connector;
 mod control;
+mod discards;
 mod forwarded;
 mod lanes;
 mod line_protocol;
@@ -30,6 +31,8 @@ mod parcel;
 mod postponed;
 mod reason;
 mod receiver;
+pub mod replay;
+mod reporting;
 mod saved_state;
 mod seen;
 mod sender;
@@ -43,7 +46,8 @@ use std::time::Duration;
 pub use by_hand::ParkRefused;
 pub use connector::{STEP_TIMEOUT, printable};
 pub use control::{ProbeKind, UplinkControl};
-pub use forwarded::Arrival;
+pub use discards::{DiscardKind, Discards, discards};
+pub use forwarded::{Arrival, provenance};
 use line_protocol::Lines;
 use link::smtp::SmtpLink;
 use link::websocket::WebSocketLink;
@@ -51,6 +55,7 @@ use link::{Link, LinkFactory, LinkSetup, Step};
 use machine::Machine;
 pub use moving::MoveRefused;
 pub use reason::Reason;
+pub use reporting::{Listening, ReportBody, UplinkReports};
 pub use saved_state::Replay;
 use saved_state::SavedState;
 pub use seen::SeenIds;
@@ -168,6 +173,8 @@ struct Shared {
     random: Random,
     outputs: VecDeque<UplinkOutput>,
     last_number: u64,
+    /// An uplink waits for the body of a status report.
+    awaits_report: bool,
 }
 
 /// The references that the parts of one uplink need during one call.
@@ -205,9 +212,10 @@ impl Uplinks {
         let configured = wanted.iter().map(|uplink| uplink.name.clone());
         for name in configured.chain(context.broker.spool_names()) {
             self.entries.entry(name).or_insert_with_key(|name| {
-                let spool = context.broker.open_spool(context.now, name, self.shared.random.next());
+                let spool =
+                    saved_state::open_spool(context.now, context.broker, name, self.shared.random.next());
                 let saved = self.shared.read_saved_state(name, context.broker.spool_memo(spool));
-                let mut machine = Machine::new(saved);
+                let mut machine = Machine::new(saved, self.shared.protocols);
                 machine.sender.alarms.open(context.now, context.broker, spool, name);
                 Entry { config: unconfigured(name), spool, machine }
             });
@@ -216,6 +224,8 @@ impl Uplinks {
         for (name, entry) in &mut self.entries {
             let settings = wanted.iter().find(|uplink| uplink.name == *name);
             entry.configure(context, &mut self.shared, settings.cloned());
+            let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+            alarms::send_open_alarms(context, &mut machine.saved);
         }
     }
 
@@ -228,14 +238,10 @@ impl Uplinks {
             self.retry_soon(now);
         }
         self.entries.retain(|_, entry| {
-            let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
-            let is_over = |at| at <= now.mono || context.broker.spool_account(context.spool).waiting == 0;
-            if machine.ends_at.is_some_and(is_over) {
-                machine.announce_state(context);
-                machine.sender.alarms.end(context);
-                context.broker.end_spool(now, context.spool);
+            if entry.end_if_due(context, &mut self.shared) {
                 return false;
             }
+            let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
             machine.poll(context);
             true
         });
@@ -292,6 +298,7 @@ impl Uplinks {
                 machine.connector.not_before = context.now.mono;
                 machine.connector.rests_at = None;
                 machine.sender.flush(context.now.mono);
+                machine.forget_discards();
                 if parked {
                     machine.sources.unparking = usize::MAX;
                 }
@@ -367,6 +374,7 @@ impl Uplinks {
 
     /// The gateway stops: connections close, and spools go on taking what is still routed.
     pub fn shut_down(&mut self, context: &mut Context<'_>) {
+        self.shared.lines.shut_down(context.now, context.broker);
         for mut entry in std::mem::take(&mut self.entries).into_values() {
             let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
             machine.close(context);
@@ -480,6 +488,9 @@ impl Entry {
             machine.sender.reconfigured();
             machine.sources.stop(context);
         }
+        if config != *context.config {
+            machine.reporter.reconfigured();
+        }
         if config.webhook != context.config.webhook {
             // What the far end has refused is tried at once in its new shape.
             machine.sender.flush(now.mono);
@@ -550,6 +561,8 @@ impl Shared {
             return None;
         }
         let Self { gateway_id, labels, protocols, .. } = self;
+        let first_gateway = protocols.first_gateway(message);
+        let gateway_id = first_gateway.as_ref().unwrap_or(gateway_id);
         let subject =
             shaping::Subject { webhook, message, arrival: protocols.arrival(message), gateway_id, labels };
         let body = webhook.json.as_ref().map_or_else(|| subject.mail(), |shape| subject.shaped(shape)).into();
@@ -566,10 +579,15 @@ impl Shared {
 /// Opens the configured spools of a recovered broker. This comes first at a start: the wills of the last run
 /// are published before any uplink runs.
 pub fn open_spools(now: Now, broker: &mut Broker, config: &Config, seed: u64) {
+    open_spools_of(now, broker, config.all_uplinks().cloned(), seed);
+}
+
+/// The same for uplinks whose placeholders are filled in.
+pub fn open_spools_of(now: Now, broker: &mut Broker, uplinks: impl Iterator<Item = Uplink>, seed: u64) {
     let mut random = Random::new(seed);
-    for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
-        let spool = broker.open_spool(now, &uplink.name, random.next());
-        broker.plan_spool(now, spool, Some(spool_plan(uplink)));
+    for uplink in uplinks.filter(|uplink| uplink.enabled) {
+        let spool = saved_state::open_spool(now, broker, &uplink.name, random.next());
+        broker.plan_spool(now, spool, Some(spool_plan(&uplink)));
     }
 }
 

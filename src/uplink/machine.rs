@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_base::invariant::Sure;
-use gatewayd_base::time::Mono;
+use gatewayd_base::time::{Mono, earliest};
 use gatewayd_base::units::show_duration;
 use gatewayd_broker::SpoolLane;
 use gatewayd_config::uplink::{Drain, Protocol, Uplink, is_mail};
@@ -13,11 +13,12 @@ use super::connector::{Connection, Connector, STEP_TIMEOUT};
 use super::link::{Failure, FailureKind, LinkEvent, MissedRecipient, Outcome, Step, Token};
 use super::postponed::{copy_for, recipient_key};
 use super::receiver::Receiver;
+use super::reporting::Reporter;
 use super::saved_state::SavedState;
 use super::sender::Sender;
 use super::sources::Sources;
 use super::status::{LoggedState, State, is_half_full};
-use super::{Reason, UplinkContext, UplinkOutput};
+use super::{Protocols, Reason, UplinkContext, UplinkOutput};
 
 /// When the far end blocks the connection for longer than this, the next URL is tried.
 const BLOCKED_MAX: Duration = Duration::from_secs(600);
@@ -33,6 +34,10 @@ pub(super) struct Machine {
     pub connector: Connector,
     pub sender: Sender,
     pub receiver: Receiver,
+    pub reporter: Reporter,
+    /// The time in which messages from the far end could arrive, up to `heard_at`, when its last bytes came.
+    pub listened: Duration,
+    pub heard_at: Mono,
     pub sources: Sources,
     pub saved: SavedState,
     pub logged: LoggedState,
@@ -54,9 +59,9 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub fn new(saved: SavedState) -> Self {
+    pub fn new(saved: SavedState, protocols: Protocols) -> Self {
         let mut sender = Sender::default();
-        sender.alarms = Alarms::restored(&saved.alarms, saved.parked_alarms.clone());
+        sender.alarms = Alarms::restored(&saved.alarms, saved.parked_alarms.clone(), protocols);
         Self { saved, sender, wake_at: Some(Mono::ZERO), ..Self::default() }
     }
 
@@ -91,7 +96,7 @@ impl Machine {
         self.wake_at = self.ends_at;
         context.broker.end_empty_segments(context.now, context.spool);
         if context.config.enabled {
-            self.sources.poll(context);
+            self.sources.poll(context, &mut self.sender.unsynced_serials);
             self.poll_alarms(context);
             self.poll_url(context);
             if context.broker.spool_account(context.spool).waiting == 0 {
@@ -112,6 +117,7 @@ impl Machine {
 
     /// Handles bytes from the far end.
     pub fn receive(&mut self, context: &mut UplinkContext<'_>, bytes: &[u8]) {
+        self.note_heard(context.now.mono);
         let Some(connection) = &mut self.connector.connection else { return };
         self.bytes_received += bytes.len() as u64;
         self.transfers += 1;
@@ -124,6 +130,7 @@ impl Machine {
         // The events may settle the messages of which the failure speaks.
         let failure = taken.err().map(|failure| self.without_repeats(context, failure));
         self.take_events(context, is_failing);
+        context.broker.attribute_site_messages(&context.config.name);
         if let Some(failure) = failure {
             self.fail(context, failure);
         }
@@ -149,6 +156,11 @@ impl Machine {
             self.connector.rests_at = None;
         }
         let reason = Reason::new(&failure.reason, context.config, self.sender.payloads_in_flight());
+        self.reporter.failed(&reason);
+        if failure.kind != FailureKind::Idle {
+            // The far end hears at once that the outage is over.
+            self.reporter.mark_outdated();
+        }
         let has_found_cause = self.sender.failed(context, &failure, &connection);
         self.connector.fail(context, connection, failure, reason, has_found_cause);
         if !was_ready && self.connector.failure.is_some() {
@@ -160,6 +172,7 @@ impl Machine {
     pub fn close(&mut self, context: &mut UplinkContext<'_>) {
         self.connector.close(context.shared);
         self.sender.disconnected(context);
+        self.reporter.disconnected();
         self.sender.release(context);
         self.receiver.disconnected();
     }
@@ -168,6 +181,7 @@ impl Machine {
     fn rest(&mut self, context: &mut UplinkContext<'_>, not_before: Mono) {
         self.connector.rest(context.shared, not_before);
         self.sender.disconnected(context);
+        self.reporter.disconnected();
         self.receiver.disconnected();
     }
 
@@ -217,6 +231,7 @@ impl Machine {
             self.sender.end_pause(context.now.mono);
         }
         self.sender.disconnected(context);
+        self.reporter.disconnected();
         self.receiver.disconnected();
     }
 
@@ -226,10 +241,12 @@ impl Machine {
             connection.link.handle_timeout(context.now, &mut connection.wire)?;
         }
         self.receiver.answer(context, connection);
+        context.broker.attribute_site_messages(&context.config.name);
         let is_leaving = connection.leave_at.is_some_and(|at| at <= context.now.mono);
         let may_send =
             connection.blocked.is_none() && !is_leaving && !connection.is_receive_only && !self.saved.paused;
         self.take_events(context, false);
+        self.wake(self.receiver.retry_at);
         if may_send && self.connector.ready().is_some() {
             self.send(context);
         }
@@ -238,6 +255,9 @@ impl Machine {
 
     fn send(&mut self, context: &mut UplinkContext<'_>) {
         let now = context.now.mono;
+        if context.config.report.is_some_and(|interval| self.poll_report(context, interval)) {
+            return;
+        }
         let drops = Some(context.broker.spool_account(context.spool).dropped);
         if drops != self.reported_drops {
             if now < self.report_not_before {
@@ -268,7 +288,7 @@ impl Machine {
             }
             Some((since, _)) => (Some(since + BLOCKED_MAX), "blocked", BLOCKED_MAX),
             None => (
-                self.sender.stalls_at(context.config),
+                self.reporter.stalls_at(context.config).or_else(|| self.sender.stalls_at(context.config)),
                 "stalled: no confirm",
                 self.sender.patience(context.config),
             ),
@@ -285,7 +305,7 @@ impl Machine {
         let now = context.now.mono;
         let Some(connection) = self.connector.ready() else { return };
         let Connection { leave_at, is_receive_only, .. } = *connection;
-        let owes_nothing = !self.sender.has_in_flight() && !self.receiver.owes();
+        let owes_nothing = !self.sender.has_in_flight() && !self.receiver.owes() && !self.reporter.is_busy();
         if is_receive_only {
             if self.is_due_or_wake(now, Some(self.connector.not_before)) && owes_nothing {
                 self.connector.disconnect(context.shared);
@@ -294,6 +314,7 @@ impl Machine {
         } else if self.is_due_or_wake(now, leave_at) && owes_nothing {
             self.connector.leave(context.shared);
             self.sender.disconnected(context);
+            self.reporter.disconnected();
             self.receiver.disconnected();
         }
     }
@@ -311,7 +332,7 @@ impl Machine {
             self.connector.rests_at = Some(now + config.idle_close.max(least));
             self.wake(self.connector.rests_at);
         }
-        let has_sent_all = sends && self.sender.is_empty() || waiting == 0;
+        let has_sent_all = (sends && self.sender.is_empty() || waiting == 0) && !self.reporter.is_busy();
         if self.is_due_or_wake(now, self.connector.rests_at) && has_sent_all && !self.receiver.owes() {
             if waiting > 0 && self.is_fruitless() && self.connector.has_untried_url(config) {
                 self.turn_to_next_url(context);
@@ -331,9 +352,11 @@ impl Machine {
     fn work_at(&self, context: &UplinkContext<'_>) -> Option<Mono> {
         let waiting = context.broker.spool_account(context.spool).waiting;
         if context.config.protocol == Protocol::Http {
-            return self.sender.work_at(waiting);
+            return earliest(&[self.sender.work_at(waiting), self.report_at(context.config)]);
         }
-        (context.config.receives() || waiting > 0).then_some(Mono::ZERO)
+        (context.config.receives() || waiting > 0)
+            .then_some(Mono::ZERO)
+            .or_else(|| self.report_at(context.config))
     }
 
     /// Opens a connection when one is wanted, and closes one that is not.
@@ -344,7 +367,9 @@ impl Machine {
         match &self.connector.connection {
             Some(_) if self.saved.paused && !self.sender.has_in_flight() => self.close(context),
             Some(connection) if connection.is_ready() && closes_when_idle => {
-                let has_work = self.work_at(context).is_some_and(|at| at <= now) || !self.sender.is_empty();
+                let has_work = self.work_at(context).is_some_and(|at| at <= now)
+                    || !self.sender.is_empty()
+                    || self.reporter.is_busy();
                 let idle_since = if has_work { None } else { connection.idle_since.or(Some(now)) };
                 self.connector
                     .connection
@@ -396,6 +421,10 @@ impl Machine {
                     }
                 }
                 LinkEvent::LoggedIn | LinkEvent::Ready => {}
+                LinkEvent::Answered(token, outcome) if self.reporter.has_token(token) => {
+                    connection.has_answered = true;
+                    self.report_answered(context, &outcome, is_failing);
+                }
                 LinkEvent::Answered(token, outcome) => {
                     connection.has_answered = true;
                     connection.has_confirmed |= outcome == Outcome::Confirmed;
@@ -407,6 +436,11 @@ impl Machine {
                         self.sender.answered(context, token, outcome, is_last);
                     }
                 }
+                LinkEvent::Discarded(token) if self.reporter.has_token(token) => {
+                    let outcome = Outcome::Unroutable("nobody has subscribed".to_owned());
+                    self.report_answered(context, &outcome, is_failing);
+                }
+                LinkEvent::Discarded(token) => self.sender.discarded(context, token),
                 LinkEvent::Blocked(reason) => {
                     let reason = Reason::new(&reason, context.config, self.sender.payloads_in_flight());
                     connection.blocked.get_or_insert((now, reason));
@@ -464,6 +498,7 @@ impl Machine {
     /// An outage is over: receipts go first, and what has waited long becomes backlog.
     fn start_sending(&mut self, context: &mut UplinkContext<'_>) {
         self.sender.reset_watchdog(context.now.mono);
+        self.reporter.reset_watchdog(context.now.mono);
         self.report_not_before = context.now.mono;
         if context.config.drain != Drain::Fifo {
             context.broker.begin_segment(context.now, context.spool, context.config.live_after);

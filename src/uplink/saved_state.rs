@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::message::Message;
-use gatewayd_base::time::calendar;
+use gatewayd_base::time::{Now, calendar};
 use gatewayd_broker::{Broker, LossReason, LossReceipt, SpoolIndex, SpoolLane};
 use gatewayd_config::uplink::{BridgeTopic, Uplink};
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::UplinkContext;
 use super::alarms::SavedAlarm;
 use super::parcel::RECEIPT_MARK;
+use super::replay::ReplayScope;
 
 /// The most lines of a bridge's earlier `topics` that are remembered.
 const FORMER_TOPICS_MAX: usize = 64;
@@ -26,6 +27,9 @@ pub(super) struct SavedState {
     /// When the uplink was found missing from the configuration, by a trusted clock.
     pub removed_at_ms: Option<u64>,
     pub replay: Option<Replay>,
+    /// The options of that replay. [`Replay`] is frozen.
+    #[serde(skip_serializing_if = "ReplayScope::is_default")]
+    pub replay_scope: ReplayScope,
     /// The uplink into whose spool the messages move, once this one is no longer configured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moves_to: Option<String>,
@@ -35,6 +39,9 @@ pub(super) struct SavedState {
     /// The checksums of the topics of parked alarms.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub parked_alarms: BTreeSet<u32>,
+    /// The local filters whose open alarms the uplink has been given. `None` in the state of an earlier release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub filters: Option<Vec<String>>,
     /// The lines of a bridge's `topics`, and then its earlier lines, the latest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     topics: Vec<String>,
@@ -74,7 +81,7 @@ struct LossReport<'a> {
 }
 
 impl SavedState {
-    /// Decodes the state in a spool's record. A new spool has none, and gets the defaults.
+    /// Decodes the state in a spool's record. Without one, it has the defaults.
     pub fn read(stored: &[u8]) -> Result<Self, serde_json::Error> {
         if stored.is_empty() { Ok(Self::default()) } else { serde_json::from_slice(stored) }
     }
@@ -145,6 +152,17 @@ impl SavedState {
             self.write(context);
         }
     }
+}
+
+/// Opens a spool. A new one gets a state without filters, which tells it from the spool of an earlier release.
+pub(super) fn open_spool(now: Now, broker: &mut Broker, name: &str, random: u64) -> SpoolIndex {
+    let is_new = !broker.spool_names().iter().any(|known| known == name);
+    let spool = broker.open_spool(now, name, random);
+    if is_new {
+        let state = SavedState { filters: Some(Vec::new()), ..SavedState::default() };
+        broker.set_spool_memo(now, spool, serde_json::to_vec(&state).expect("plain data"));
+    }
+    spool
 }
 
 /// The receipts for messages that the far end has missed. One that came back in a loop is not among them: the

@@ -28,6 +28,7 @@ pub(super) struct Subject<'a> {
     pub webhook: &'a Webhook,
     pub message: &'a Message,
     pub arrival: Arrival,
+    /// The gateway that received the message first, which may be this one.
     pub gateway_id: &'a str,
     pub labels: &'a BTreeMap<String, String>,
 }

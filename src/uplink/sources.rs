@@ -2,12 +2,14 @@
 //! into its spool as far as that has room; the rest waits in the source queue. Parked messages come back the
 //! same way.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use gatewayd_base::message::Assurance;
 use gatewayd_broker::{Credit, Delivery, QueueIndex, Service, Settlement, Subscriber};
 use gatewayd_config::uplink::Source;
 
 use super::UplinkContext;
+use super::moving::UnsyncedSerials;
 use super::parcel::Item;
 
 /// The most messages that are moved from one queue in one poll.
@@ -24,6 +26,8 @@ pub(super) struct Sources {
     pub unparking: usize,
     /// True when messages have arrived since the last poll.
     pub has_arrivals: bool,
+    /// The collections whose routes share topics with the uplink.
+    pub collections: BTreeSet<String>,
 }
 
 impl Sources {
@@ -41,7 +45,7 @@ impl Sources {
         self.consumers.remove(&handle);
     }
 
-    pub fn poll(&mut self, context: &mut UplinkContext<'_>) {
+    pub fn poll(&mut self, context: &mut UplinkContext<'_>, unsynced: &mut UnsyncedSerials) {
         self.has_arrivals = false;
         self.subscribe(context);
         while let Some(item) = self.arrivals.pop_front_if(|item| fits(context, item)) {
@@ -53,6 +57,11 @@ impl Sources {
                 // Earlier releases let clients publish to the parking queue.
                 context.settle(std::iter::once((item.queue, item.tag)), Settlement::Discard);
                 continue;
+            }
+            // A transient message cannot come back after a power cut, and an interval asks for no extra syncs.
+            let is_persistent = item.held.message.assurance != Assurance::AtMostOnce;
+            if !keeps_serial && is_persistent && context.config.flush_interval().is_none() {
+                unsynced.note_next(context);
             }
             context.broker.move_to_spool(
                 context.now,

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use gatewayd_base::message::Message;
 use gatewayd_base::sort::CollectTree;
-use gatewayd_base::time::{Mono, Now, calendar};
+use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, SpoolAccount, SpoolIndex};
 use gatewayd_config::uplink::{Protocol, Source, Uplink, is_mail};
 use gatewayd_documents::UplinkStatus;
 
 use super::link::Step;
 use super::machine::Machine;
-use super::saved_state::unsent_losses;
 use super::{Reason, UplinkContext, UplinkOutput};
 
 /// The interval at which the log repeats a troubled state.
@@ -207,8 +206,7 @@ impl Machine {
                 || self.sender.objections.postponed.reason.is_some()
                 || self.missed_recipients.is_some(),
             reason,
-            advice: advice
-                .or_else(|| if account.dropped > 0 { replay_advice(broker, spool, config) } else { None }),
+            advice: advice.or_else(|| self.replay_advice(broker, spool, config)),
             next_try_in_ms: next_try_at.map(|at| millis(at.since(now.mono))),
             waiting_messages: account.waiting,
             waiting_bytes: account.waiting_bytes,
@@ -311,12 +309,13 @@ impl Machine {
             ),
             State::Removed => (
                 format!(
-                    "not configured; its messages are dropped in {}",
-                    span(millis(self.ends_at?.since(now.mono)))
+                    "not configured; its messages are dropped in {}{}",
+                    span(millis(self.ends_at?.since(now.mono))),
+                    if parked > 0 { ", except the parked ones" } else { "" }
                 ),
                 format!(
                     "if it was renamed, `gatewayd uplink move {name} --to NEW`; else configure it again, or \
-                     `gatewayd queue purge` the queues amq.uplink.{name}/N"
+                     `gatewayd queue purge` the queues amq.uplink.{name}/N and {name}.unroutable"
                 ),
             ),
             _ if self.connector.inbound_refusal().is_some() => (
@@ -350,7 +349,11 @@ impl Machine {
                 format!("{} messages had passed this gateway before", self.looped()),
                 "break the forwarding loop, or give each gateway its own gateway.id".to_owned(),
             ),
-            _ => return None,
+            _ if self.receiver.retry_at.is_some() => (
+                "inbound messages wait for room in a local queue".to_owned(),
+                "`gatewayd queue ls` shows which one is full".to_owned(),
+            ),
+            _ => self.discards(now.mono).next().map(|discards| (discards.reason, discards.advice))?,
         })
     }
 }
@@ -363,18 +366,6 @@ fn stream_refusal(broker: &Broker, config: &Uplink) -> Option<(String, String)> 
     })?;
     let advice = "name its topics as the source, or bind a queue beside the stream";
     Some((format!("its source queue:{name} is a stream, from which nothing is forwarded"), advice.to_owned()))
-}
-
-/// The command that sends the dropped readings again, if a collection still has them.
-fn replay_advice(broker: &Broker, spool: SpoolIndex, config: &Uplink) -> Option<String> {
-    let from = unsent_losses(broker, spool).map(|receipt| receipt.first_received_at.0).min()?;
-    let to = unsent_losses(broker, spool).map(|receipt| receipt.last_received_at.0).max()?;
-    let [from, to] = [from, to.saturating_add(1)].map(|ms| calendar::show(ms.cast_signed()));
-    let (_, collection) = broker.collections().next()?;
-    Some(format!(
-        "`gatewayd replay {collection} --from {from} --to {to} --uplink {}` sends dropped readings again",
-        config.name
-    ))
 }
 
 fn line(status: &UplinkStatus) -> String {

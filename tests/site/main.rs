@@ -37,6 +37,7 @@ mod heap;
 mod keys;
 mod line;
 mod mixture;
+mod origins;
 mod paging;
 mod pairs;
 mod polls;

@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use gatewayd_base::freshness::Freshness;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::BacklogRequest;
+use gatewayd_config::GatewayId;
 use gatewayd_gateway::{
     Findings, Gateway, Host, Maintenance, MaintenanceRequest, SeriesAnswer, SeriesRequest, SeriesSettings,
     SeriesWorker, StartError, Started, StoreAnswer, StoreRequest, StoreWorker, apply_settings, deliver_page,
 };
+use gatewayd_ingest::Declared;
 use gatewayd_protocols::stream::{PageRequest, ReaderId};
 use gatewayd_series::{Bucket, Item, Query, QueryError, SeriesStore, Sink, copy, put_json, run};
 use gatewayd_store::{Batch, Disk, StoreError, restore};
@@ -33,7 +34,7 @@ pub struct Workers {
     pub store_answers: VecDeque<StoreAnswer>,
     /// Background work that the store worker has not taken yet.
     maintenance_requests: Vec<StoreRequest>,
-    series_requests: VecDeque<(SeriesRequest, Freshness)>,
+    series_requests: VecDeque<(SeriesRequest, Declared)>,
     /// Each with the time at which it is due.
     page_requests: BTreeMap<ReaderId, (Mono, PageRequest)>,
     /// The flushes that the gateway has been told of.
@@ -57,7 +58,10 @@ impl Workers {
             clock: &|| now,
             system_boot: setup.system_boot,
             began_ms: setup.began_ms,
-            name: &mut || "gw".into(),
+            name: &mut || match &setup.config.gateway.id {
+                GatewayId::Fixed(id) => id.clone(),
+                GatewayId::Auto => "gw".into(),
+            },
             seed,
         };
         let started =

@@ -77,11 +77,12 @@ pub fn has_payload_tags(config: &Config, collection: &str) -> bool {
     routes_to(config, collection).next().is_none() || routes_to(config, collection).any(takes_payload_tags)
 }
 
-/// Whether a route takes tags from payloads.
+/// Whether a route takes tags from payloads or headers.
 #[must_use]
 pub fn takes_payload_tags(route: &Route) -> bool {
     route.tags_from.is_some()
         || !route.tag_fields.is_empty()
+        || gatewayd_ingest::route::gateway_tags(route).next().is_some()
         || matches!(
             route.format,
             PayloadFormat::LineProtocol | PayloadFormat::SparkplugB | PayloadFormat::Senml

@@ -99,6 +99,7 @@ pub(super) fn redact_uplink_test(test: &mut UplinkTest) {
 /// What stands in for the sentence of a problem that quotes devices.
 const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
     match kind {
+        ProblemKind::SitesMerged => Some("several gateways feed one series"),
         ProblemKind::DeviceClock => Some("a device sends wrong timestamps"),
         ProblemKind::RuleFault => Some("some readings or messages were not handled"),
         ProblemKind::RuleWithoutReadings => Some("one of its topics has had no reading"),

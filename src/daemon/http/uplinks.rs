@@ -13,11 +13,12 @@ use gatewayd_base::text::excerpt;
 use gatewayd_base::time::moment;
 use gatewayd_base::topic::TopicFilter;
 use gatewayd_config::uplink::Body;
-use gatewayd_documents::UplinkStatus;
+use gatewayd_documents::{UplinkStatus, UplinkTest, UplinkTestStep};
 use gatewayd_gateway::Ticket;
 use gatewayd_http::Response;
 use gatewayd_http::routes::Call;
 use gatewayd_http::uplinks::UplinkOperation;
+use gatewayd_uplink::replay::ReplayScope;
 use gatewayd_uplink::{MoveRefused, Order, ParkRefused, Replay};
 
 pub(super) async fn answer(
@@ -42,13 +43,7 @@ pub(super) async fn answer(
         }
         UplinkOperation::Park => park(state, call.name()).await,
         UplinkOperation::Test => {
-            let body = core.gateway().uplinks().config(call.name()).map(|config| config.body);
-            if is_set("send") && body == Some(Body::LineProtocol) {
-                let why = "send: a test alarm would stay in the far end's database; leave it out to try an empty write";
-                return Err(ApiError::BadRequest(why.to_owned()));
-            }
-            let mut test =
-                state.dialer.test(call.name(), is_set("send")).await.ok_or_else(|| no_uplink(state))?;
+            let mut test = test(state, call).await?;
             if !is_set("send") && caller.is_restricted(core) {
                 scope::redact_uplink_test(&mut test);
             }
@@ -57,12 +52,58 @@ pub(super) async fn answer(
         UplinkOperation::Replay => {
             let uplink = call.parameter("uplink").unwrap_or_default();
             if !is_set("cancel") {
-                return start_replay(state, uplink, call, caller).await;
+                let scope = ReplayScope { only_carried: !is_set("all"), by_arrival: is_set("arrived") };
+                return start_replay(state, uplink, scope, call, caller).await;
             }
             order(state, uplink, Order::Replay(None)).await
         }
     };
     Ok(whole(ok(&scope::uplink(core, caller, status?))))
+}
+
+/// Tests an uplink as it runs or as it is saved, and adds a note if the two differ.
+async fn test(state: &HttpState, call: &Call) -> Result<UplinkTest, ApiError> {
+    let (name, dialer) = (call.name(), &state.dialer);
+    let [sends, is_of_saved] = ["send", "saved"].map(|flag| call.parameter(flag) == Some("true"));
+    let all_saved = state.reloader()?.saved_uplinks().await;
+    let saved = all_saved.as_ref().and_then(|all| dialer.target(all, name));
+    let running = dialer.target(&dialer.in_force(), name);
+
+    // The mistakes themselves are for admins.
+    let note = match (&all_saved, is_of_saved) {
+        (None, true) => {
+            let why = "the saved settings cannot be loaded; `gatewayd check-config` says why";
+            return Err(ApiError::Conflict(why.to_owned()));
+        }
+        (None, false) => Some("the running settings were tested; the saved ones cannot be loaded"),
+        _ if saved == running => None,
+        (_, true) => Some("the saved settings were tested; the gateway runs with others"),
+        (_, false) => Some("the saved settings differ and were NOT tested; add --saved to test them"),
+    };
+    let target = match if is_of_saved { (saved, running) } else { (running, saved) } {
+        (Some(target), _) => target,
+        (None, None) => return Err(no_uplink(state)),
+        (None, Some(_)) if is_of_saved => {
+            return Err(ApiError::not_found("the saved settings lack this uplink"));
+        }
+        (None, Some(_)) => {
+            return Err(ApiError::not_found("this uplink is saved and not loaded; add --saved"));
+        }
+    };
+    if sends && target.settings.body == Body::LineProtocol {
+        let why =
+            "send: a test alarm would stay in the far end's database; leave it out to try an empty write";
+        return Err(ApiError::bad_request(why));
+    }
+
+    let mut test = dialer.test(&target, sends).await;
+    test.steps.extend(note.map(|note| UplinkTestStep {
+        step: "settings".to_owned(),
+        ok: true,
+        detail: note.to_owned(),
+        ..UplinkTestStep::default()
+    }));
+    Ok(test)
 }
 
 /// Gives an uplink an order, and answers when the order is on flash.
@@ -122,6 +163,7 @@ async fn move_spool(state: &HttpState, from: &str, to: &str) -> Result<UplinkSta
 async fn start_replay(
     state: &HttpState,
     uplink: &str,
+    scope: ReplayScope,
     call: &Call,
     caller: &Caller,
 ) -> Result<HttpResponse, ApiError> {
@@ -140,7 +182,8 @@ async fn start_replay(
     if !core.gateway().uplinks().config(uplink).is_some_and(|config| config.enabled) {
         return Err(ApiError::Conflict(format!("{uplink} is not enabled")));
     }
-    let status = order(state, uplink, Order::Replay(Some(replay))).await?;
+    let start = core.gateway_mut().prepare_replay(uplink, replay, scope);
+    let status = order(state, uplink, start.map_err(ApiError::Conflict)?).await?;
     Ok(with_gaps(whole(ok(&scope::uplink(core, caller, status))), &gaps))
 }
 

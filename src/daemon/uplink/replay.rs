@@ -4,14 +4,9 @@ use std::time::Duration;
 
 use crate::core::Core;
 use crate::stores::rules::on_query_thread;
-use gatewayd_base::message::Message;
-use gatewayd_base::time::Wall;
-use gatewayd_config::uplink::Body;
-use gatewayd_ingest::import::{Imported, MessageWriter};
-use gatewayd_series::{
-    Allowed, ExactPage, Gaps, Query, QueryError, Source as _, StreamPage, StreamReading, StreamStart, Twins,
-};
+use gatewayd_series::{Allowed, ExactPage, Gaps, Query, QueryError, Source as _, StreamPage, StreamStart};
 use gatewayd_uplink::Replay;
+use gatewayd_uplink::replay::spool_page;
 
 const PAGE_READINGS: u64 = 1000;
 const RETRY_AFTER: Duration = Duration::from_secs(30);
@@ -72,39 +67,11 @@ fn series_of(replay: &Replay) -> Query {
     }
 }
 
-fn spool(core: &Core, uplink: String, replay: Replay, (page, fractions_ns): ExactPage) {
-    if page.skipped {
+fn spool(core: &Core, uplink: String, replay: Replay, page: ExactPage) {
+    if page.0.skipped {
         tracing::warn!(%uplink, "damage or retention removed readings before the replay reached them");
     }
-    let wanted = replay.from_ms..replay.to_ms;
-    let readings =
-        page.readings.into_iter().zip(fractions_ns).filter(|(reading, _)| wanted.contains(&reading.time));
-    let is_lines = core.gateway().uplinks().config(&uplink).is_some_and(|it| it.body == Body::LineProtocol);
-    let readings = readings
-        .map(|(reading, fraction_ns)| if is_lines { finished(reading, fraction_ns) } else { reading });
-    let messages = readings.map(|reading| (reading.offset, message_of(reading))).collect();
     let now = core.now();
-    let next = (!page.caught_up).then_some(page.next);
     core.gateway_mut()
-        .with_uplinks(now, |uplinks, context| uplinks.feed_replay(context, (uplink, replay), messages, next));
-}
-
-/// A reading whose payload has its tags and its time too, so that no route reads it a second time.
-fn finished(reading: StreamReading, fraction_ns: u32) -> StreamReading {
-    let StreamReading { origin, time, payload, .. } = reading.clone();
-    // A point of a write is the only one of its series and time.
-    let twins = if reading.measured && origin.is_written() { Twins::Merged } else { Twins::Kept };
-    let mut writer = MessageWriter::new(twins);
-    writer.add(&Imported { origin, time_ms: time, fraction_ns, payload, ..Imported::default() }, usize::MAX);
-    StreamReading { payload: writer.take().into(), ..reading }
-}
-
-fn message_of(reading: StreamReading) -> Message {
-    Message {
-        address: reading.origin.topic,
-        body: reading.payload,
-        received_at: Wall(reading.time.try_into().unwrap_or(0)),
-        received_trusted: !reading.estimated,
-        ..Message::default()
-    }
+        .with_uplinks(now, |uplinks, context| spool_page(uplinks, context, (uplink, replay), page));
 }

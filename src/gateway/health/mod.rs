@@ -6,6 +6,7 @@
 mod alarm;
 mod collections;
 mod device_clocks;
+mod merged_sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -137,6 +138,9 @@ impl Health {
                 alarm.clear(now, broker, &id);
             }
         }
+
+        let taken: BTreeSet<_> = self.alarms.values().map(|alarm| alarm.index).collect_tree();
+        let mut free_indices = (0..u32::MAX).filter(|index| !taken.contains(index));
         for problem in problems {
             let id = id_of(problem);
             if let Some(alarm) = self.alarms.get_mut(&id) {
@@ -145,8 +149,7 @@ impl Health {
                 && !(is_settling && waits_for_clock(&problem.name))
                 && self.has_lasted(now.mono, &id)
             {
-                let taken: BTreeSet<_> = self.alarms.values().map(|alarm| alarm.index).collect_tree();
-                let index = (0..u32::MAX).find(|index| !taken.contains(index)).unwrap_or_default();
+                let index = free_indices.next().unwrap_or_default();
                 self.alarms.insert(id, Alarm::raise(now, broker, index, topic, problem));
             }
         }
@@ -212,13 +215,15 @@ impl Gateway {
     pub fn review_problems(&mut self, now: Now) -> Vec<Notice> {
         self.broker.trim_queues();
         self.insight.maintenance.note_damage_count(now, self.broker.damage_count());
-        let problems = self.view().problems(now);
+        self.services.sites.review(now, &mut self.broker, &self.services.uplinks);
+        let problems = self.view().problems_to_announce(now);
         let notices = self.insight.health.follow(now.mono, &problems);
         let id = |kind: ProblemKind| move |(rule, _): (&str, _)| (kind.name().to_owned(), rule.to_owned());
         let fields = gatewayd_rules::awaiting_fields(self.rules()).map(id(ProblemKind::RuleWithoutFields));
         let topics = gatewayd_rules::awaiting_topics(self.rules()).map(id(ProblemKind::RuleWithoutReadings));
         let unproven = fields.chain(topics).collect_tree();
         self.insight.health.publish(now, &mut self.broker, &problems, &unproven);
+        self.review_own_report(now);
         self.drain(now);
         notices
     }

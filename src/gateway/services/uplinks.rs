@@ -14,7 +14,11 @@ use gatewayd_uplink::link::amqp091::Amqp091Link;
 use gatewayd_uplink::link::http::HttpLink;
 use gatewayd_uplink::link::mqtt::MqttLink;
 use gatewayd_uplink::link::{Link, LinkFactory, LinkSetup};
-use gatewayd_uplink::{Context, Protocols, SeenIds, UplinkControl, UplinkOutput, Uplinks};
+use gatewayd_uplink::replay::{ReplayScope, prepare};
+use gatewayd_uplink::{
+    Context, DiscardKind, Discards, Order, Protocols, Replay, SeenIds, UplinkControl, UplinkOutput,
+    UplinkReports, Uplinks, discards,
+};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
 use crate::problem::{FILL_WARNING, ProblemKind, with_remedies};
@@ -27,14 +31,6 @@ pub(super) const PROTOCOLS: Protocols = Protocols { header };
 fn header(message: &Message, name: &str) -> Option<Value> {
     let found = (interop::READER.header)(message, name);
     found.or_else(|| (name == ID_HEADER).then(|| (interop::READER.property)(message, "message_id"))?)
-}
-
-/// Where a message was first received, if another gateway has forwarded it.
-pub(super) fn forwarded(message: &Message) -> Option<Forwarded> {
-    let arrival = PROTOCOLS.first_arrival(message)?;
-    let received_at = arrival.at.0.cast_signed().min(Forwarded::RECEIVED_AT_MAX);
-    let forwarded = Forwarded { received_at, id_hash: PROTOCOLS.forwarded_id_hash(message) };
-    Some(if arrival.is_estimated { forwarded.estimated() } else { forwarded })
 }
 
 /// Marks a forwarded message whose identifier is new to its collection.
@@ -107,8 +103,21 @@ impl Service for Uplinks {
     }
 
     fn problems(&self, now: Now, broker: &Broker) -> Vec<Problem> {
-        self.status(now, broker).iter().flat_map(uplink_problems).collect()
+        self.status(now, broker)
+            .iter()
+            .flat_map(uplink_problems)
+            .chain(discards(self, now.mono).map(discard_problem))
+            .collect()
     }
+}
+
+fn discard_problem((name, Discards { kind, reason, advice }): (&str, Discards)) -> Problem {
+    let kind = match kind {
+        DiscardKind::Unrouted => ProblemKind::UplinkUnrouted,
+        DiscardKind::Rejected => ProblemKind::DownlinkRejecting,
+    };
+    let advice = format!("{advice}; `gatewayd uplink flush {name}` clears this warning");
+    kind.about(name, format!("uplink {name}: {reason}"), &advice)
 }
 
 /// Spools exist for outages, so an outage is only a warning. It becomes a loss when the spool overflows.
@@ -130,7 +139,8 @@ fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
             "restore the link, or raise the limits of its spool",
         ));
     }
-    if uplink.parked_waiting > 0 {
+    // A removed uplink cannot send them again, and its own problem says how to move them.
+    if uplink.parked_waiting > 0 && state != "removed" {
         let what = format!(
             "uplink {name} has parked {} messages that its far end did not take",
             uplink.parked_waiting
@@ -153,7 +163,29 @@ impl Gateway {
 
     /// Calls the uplinks, and passes on the broker's events that the call caused.
     pub fn with_uplinks<T>(&mut self, now: Now, call: impl FnOnce(&mut Uplinks, &mut Context<'_>) -> T) -> T {
-        self.with_services(now, |services, context| call(&mut services.uplinks, &mut context.for_uplinks()))
+        let result = self
+            .with_services(now, |services, context| call(&mut services.uplinks, &mut context.for_uplinks()));
+        if self.services.uplinks.awaits_report() {
+            self.send_reports(now);
+        }
+        result
+    }
+
+    /// Returns the order that starts a replay with this scope.
+    ///
+    /// # Errors
+    /// Why the replay would send nothing.
+    #[doc(hidden)]
+    pub fn prepare_replay(
+        &mut self,
+        uplink: &str,
+        replay: Replay,
+        scope: ReplayScope,
+    ) -> Result<Order, String> {
+        let order = prepare(&mut self.services.uplinks, uplink, replay, scope)?;
+        // A replayed reading is identified by its offset, which power cuts can change until it is flushed.
+        self.services.readings.want_flush();
+        Ok(order)
     }
 
     /// The next thing that uplinks ask of the driver.

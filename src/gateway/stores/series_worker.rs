@@ -11,11 +11,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gatewayd_base::freshness::Freshness;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::units::DAY;
 use gatewayd_config::SiteConfig;
-use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks};
+use gatewayd_ingest::{Collector, Declared, RouteSettings, Routing, Taken, clocks};
 use gatewayd_series::{
     DefaultLimits, ExactPage, FlushTo, Margins, MarkedPage, Origin, Query, QueryError, Reading, ReadingsLost,
     Removal, Rules, Salvaging, SeriesStore, StreamDetails, StreamStart,
@@ -113,7 +112,7 @@ pub(super) struct Standby {
     /// Why the last attempt failed.
     pub error: StoreError,
     /// The readings of each collection, oldest first.
-    pub readings: BTreeMap<Arc<str>, VecDeque<(Taken, Freshness)>>,
+    pub readings: BTreeMap<Arc<str>, VecDeque<(Taken, Declared)>>,
 }
 
 /// The series store, the collector that makes its readings, and what is to be tried again.
@@ -215,14 +214,10 @@ impl SeriesWorker {
     }
 
     /// Carries out a request of the gateway. `declared` is what a message says of its readings, and `show` is given each.
-    pub fn handle(
-        &mut self,
-        (request, declared): (SeriesRequest, Freshness),
-        show: &mut dyn FnMut(&Reading),
-    ) {
+    pub fn handle(&mut self, (request, declared): (SeriesRequest, Declared), show: &mut dyn FnMut(&Reading)) {
         match (request, &mut self.state) {
             (SeriesRequest::Take(taken), SeriesState::Serving(store)) => {
-                self.collector.take_showing(taken, declared, store, show);
+                self.collector.take_showing(taken, &declared, store, show);
                 for warning in self.collector.take_warnings() {
                     self.notices.push(Notice::warning(warning));
                 }

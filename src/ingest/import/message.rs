@@ -22,6 +22,7 @@ use serde_json::{Map, Value, json};
 use crate::collector::{Taken, origin_of};
 use crate::faults::Faults;
 use crate::route::RouteSettings;
+use crate::route::gateway_tags;
 use crate::tags;
 
 /// An import is a message on this topic and the name of its collection.
@@ -208,6 +209,11 @@ pub(crate) fn readings<'t>(
             routed.get_or_insert_with(|| origin_of(routes, &taken.collection, &origin.topic));
         if has_tags_as_fields {
             payload = without_tags(&payload, of_topic).unwrap_or(payload);
+            // The site does not follow from the topic, so its column is believed.
+            if let Some(site) = route.and_then(|at| site_in_row(&payload, &routes[at])) {
+                payload = without_tags(&payload, &site).unwrap_or(payload);
+                origin.tags.extend(site.tags);
+            }
         }
         origin.tags.extend(of_topic.tags.iter().cloned());
         if let Some(route) = route.map(|at| &routes[at]).filter(|route| !route.tag_fields.is_empty())
@@ -219,6 +225,17 @@ pub(crate) fn readings<'t>(
         origin.tags.dedup_by(|one, other| one.0 == other.0);
         (taken.reading(origin, payload, Some(time_ms)), fraction_ns)
     })
+}
+
+/// The tags in a row of an export that the route makes of the first gateway.
+fn site_in_row(payload: &[u8], route: &RouteSettings) -> Option<Origin> {
+    gateway_tags(route).next()?;
+    let Payload::Object(json) = Payload::of(payload) else { return None };
+    let columns = members(json)?.filter(|(name, _)| gateway_tags(route).any(|tag| tag == name));
+    let mut tags: Vec<tags::Tag> =
+        columns.map(|(name, value)| (name.into(), tags::text_of(value).into())).collect();
+    tags.sort();
+    Some(Origin { tags, ..Origin::default() })
 }
 
 /// A row of an export without the columns that repeat its tags. A lone `payload` is a bare payload again.

@@ -26,7 +26,7 @@ use crate::encoding::chunk::Row;
 use crate::encoding::integers;
 
 /// Bits of an offset below its millisecond.
-pub(crate) const RANK_BITS: u32 = 10;
+pub const RANK_BITS: u32 = 10;
 const LESS_TIME: u8 = 1;
 
 /// Offsets and marks, one for each reading.

@@ -46,6 +46,8 @@ const SPARE_FRONTS_MAX: usize = 16_384;
 pub struct Provenance {
     /// What the sender says of all its readings.
     pub declared: Freshness,
+    /// The millisecond and the fraction that the readings of a forwarded message get if they have no time of their own.
+    pub forwarded_time: Option<(i64, u32)>,
     /// The times of the readings that their device has flagged as buffered, sorted.
     pub buffered_ms: Vec<i64>,
     /// When the first gateway received a forwarded message, if its clock was trusted.

@@ -6,6 +6,7 @@ pub(crate) mod backend;
 pub(crate) mod bounds;
 pub(crate) mod change;
 pub(crate) mod clock;
+pub(crate) mod copies;
 pub mod copy;
 pub(crate) mod database;
 pub(crate) mod freshness;

@@ -20,6 +20,7 @@ use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, Row};
 use crate::encoding::staged;
+use crate::storage::copies::{self, SkippedCopies};
 use crate::storage::database::SeriesFile;
 use crate::storage::keys::{self, ChunkKey};
 use crate::storage::registry::{Series, SeriesId};
@@ -55,11 +56,26 @@ pub enum Twins {
     Merged,
 }
 
-impl Twins {
+/// What a look-up compares, beside series and millisecond.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Lookup {
+    /// Fraction and payload.
+    Twins,
+    /// The fraction.
+    Versions,
+    /// The payload.
+    Copies,
+    /// Payload and [path](copies).
+    CopiesOfPath,
+}
+
+impl Lookup {
+    pub const COUNT: usize = 4;
+
     /// Whether readings with this mark of an estimate are looked at. What another gateway has estimated can be
     /// repeated, but no estimate is revised.
     fn compares(self, estimated: Option<u32>) -> bool {
-        estimated.is_none_or(|start| start == 0 && self == Self::Kept)
+        estimated.is_none_or(|start| start == 0 && self != Self::Versions)
     }
 }
 
@@ -167,10 +183,12 @@ pub(crate) struct Repeats {
     seed: u64,
     /// For each collection, an offset from which all readings came since the start. It outlasts the cache.
     start_offsets: BTreeMap<Arc<str>, u64>,
+    /// They outlast the cache.
+    skipped_copies: SkippedCopies,
     /// They outlast the cache while they move.
     scans: BTreeMap<SeriesId, Scan>,
     /// By their first millisecond.
-    windows: BTreeMap<(SeriesId, Twins, i64), Window>,
+    windows: BTreeMap<(SeriesId, Lookup, i64), Window>,
     windows_bytes: usize,
     chunks: BTreeMap<ChunkKey, Chunk>,
     chunks_bytes: usize,
@@ -193,8 +211,9 @@ impl Repeats {
     pub fn clear_cache(&mut self) {
         let mut scans = std::mem::take(&mut self.scans);
         scans.retain(|_, scan| std::mem::take(&mut scan.is_active));
-        *self =
-            Self { start_offsets: std::mem::take(&mut self.start_offsets), scans, ..Self::new(self.seed) };
+        let start_offsets = std::mem::take(&mut self.start_offsets);
+        let skipped_copies = std::mem::take(&mut self.skipped_copies);
+        *self = Self { start_offsets, skipped_copies, scans, ..Self::new(self.seed) };
     }
 
     /// Notes in `arrival` whether its next reading is [`NEW_SINCE_START`], and returns the fraction without that mark.
@@ -211,13 +230,13 @@ impl Repeats {
     fn in_tail(
         &self,
         (readings, index): (&[Pending], &mut Option<TailIndex>),
-        twins: Twins,
+        lookup: Lookup,
         fingerprint: u64,
         offset_end: u64,
     ) -> Option<(usize, usize)> {
         let index = index.get_or_insert_with(|| TailIndex { len: 0, found: hash_map::map(self.seed) });
         for pending in readings[index.len..].iter().take_while(|pending| pending.row.offset < offset_end) {
-            if let Some(of_row) = self.fingerprint(&pending.row, twins) {
+            if let Some(of_row) = self.fingerprint(&pending.row, lookup) {
                 let (count, position) = index.found.entry(of_row).or_default();
                 *count += 1;
                 *position = index.len;
@@ -228,12 +247,15 @@ impl Repeats {
     }
 
     /// The hash that twins share, or the versions of a point. A reading without a measured time has no twins.
-    fn fingerprint(&self, row: &Row, twins: Twins) -> Option<u64> {
-        let payload = match twins {
-            Twins::Kept => row.measured.then_some(&row.payload[..])?,
-            Twins::Merged => &[],
+    fn fingerprint(&self, row: &Row, lookup: Lookup) -> Option<u64> {
+        let payload =
+            if lookup == Lookup::Versions { &[] } else { row.measured.then_some(&row.payload[..])? };
+        let detail = match lookup {
+            Lookup::Twins | Lookup::Versions => Some(row.fraction_ns),
+            Lookup::Copies => None,
+            Lookup::CopiesOfPath => copies::path_of(row),
         };
-        let parts = (row.time, row.fraction_ns, row.identity.as_deref(), payload);
+        let parts = (row.time, detail, row.identity.as_deref(), payload);
         Some(FixedState::with_seed(self.seed).hash_one(parts))
     }
 
@@ -242,8 +264,8 @@ impl Repeats {
         FixedState::with_seed(self.seed).hash_one((&row.payload[..], row.revises, row.measured))
     }
 
-    fn stored(&self, row: &Row, twins: Twins, place: Option<(ChunkKey, u16)>) -> Option<Stored> {
-        let fingerprint = self.fingerprint(row, twins)?;
+    fn stored(&self, row: &Row, lookup: Lookup, place: Option<(ChunkKey, u16)>) -> Option<Stored> {
+        let fingerprint = self.fingerprint(row, lookup)?;
         Some(Stored { fingerprint, offset: row.offset, content: self.content(row), place })
     }
 
@@ -253,6 +275,7 @@ impl Repeats {
         file: &SeriesFile,
         (id, series): (SeriesId, &Series),
         row: &Row,
+        lookup: Lookup,
         arrival: &Arrival,
     ) -> Result<&[Stored], StoreError> {
         if !is_packed(series, row.time, row.time) && !series.staged.overlaps(row.time, row.time) {
@@ -260,29 +283,28 @@ impl Repeats {
         }
         let count_max =
             if series.origin.is_some() { COMPARED_MAX + arrival.readings } else { SHARED_COMPARED_MAX };
-        let twins = arrival.twins;
         self.scans.entry(id).or_insert_with(|| Scan::at(row.time)).advance(row.time);
 
-        let nearest = self.windows.range((id, twins, i64::MIN)..=(id, twins, row.time)).next_back();
+        let nearest = self.windows.range((id, lookup, i64::MIN)..=(id, lookup, row.time)).next_back();
         let cached = nearest.filter(|(_, window)| {
             window.times.contains(&row.time) && (!window.is_truncated || window.count_max >= count_max)
         });
         let key = if let Some((key, _)) = cached {
             *key
         } else {
-            let window = match self.read_ahead(file, (id, series), twins) {
+            let window = match self.read_ahead(file, (id, series), lookup) {
                 Some(window) => window,
                 None => {
                     let read =
-                        self.read(file, (id, series), twins, Window::new(row.time..=row.time, count_max));
+                        self.read(file, (id, series), lookup, Window::new(row.time..=row.time, count_max));
                     self.unreadable.extend(read.is_err().then_some(id));
                     read?
                 }
             };
-            self.cache(id, twins, window)
+            self.cache(id, lookup, window)
         };
 
-        let fingerprint = self.fingerprint(row, twins);
+        let fingerprint = self.fingerprint(row, lookup);
         let readings = &self.windows[&key].readings;
         Ok(&readings[equal_range(readings, |stored| Some(stored.fingerprint).cmp(&fingerprint))])
     }
@@ -292,10 +314,10 @@ impl Repeats {
         &mut self,
         file: &SeriesFile,
         (id, series): (SeriesId, &Series),
-        twins: Twins,
+        lookup: Lookup,
     ) -> Option<Window> {
         let window = self.scans.get(&id)?.ahead(self.scans.len())?;
-        let window = self.read(file, (id, series), twins, window).ok().filter(|window| !window.is_truncated);
+        let window = self.read(file, (id, series), lookup, window).ok().filter(|window| !window.is_truncated);
         if window.is_none() {
             self.scans.remove(&id);
         }
@@ -303,7 +325,7 @@ impl Repeats {
     }
 
     /// Keeps a window, and returns its key.
-    fn cache(&mut self, id: SeriesId, twins: Twins, window: Window) -> (SeriesId, Twins, i64) {
+    fn cache(&mut self, id: SeriesId, lookup: Lookup, window: Window) -> (SeriesId, Lookup, i64) {
         let bytes = WINDOW_BYTES + size_of_val(&window.readings[..]);
         if self.windows_bytes + bytes > CACHED_BYTES_MAX {
             self.windows.clear();
@@ -311,8 +333,8 @@ impl Repeats {
         }
 
         // A window that begins within the new one would hide the rest of it.
-        let key = (id, twins, *window.times.start());
-        while let Some((&inner, _)) = self.windows.range(key..=(id, twins, *window.times.end())).next() {
+        let key = (id, lookup, *window.times.start());
+        while let Some((&inner, _)) = self.windows.range(key..=(id, lookup, *window.times.end())).next() {
             self.windows.remove(&inner);
         }
         self.windows_bytes += bytes;
@@ -325,20 +347,20 @@ impl Repeats {
         &mut self,
         file: &SeriesFile,
         (id, series): (SeriesId, &Series),
-        twins: Twins,
+        lookup: Lookup,
         mut window: Window,
     ) -> Result<Window, StoreError> {
         let (first, last) = window.times.clone().into_inner();
         if series.staged.overlaps(first, last) {
             let records = series.staged.records().filter(|record| window.times.contains(&record.time));
-            let records: Vec<_> = records.filter(|record| twins.compares(record.estimated)).collect();
+            let records: Vec<_> = records.filter(|record| lookup.compares(record.estimated)).collect();
             if window.admits(records.len()) {
                 let rows = staged::rows(records.into_iter());
-                window.readings.extend(rows.iter().filter_map(|(row, _)| self.stored(row, twins, None)));
+                window.readings.extend(rows.iter().filter_map(|(row, _)| self.stored(row, lookup, None)));
             }
         }
         if is_packed(series, first, last) {
-            self.read_chunks(file, (id, series), twins, &mut window)?;
+            self.read_chunks(file, (id, series), lookup, &mut window)?;
         }
         window.readings.sort_unstable();
         window.readings.shrink_to_fit();
@@ -349,7 +371,7 @@ impl Repeats {
         &mut self,
         file: &SeriesFile,
         (id, series): (SeriesId, &Series),
-        twins: Twins,
+        lookup: Lookup,
         window: &mut Window,
     ) -> Result<(), StoreError> {
         if self.unreadable.contains(&id) {
@@ -364,14 +386,14 @@ impl Repeats {
             // The readings of a chunk of format 1 have no offsets yet, by which a revision could name them.
             let has_time = !chunk::is_old(bytes)
                 && chunk::peek(bytes).is_some_and(|summary| {
-                    twins.compares(summary.estimated) && start.saturating_add(summary.span) >= first
+                    lookup.compares(summary.estimated) && start.saturating_add(summary.span) >= first
                 });
             let Some(chunk) = has_time.then(|| self.decoded(key, bytes)).flatten() else { return true };
             let positions = equal_range(&chunk.times, |time| time.cmp(time.clamp(&first, &last)));
             if window.admits(positions.len()) {
                 for (row, at) in chunk.rows_in(positions.clone()).iter().zip(positions) {
                     let place = u16::try_from(at).ok().map(|at| (key, at));
-                    window.readings.extend(self.stored(row, twins, place));
+                    window.readings.extend(self.stored(row, lookup, place));
                 }
             }
             !window.is_truncated
@@ -415,15 +437,18 @@ impl Repeats {
 impl SeriesStore {
     /// True when an earlier message has brought this reading.
     pub(crate) fn is_repeat(&mut self, id: SeriesId, row: &Row, arrival: &mut Arrival) -> bool {
-        let Some(fingerprint) = self.repeats.fingerprint(row, Twins::Kept) else { return false };
+        let Some(fingerprint) = self.repeats.fingerprint(row, Lookup::Twins) else { return false };
         let original_end = arrival.original_end;
         // All readings of a tail came since the start.
         let tail = self.tails.get_mut(&id).filter(|_| original_end == u64::MAX);
-        let tail = tail.and_then(|tail| tail.indexed(row.time, Twins::Kept));
-        let pending =
-            tail.and_then(|tail| self.repeats.in_tail(tail, Twins::Kept, fingerprint, arrival.first_offset));
+        let tail = tail.and_then(|tail| tail.indexed(row.time, Lookup::Twins));
+        let pending = tail
+            .and_then(|tail| self.repeats.in_tail(tail, Lookup::Twins, fingerprint, arrival.first_offset));
         let stored = self.registry.get(id).map_or(0, |series| {
-            let twins = self.repeats.on_flash(&self.file, (id, series), row, arrival).unwrap_or_default();
+            let twins = self
+                .repeats
+                .on_flash(&self.file, (id, series), row, Lookup::Twins, arrival)
+                .unwrap_or_default();
             twins.partition_point(|twin| twin.offset < original_end)
         });
         let earlier = stored + pending.map_or(0, |(count, _)| count);
@@ -435,6 +460,40 @@ impl SeriesStore {
         *repeats <= earlier
     }
 
+    /// True when this forwarded reading has come before by another path.
+    pub(crate) fn is_copy(&mut self, id: SeriesId, row: &Row, arrival: &mut Arrival) -> bool {
+        let all = self.count_earlier(id, row, Lookup::Copies, arrival);
+        if all == 0 {
+            return false;
+        }
+        let of_other_paths = all.saturating_sub(self.count_earlier(id, row, Lookup::CopiesOfPath, arrival));
+        let fingerprint = self.repeats.fingerprint(row, Lookup::CopiesOfPath).filter(|_| of_other_paths > 0);
+        let Some(fingerprint) = fingerprint else { return false };
+
+        let nth = arrival.repeats.entry((id, fingerprint)).or_default();
+        *nth += 1;
+        self.repeats.skipped_copies.skips((id, fingerprint), row.fraction_ns, *nth, of_other_paths)
+    }
+
+    /// The readings of earlier messages that are like `row`. A tail in which all are live, as `row` is, is left out, so
+    /// that the usual traffic needs no index.
+    fn count_earlier(&mut self, id: SeriesId, row: &Row, lookup: Lookup, arrival: &Arrival) -> usize {
+        let tail = self.tails.get_mut(&id).filter(|tail| tail.has_history || copies::path_of(row).is_some());
+        let pending = tail.and_then(|tail| {
+            let indexed = tail.indexed(row.time, lookup)?;
+            self.repeats.in_tail(
+                indexed,
+                lookup,
+                self.repeats.fingerprint(row, lookup)?,
+                arrival.first_offset,
+            )
+        });
+        let stored = self.registry.get(id).map_or(0, |series| {
+            self.repeats.on_flash(&self.file, (id, series), row, lookup, arrival).map_or(0, <[_]>::len)
+        });
+        stored + pending.map_or(0, |(count, _)| count)
+    }
+
     /// The last version of the point that `row` belongs to. A reading without a time of its own can only belong
     /// to one of the same message.
     pub(crate) fn last_version(&mut self, id: SeriesId, row: &Row, arrival: &Arrival) -> Option<Version> {
@@ -442,10 +501,10 @@ impl SeriesStore {
             (other.time, other.fraction_ns, &other.identity) == (row.time, row.fraction_ns, &row.identity)
                 && (row.measured || other.offset >= arrival.first_offset)
         };
-        let fingerprint = self.repeats.fingerprint(row, Twins::Merged)?;
+        let fingerprint = self.repeats.fingerprint(row, Lookup::Versions)?;
         if let Some(tail) = self.tails.get_mut(&id)
-            && let Some(indexed) = tail.indexed(row.time, Twins::Merged)
-            && let Some((_, at)) = self.repeats.in_tail(indexed, Twins::Merged, fingerprint, u64::MAX)
+            && let Some(indexed) = tail.indexed(row.time, Lookup::Versions)
+            && let Some((_, at)) = self.repeats.in_tail(indexed, Lookup::Versions, fingerprint, u64::MAX)
         {
             let Pending { row: other, estimated, .. } = &tail.readings()[at];
             return (is_same(other) && !(row.measured && estimated.is_some())).then_some(Version::InTail(at));
@@ -454,7 +513,8 @@ impl SeriesStore {
             return None;
         }
         let (file, series) = (&self.file, self.registry.get(id)?);
-        let stored = *self.repeats.on_flash(file, (id, series), row, arrival).ok()?.last()?;
+        let stored =
+            *self.repeats.on_flash(file, (id, series), row, Lookup::Versions, arrival).ok()?.last()?;
         self.repeats.row(file, series, stored, row).filter(is_same).map(Version::Stored)
     }
 }
@@ -484,8 +544,11 @@ pub fn simultaneous(store: &mut SeriesStore, reading: &Reading, fraction_ns: u32
             reading.origin.put(&mut identity);
             row.identity = Some(identity.into());
         }
-        let found =
-            store.repeats.on_flash(&store.file, (id, series), &row, &arrival).unwrap_or_default().to_vec();
+        let found = store
+            .repeats
+            .on_flash(&store.file, (id, series), &row, Lookup::Versions, &arrival)
+            .unwrap_or_default()
+            .to_vec();
         let rows =
             found.into_iter().filter_map(|stored| store.repeats.row(&store.file, series, stored, &row));
         versions.extend(rows.map(|row| {

@@ -5,13 +5,14 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use gatewayd_base::freshness::Freshness;
 
 use crate::encoding::chunk::Row;
 use crate::storage::clock::EstimatedBy;
 use crate::storage::freshness::Provenance;
 use crate::storage::recent::RecentReading;
 use crate::storage::registry::SeriesId;
-use crate::storage::repeats::{Arrival, TailIndex, Twins};
+use crate::storage::repeats::{Arrival, Lookup, TailIndex, Twins};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::store::{Rules, SeriesStore};
 use crate::terms::origin::{MEASUREMENT_TAG, Origin};
@@ -74,14 +75,22 @@ pub(crate) struct Tail {
     readings: Arc<Vec<Pending>>,
     /// No reading has a later time.
     time_max: i64,
-    /// An index for each kind of [`Twins`], once a late reading has needed one.
-    indexes: Option<Box<[Option<TailIndex>; 2]>>,
+    /// Some reading may be history.
+    pub has_history: bool,
+    /// An index for each [`Lookup`], once a late reading has needed one.
+    indexes: Option<Box<[Option<TailIndex>; Lookup::COUNT]>>,
 }
 
 impl Tail {
     fn new(collection: Arc<str>) -> Self {
         // With thousands of series, most have one reading at a flush.
-        Self { collection, readings: Arc::new(Vec::with_capacity(1)), time_max: i64::MIN, indexes: None }
+        Self {
+            collection,
+            readings: Arc::new(Vec::with_capacity(1)),
+            time_max: i64::MIN,
+            has_history: false,
+            indexes: None,
+        }
     }
 
     pub fn readings(&self) -> &[Pending] {
@@ -103,11 +112,11 @@ impl Tail {
     }
 
     /// The readings with their index, unless all of them are earlier than `time`.
-    pub fn indexed(&mut self, time: i64, twins: Twins) -> Option<(&[Pending], &mut Option<TailIndex>)> {
+    pub fn indexed(&mut self, time: i64, lookup: Lookup) -> Option<(&[Pending], &mut Option<TailIndex>)> {
         if time > self.time_max {
             return None;
         }
-        Some((&self.readings, &mut self.indexes.get_or_insert_default()[twins as usize]))
+        Some((&self.readings, &mut self.indexes.get_or_insert_default()[lookup as usize]))
     }
 
     pub fn set_payload(&mut self, at: usize, payload: Bytes) {
@@ -133,6 +142,7 @@ impl Tail {
 
     fn push(&mut self, pending: Pending) {
         self.time_max = self.time_max.max(pending.row.time);
+        self.has_history |= pending.row.freshness == Freshness::History;
         let readings = Arc::make_mut(&mut self.readings);
         if readings.len() == readings.capacity() {
             // Thousands of tails grow side by side, so doubling would leave much of their room unused.
@@ -234,18 +244,26 @@ impl SeriesStore {
         // As in InfluxDB, the lines of a message that have no time all have the same.
         let is_point = || measured || reading.origin.tag(MEASUREMENT_TAG).is_some();
         let may_revise = arrival.twins == Twins::Merged && is_point() && !is_estimate;
+        let is_forwarded = !may_revise && provenance.forwarded_time == Some((time, fraction_ns));
+        if is_forwarded {
+            // The mark tells by which path it has come.
+            row.freshness = provenance.declared;
+        }
+        let is_known = |store: &mut Self, id, row: &Row, arrival: &mut Arrival| {
+            measured && (store.is_repeat(id, row, arrival) || is_forwarded && store.is_copy(id, row, arrival))
+        };
         let mut is_shared_repeat = false;
         if let Some(shared) = self.registry.shared_before(&reading.collection, id) {
             let shared_row = Row { identity: Some(identity_of(&reading.origin)), ..row.clone() };
             if !may_revise {
-                is_shared_repeat = measured && self.is_repeat(shared, &shared_row, arrival);
+                is_shared_repeat = is_known(self, shared, &shared_row, arrival);
             } else if self.last_version(shared, &shared_row, arrival).is_some() {
                 (id, row) = (shared, shared_row);
             }
         }
         let new = if may_revise {
             self.revise(id, row, arrival)
-        } else if is_shared_repeat || (measured && self.is_repeat(id, &row, arrival)) {
+        } else if is_shared_repeat || is_known(self, id, &row, arrival) {
             self.counters.repeated += 1;
             None
         } else {

@@ -13,7 +13,7 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, SpoolLane};
 
-use super::{Key, has_parked, is_deletion, key_of, rank_of, ranked};
+use super::{Key, Keys, has_parked, is_deletion, rank_of, ranked};
 use crate::UplinkContext;
 use crate::sender::has_no_form;
 
@@ -80,6 +80,7 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(super) struct Unconfirmed {
     uplink: String,
+    keys: Keys,
     entries: BTreeMap<Key, Entry>,
     /// No entry in a segment was received before this, and no parked one is due before that.
     earliest_received_at: Option<Wall>,
@@ -93,8 +94,8 @@ pub(super) struct Unconfirmed {
 }
 
 impl Unconfirmed {
-    pub fn load(now: Now, broker: &Broker, uplink: &str) -> Self {
-        let mut all = Self { uplink: uplink.to_owned(), ..Self::default() };
+    pub fn load(now: Now, broker: &Broker, uplink: &str, keys: Keys) -> Self {
+        let mut all = Self { uplink: uplink.to_owned(), keys, ..Self::default() };
         for (memo, content) in broker.memos(MEMOS) {
             if let Some((_, code, message)) = read_memo(content).filter(|(name, ..)| *name == uplink) {
                 all.insert(memo, &message, Place::of_code(code, now.mono));
@@ -106,7 +107,7 @@ impl Unconfirmed {
     /// Notes an alarm that has entered a lane, or that a full spool has refused.
     pub fn entered(&mut self, now: Now, broker: &mut Broker, lane: Option<SpoolLane>, message: &Message) {
         let rank = rank_of(message);
-        let keys = [false, true].map(|is_deletion| (message.address.clone(), is_deletion));
+        let keys = self.keys.both(message);
         let [change, deletion] = keys.each_ref().map(|key| self.entries.get(key).copied());
         let own = if is_deletion(message) { deletion } else { change };
         let place = match lane {
@@ -130,13 +131,13 @@ impl Unconfirmed {
         let memo = own.map(|entry| entry.memo).or_else(|| free_memo(broker));
         match memo.filter(|_| is_kept) {
             Some(memo) => self.write(now, broker, memo, message, place),
-            None => self.remove(now, broker, &key_of(message)),
+            None => self.remove(now, broker, &self.keys.of(message)),
         }
     }
 
     /// Forgets the alarm of a message that needs no further try, unless a newer one has entered.
     pub fn settled(&mut self, now: Now, broker: &mut Broker, message: &Message) {
-        let key = key_of(message);
+        let key = self.keys.of(message);
         if self.entries.get(&key).is_some_and(|entry| entry.rank <= rank_of(message)) {
             self.remove(now, broker, &key);
         }
@@ -229,7 +230,7 @@ impl Unconfirmed {
     }
 
     fn entry_of(&self, message: &Message) -> Option<Entry> {
-        self.entries.get(&key_of(message)).copied().filter(|entry| entry.rank == rank_of(message))
+        self.entries.get(&self.keys.of(message)).copied().filter(|entry| entry.rank == rank_of(message))
     }
 
     fn write(&mut self, now: Now, broker: &mut Broker, memo: u64, message: &Message, place: Place) {
@@ -243,7 +244,7 @@ impl Unconfirmed {
 
     fn insert(&mut self, memo: u64, message: &Message, place: Place) {
         let entry = Entry { memo, rank: rank_of(message), received_at: message.received_at, place };
-        self.entries.insert(key_of(message), entry);
+        self.entries.insert(self.keys.of(message), entry);
         self.include(entry);
     }
 
@@ -282,7 +283,9 @@ impl Unconfirmed {
 /// newer one was published while the uplink did not take the topic.
 fn is_to_be_sent(context: &UplinkContext<'_>, message: &Message) -> bool {
     let retained = context.broker.retained_value(&message.address).filter(|_| message.retain);
-    let is_replaced = retained.is_some_and(|held| held.message.body != message.body);
+    let site = |message| context.shared.protocols.first_gateway(message);
+    let is_replaced = retained
+        .is_some_and(|held| held.message.body != message.body && site(&held.message) == site(message));
     !is_replaced && !has_no_form(context, message) && !context.shared.has_passed_here(message)
 }
 

@@ -64,6 +64,7 @@ struct FarEnd {
     routes_memo: Option<u64>,
     times: Times,
     carries_memo: Option<u64>,
+    recent_memo: Option<u64>,
 }
 
 impl Uplinks {
@@ -110,6 +111,13 @@ impl Lines {
             far_ends: BTreeMap::new(),
         }
     }
+
+    /// Saves the numbers of the last readings. Doing so with every batch would cost more flash than the readings.
+    pub fn shut_down(&mut self, now: Now, broker: &mut Broker) {
+        for (uplink, far_end) in &mut self.far_ends {
+            memos::keep_recent(now, broker, uplink, far_end);
+        }
+    }
 }
 
 impl FarEnd {
@@ -126,6 +134,7 @@ impl FarEnd {
                 routes_memo: None,
                 times: Times::default(),
                 carries_memo: None,
+                recent_memo: None,
             };
             memos::load(broker, &config.name, &mut far_end);
             far_end
@@ -173,9 +182,11 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
             let takers = takers(collector, &taken, uplink);
             (collector, takers)
         };
+        let gateway = context.shared.protocols.first_gateway(&item.held.message);
         let mut all_points = Vec::new();
         for taken in takers.iter().take(takers_max) {
-            let mut points = collector.points(taken, &|topic| far_end.births.before(topic, serial));
+            let mut points = collector
+                .points_from(taken, gateway.as_deref(), &|topic| far_end.births.before(topic, serial));
             if let Some(table) = points.birth.take() {
                 far_end.births.add(&taken.topic, serial, table);
             }

@@ -317,3 +317,26 @@ fn a_removed_inbound_topic_is_unsubscribed_and_a_rename_is_warned_of() {
         assert!(verb(&edge, "reload").unwrap().contains("cloud is no longer configured, and its 2 waiting"));
     }
 }
+
+#[test]
+fn readings_keep_their_site_through_rabbitmq_and_a_replay_adds_none() {
+    let rabbit = RabbitMq::started(true);
+    let uplink = format!("[uplink.cloud]\nurl = 'amqp://{}'\n{QUICK}", rabbit.address);
+    let keys = "source = []\ndownlink = { queue = 'sites', topic_prefix = '', expire = '' }\n\
+                [ingest.readings]\ntags.site = '{_gateway}'";
+    let mut centre = Daemon::new("uplink-centre", &format!("{uplink}{keys}"));
+    cloud(&centre, rabbit.address, &["bind", "sites", "sensors.#", "{}"]);
+    centre.start_listening();
+
+    for (id, protocol, messages) in [("north", "amqp091", 20), ("south", "amqp10", 40)] {
+        let site = Daemon::started(
+            "uplink-edge",
+            &format!("{uplink}protocol = '{protocol}'\n[gateway]\nid = '{id}'"),
+        );
+        sense(&site, "sensors/t", 0..10);
+        verb(&site, "replay readings --uplink cloud").unwrap();
+        wait_until(&centre, |uplink| uplink["commands"]["published"] == messages);
+        let rows = verb(&centre, "query readings --format jsonl").unwrap();
+        assert_eq!(rows.matches(id).count(), 10, "{rows}");
+    }
+}

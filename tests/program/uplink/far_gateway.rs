@@ -245,3 +245,23 @@ fn a_repeat_that_passes_a_gateway_between_is_stored_once() {
         assert_eq!(stored(&far, &topic).len(), 2, "{table}");
     }
 }
+
+#[test]
+fn a_test_alarm_that_the_far_gateway_discards_fails_the_test() {
+    let far = Daemon::started("uplink-far", "");
+    let table =
+        format!("[bridge.cloud]\nurl = 'mqtt://{}'\ntopics = 'sensors/# out 1 \"\" {{id}}/'\n", far.mqtt());
+    let edge = Daemon::started("uplink-edge", &table);
+    let answer = verb(&edge, "uplink test cloud --send").unwrap_err();
+    assert!(answer.contains("nobody has subscribed"), "{answer}");
+}
+
+#[test]
+fn a_repeat_from_a_clock_in_1970_is_stored_once() {
+    let far = Daemon::started("uplink-far", "");
+    for id in [7, 7, 8, 7] {
+        let line = format!(r#"{{"id":"{id}","topic":"sensors/a","time":5000,"estimated":true,"payload":1}}"#);
+        mqtt::publish(&far, "$batch/edge/up", &line);
+    }
+    assert_eq!(stored(&far, "sensors/a").len(), 2);
+}

@@ -13,7 +13,7 @@ mod oracle;
 mod player;
 mod sensor;
 mod story;
-mod webhooks;
+pub mod webhooks;
 
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::{Seeds, is_replay};

@@ -2,13 +2,11 @@
 
 use std::ops::Range;
 
-use gatewayd_base::message::{Assurance, Message};
-use gatewayd_base::time::Wall;
+use gatewayd_base::message::Assurance;
 use gatewayd_config::ListenerProtocol;
 use gatewayd_documents::Selection;
 use gatewayd_gateway::DirectPublish;
 use gatewayd_rules::{AlarmFilter, Rules};
-use gatewayd_series::StreamStart;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::setup::{Setup, parse_config};
 use gatewayd_uplink::{Order, Replay};
@@ -17,8 +15,7 @@ use serde_json::Value;
 use super::sensor::{Publish, Sensor};
 use super::story::{Event, Story};
 use super::webhooks::Webhooks;
-use crate::audit::query;
-use crate::line::Line;
+use crate::line::{Line, feed_replay};
 use crate::story::DAY_S;
 
 /// Times are seconds from the story's start.
@@ -183,35 +180,6 @@ impl Player {
         self.webhooks.take("webhook");
     }
 
-    /// Reads a page for an uplink's replay, as the daemon does. True when one was wanted.
-    fn feed_replay(&mut self) -> bool {
-        let World { gateway, workers, now, .. } = &mut self.near;
-        let Some((uplink, replay)) = gateway.uplinks().replay_needing_page(gateway.broker()) else {
-            return false;
-        };
-        let start = replay.offset.map_or(StreamStart::Time(replay.from_ms), StreamStart::Offset);
-        let (page, _) = workers.series_mut().read_exact_stream(&query("readings"), start).unwrap();
-
-        let wanted =
-            page.readings.into_iter().filter(|one| (replay.from_ms..replay.to_ms).contains(&one.time));
-        let messages = wanted.map(|reading| {
-            let message = Message {
-                address: reading.origin.topic,
-                body: reading.payload,
-                received_at: Wall(reading.time.cast_unsigned()),
-                received_trusted: !reading.estimated,
-                ..Message::default()
-            };
-            (reading.offset, message)
-        });
-        let messages = messages.collect();
-        let next = (!page.caught_up).then_some(page.next);
-        gateway.with_uplinks(*now, |uplinks, context| {
-            uplinks.feed_replay(context, (uplink, replay), messages, next)
-        });
-        true
-    }
-
     fn restart(&mut self, is_clean: bool, off_s: u64, at_centre: bool) {
         if let Some(line) = &mut self.line {
             line.cut(&mut self.near);
@@ -241,7 +209,7 @@ impl Player {
                 Some(line) => line.carry(&mut self.near) | self.webhooks.serve(&mut line.far),
                 None => self.webhooks.serve(&mut self.near),
             };
-            if !has_moved && !self.feed_replay() {
+            if !has_moved && !feed_replay(&mut self.near) {
                 return;
             }
         }

@@ -8,8 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use gatewayd_base::freshness::Freshness;
-use gatewayd_ingest::{Forwarded, Taken};
+use gatewayd_ingest::{Declared, Forwarded, Taken};
 use gatewayd_series::EstimatedBy;
 
 use super::SeriesRequest;
@@ -31,11 +30,12 @@ enum Entry {
     /// A message, by the places of its parts in the batch.
     Copied {
         arrival: Arrival,
+        declared: Declared,
         collection: usize,
         topic: Range<usize>,
         payload: Range<usize>,
     },
-    Whole(Box<SeriesRequest>, Freshness),
+    Whole(Box<SeriesRequest>, Declared),
 }
 
 /// When and how a collection got a message. The fields are those of [`Taken`].
@@ -46,14 +46,13 @@ pub(super) struct Arrival {
     pub estimated: Option<EstimatedBy>,
     pub replayed: bool,
     pub forwarded: Option<Forwarded>,
-    /// What the message says of its readings. [`Taken`] is frozen, so this travels beside it.
-    pub declared: Freshness,
 }
 
 /// A [`Taken`] that borrows from the broker's message, and has no collection yet.
 #[derive(Clone, Debug)]
 pub(super) struct Lent<'m> {
     pub arrival: Arrival,
+    pub declared: Declared,
     pub topic: &'m str,
     pub tag: Option<(&'static str, Box<str>)>,
     pub payload: &'m Bytes,
@@ -61,7 +60,7 @@ pub(super) struct Lent<'m> {
 
 impl Arrival {
     fn taken(self, collection: Arc<str>, topic: &str, payload: Bytes) -> Taken {
-        let Self { sequence, received_at, estimated, replayed, forwarded, .. } = self;
+        let Self { sequence, received_at, estimated, replayed, forwarded } = self;
         Taken {
             collection,
             sequence,
@@ -89,31 +88,31 @@ impl SeriesBatch {
     }
 
     /// The requests, with what their messages declare. Each is made when it is asked for.
-    pub fn into_requests(self) -> impl Iterator<Item = (SeriesRequest, Freshness)> {
+    pub fn into_requests(self) -> impl Iterator<Item = (SeriesRequest, Declared)> {
         let Self { entries, collections, topics, payloads } = self;
         entries.into_iter().map(move |entry| match entry {
             Entry::Whole(request, declared) => (*request, declared),
-            Entry::Copied { arrival, collection, topic, payload } => {
+            Entry::Copied { arrival, declared, collection, topic, payload } => {
                 let topic = topics.get(topic).expect("a whole topic was put there");
                 let payload = Bytes::copy_from_slice(&payloads[payload]);
                 let taken = arrival.taken(Arc::clone(&collections[collection]), topic, payload);
-                (SeriesRequest::Take(taken), arrival.declared)
+                (SeriesRequest::Take(taken), declared)
             }
         })
     }
 
     pub(super) fn push(&mut self, request: SeriesRequest) {
-        self.entries.push(Entry::Whole(Box::new(request), Freshness::Live));
+        self.entries.push(Entry::Whole(Box::new(request), Declared::default()));
     }
 
     pub(super) fn push_front(&mut self, request: SeriesRequest) {
-        self.entries.insert(0, Entry::Whole(Box::new(request), Freshness::Live));
+        self.entries.insert(0, Entry::Whole(Box::new(request), Declared::default()));
     }
 
     /// Adds a [`SeriesRequest::Take`].
     pub(super) fn push_message(&mut self, collection: &Arc<str>, message: Lent<'_>) {
         if message.tag.is_some() || message.payload.len() > COPIED_BYTES_MAX {
-            let declared = message.arrival.declared;
+            let declared = message.declared.clone();
             let request = SeriesRequest::Take(message.into_taken(Arc::clone(collection)));
             self.entries.push(Entry::Whole(Box::new(request), declared));
             return;
@@ -123,7 +122,13 @@ impl SeriesBatch {
         let payload = self.payloads.len()..self.payloads.len() + message.payload.len();
         self.topics.push_str(message.topic);
         self.payloads.extend_from_slice(message.payload);
-        self.entries.push(Entry::Copied { arrival: message.arrival, collection, topic, payload });
+        self.entries.push(Entry::Copied {
+            arrival: message.arrival,
+            declared: message.declared,
+            collection,
+            topic,
+            payload,
+        });
     }
 
     fn place_of(&mut self, collection: &Arc<str>) -> usize {
@@ -136,6 +141,7 @@ impl SeriesBatch {
 
 #[cfg(test)]
 mod tests {
+    use gatewayd_base::freshness::Freshness;
     use gatewayd_base::random::Random;
 
     use super::*;
@@ -146,7 +152,7 @@ mod tests {
         let mut random = Random::new(1);
         let mut below = |bound| usize::try_from(random.below(bound)).unwrap();
         let mut batch = SeriesBatch::default();
-        let mut expected = vec![(SeriesRequest::Correct { ahead_ms: 1 }, Freshness::Live)];
+        let mut expected = vec![(SeriesRequest::Correct { ahead_ms: 1 }, Declared::default())];
         for sequence in 0..1000u64 {
             let collection = &collections[below(3)];
             let arrival = Arrival {
@@ -155,17 +161,20 @@ mod tests {
                 estimated: (below(2) == 0).then_some(EstimatedBy::ThisStart),
                 replayed: below(2) == 0,
                 forwarded: (below(2) == 0).then_some(Forwarded { received_at: 5, id_hash: 6 }),
-                declared: Freshness::from_code(sequence.cast_signed() % 3),
             };
             let message = Lent {
                 arrival,
+                declared: Declared {
+                    freshness: Freshness::from_code(sequence.cast_signed() % 3),
+                    gateway: (below(2) == 0).then(|| "north".into()),
+                },
                 topic: &format!("ä{sequence}").repeat(below(4)),
                 tag: (below(9) == 0).then(|| ("name", "value".into())),
                 payload: &sequence.to_le_bytes().repeat(below(40)).into(),
             };
             expected.push((
                 SeriesRequest::Take(message.clone().into_taken(Arc::clone(collection))),
-                arrival.declared,
+                message.declared.clone(),
             ));
             batch.push_message(collection, message);
         }

@@ -2,20 +2,20 @@
 //! flushed when it is time or when too many wait, and settled when the flush is synced. A flush that failed
 //! is repeated after a pause. This file decides when to flush; `series` knows how.
 //!
-//! A flush writes ten to fifty pages, however little it holds. So the readings of a route with an interval are
-//! written to the row log when the interval is over, which costs one page, and are flushed later with all
-//! others. A trickle of readings that are safe in the row log is flushed only once an hour.
+//! A flush writes ten to fifty pages, however little it holds, and more in a large file. So a trickle is flushed
+//! only once an hour, whatever the routes' `durability`. Until then the row log keeps the readings safe.
 
 mod batch;
 pub(crate) mod collections;
 mod driver;
+mod unsynced;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use gatewayd_base::message::Message;
+use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker, Delivery, QueueIndex, Ration, TraceStep};
@@ -26,6 +26,7 @@ use gatewayd_series::{EstimatedBy, FlushTo};
 
 pub use self::batch::SeriesBatch;
 use self::batch::{Arrival, Lent};
+use self::unsynced::UnsyncedReadings;
 use super::{Service, ServiceContext, ServiceEvent, Setup};
 use crate::problem::{CHECK_DISK, ProblemKind};
 use crate::protocols::streams::filter_tag;
@@ -54,8 +55,6 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 const RETRY_HOLD_MAX: Duration = Duration::from_secs(1);
 /// A flush that finds its readings still waiting for their rows is tried again after this pause.
 const ROWS_PAUSE: Duration = Duration::from_secs(1);
-/// When a batch is full, the remaining readings are written to the row log after this pause.
-const KEEP_PAUSE: Duration = Duration::from_millis(20);
 
 /// A request to the owner of the series store. Requests are carried out in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -106,8 +105,9 @@ pub struct Readings {
     /// When each collection is to be flushed.
     due: BTreeMap<QueueIndex, Mono>,
     small_flushes: SmallFlushes,
-    /// When the readings that nothing waited for are to be written to the row log.
-    keep_due: BTreeMap<QueueIndex, Mono>,
+    /// The next flush has waited for that ration.
+    is_postponed: bool,
+    unsynced: UnsyncedReadings,
     /// For each collection, the sequence before which the series store was told to forget its readings.
     forgotten: BTreeMap<QueueIndex, u64>,
     /// Collections with dropped readings that the series store is still to forget.
@@ -191,7 +191,7 @@ impl Service for Readings {
         if self.is_resume_due {
             return Some(Mono::ZERO);
         }
-        let keep = self.keep_due.values().min().copied();
+        let keep = self.unsynced.deadline();
         if self.flushing.is_some() {
             return keep;
         }
@@ -219,7 +219,7 @@ impl Readings {
         let lives: BTreeSet<QueueIndex> = broker.collections().map(|(index, _)| index).collect_tree();
         self.names.retain(|index, _| lives.contains(index));
         self.due.retain(|index, _| lives.contains(index));
-        self.keep_due.retain(|index, _| lives.contains(index));
+        self.unsynced.retain(&lives);
         self.forgotten.retain(|index, _| lives.contains(index));
         self.dropped.retain(|index| lives.contains(index));
         self.recovered.retain(|index, _| lives.contains(index));
@@ -229,6 +229,14 @@ impl Readings {
     /// start would take them for new readings under any other. So no row is written until that flush has ended.
     pub(crate) fn before_rekeying(&self, broker: &mut Broker) {
         broker.pause_batches(self.flushing.is_some());
+    }
+
+    /// Called before a batch closes, so that readings with an interval can share its write.
+    pub(crate) fn join_batch(&mut self, now: Now, broker: &mut Broker) {
+        // A flush cannot take readings whose rows are on their way, and a retry should not wait for those.
+        if self.failing.is_none() {
+            self.unsynced.join_batch(now, broker);
+        }
     }
 
     /// Why the series store does not store, if it does not.
@@ -244,7 +252,7 @@ impl Readings {
             self.forget_dropped(context.broker, index, &mut requests);
         }
         self.flush_if_due(context, &mut requests);
-        self.keep_if_due(context);
+        self.unsynced.write_overdue(context.now, context.broker);
         if context.now.wall_trusted && context.now.mono >= self.trim_due {
             self.trim_due = context.now.mono + TRIM_INTERVAL;
             requests
@@ -263,8 +271,6 @@ impl Readings {
             self.forgotten.insert(index, through.saturating_add(1));
             if context.broker.unsettled_readings(index).0 == 0 {
                 self.due.remove(&index);
-            } else {
-                self.due.insert(index, context.now.mono + FLUSH_INTERVAL);
             }
         }
         context.broker.set_readings_congested(false);
@@ -275,8 +281,9 @@ impl Readings {
     fn flush_failed(&mut self, context: &mut ServiceContext<'_>, why: String) {
         context.broker.pause_batches(false);
         self.failing = Some(why);
-        for (index, _) in self.flushing.take().into_iter().flatten() {
-            self.keep_due.insert(index, context.now.mono);
+        self.unsynced.expect_no_flush();
+        for (index, through) in self.flushing.take().into_iter().flatten() {
+            self.unsynced.add(index, 0, through, context.now.mono);
         }
         let pause = (self.retry_pause * 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         self.retry_pause = pause;
@@ -316,6 +323,10 @@ impl Readings {
         // A reload may have ended the collection meanwhile.
         let Some(collection) = self.names.get(&index) else { return };
         self.fresh.insert(index);
+        if delivery.assurance == Assurance::AtMostOnce {
+            let deadline = context.now.mono + sync_interval(context.policy, collection);
+            self.unsynced.add(index, delivery.tag, delivery.tag, deadline);
+        }
         let replayed = self.recovered.get(&index).is_some_and(|first| delivery.tag < *first);
         let by = if replayed { EstimatedBy::EarlierStart } else { EstimatedBy::ThisStart };
         let estimated = (!message.received_trusted).then_some(by);
@@ -347,9 +358,6 @@ impl Readings {
         }
         for index in std::mem::take(&mut self.fresh) {
             self.due.entry(index).or_insert(context.now.mono + FLUSH_INTERVAL);
-            if let Some(interval) = self.keep_interval(context.policy, index) {
-                self.keep_due.entry(index).or_insert(context.now.mono + interval);
-            }
         }
     }
 
@@ -396,7 +404,7 @@ impl Readings {
         self.due.retain(|index, _| context.broker.unsettled_readings(*index).0 > 0);
         let is_small = unflushed(context.broker) < READINGS_WORTHWHILE;
         if is_small {
-            self.postpone_small_flush(context);
+            self.postpone_small_flush(context.now.mono);
         }
         let is_due = self.due.values().any(|at| *at <= context.now.mono);
         let is_retried = self.retry_due.take().is_some();
@@ -433,23 +441,40 @@ impl Readings {
         if is_small && is_due {
             self.small_flushes.0.take(context.now.mono);
         }
-        self.flushing = Some(flushing);
+        self.begin_flush(context, flushing, is_small);
         // The flush may store any of its readings, so none of them may get a loss receipt from now on.
         context.broker.set_storing_readings(true);
         let now_ms = context.now.wall_trusted.then(|| i64::try_from(context.now.wall.0).unwrap_or(i64::MAX));
         requests.push(SeriesRequest::Flush { parts, now_ms });
     }
 
-    /// While the ration is spent, the collections whose readings are all in the row log wait for more. A route
-    /// with an interval relies on the flush.
-    fn postpone_small_flush(&mut self, context: &ServiceContext<'_>) {
+    /// Notes what a flush stores, and when the readings that follow it are due.
+    fn begin_flush(
+        &mut self,
+        context: &ServiceContext<'_>,
+        flushing: Vec<(QueueIndex, u64)>,
+        is_small: bool,
+    ) {
         let now = context.now.mono;
+        let is_trickle = std::mem::take(&mut self.is_postponed) || is_small;
+        for &(index, through) in &flushing {
+            // Counted from the start of this flush, the next one comes before an interval of a minute is over.
+            let was_due = self.due.insert(index, now + FLUSH_INTERVAL).unwrap_or(now);
+            let waited = FLUSH_INTERVAL.saturating_sub(was_due.since(now));
+            let is_in_time =
+                self.names.get(&index).is_some_and(|name| waited <= sync_interval(context.policy, name));
+            self.unsynced.begin_flush(index, through, is_in_time && !is_trickle);
+        }
+        self.flushing = Some(flushing);
+    }
+
+    /// While the ration is spent, the collections wait for more readings.
+    fn postpone_small_flush(&mut self, now: Mono) {
         let later = self.small_flushes.0.next_at().min(now + FLUSH_INTERVAL);
-        for (index, at) in self.due.iter_mut().filter(|(_, at)| **at <= now) {
-            if self.names.get(index).is_some_and(|name| !context.policy.keep_intervals.contains_key(&**name))
-            {
-                *at = later.max(*at);
-            }
+        for at in self.due.values_mut().filter(|at| **at <= now && now < later) {
+            *at = later;
+            self.is_postponed = true;
+            self.unsynced.expect_no_flush();
         }
     }
 
@@ -472,37 +497,15 @@ impl Readings {
         false
     }
 
-    /// Has the readings of routes with an interval written to the row log. Readings in a flush under way get
-    /// no row: a power cut between the two writes would store them twice.
-    fn keep_if_due(&mut self, context: &mut ServiceContext<'_>) {
-        let due: Vec<QueueIndex> = self
-            .keep_due
-            .iter()
-            .filter(|(_, at)| **at <= context.now.mono)
-            .map(|(index, _)| *index)
-            .collect();
-        for index in due {
-            let under_way = self.flushing.iter().flatten().find(|(of, _)| *of == index);
-            let from = under_way.map_or(0, |(_, through)| through.saturating_add(1));
-            let has_more = context.broker.keep_readings(context.now, index, from);
-            if has_more {
-                self.keep_due.insert(index, context.now.mono + KEEP_PAUSE);
-            } else {
-                self.keep_due.remove(&index);
-            }
-        }
-    }
-
     fn waiting_bytes_max(&self, policy: &GatewayPolicy, index: QueueIndex) -> u64 {
         let is_split = self.names.get(&index).is_some_and(|name| policy.split_collections.contains(&**name));
         if is_split { WAITING_SPLIT_BYTES_MAX } else { WAITING_BYTES_MAX }
     }
+}
 
-    /// The interval after which a collection's readings are kept, unless a flush comes as soon.
-    fn keep_interval(&self, policy: &GatewayPolicy, index: QueueIndex) -> Option<Duration> {
-        let name = self.names.get(&index)?;
-        policy.keep_intervals.get(&**name).copied().filter(|interval| *interval < FLUSH_INTERVAL)
-    }
+/// For how long a collection's readings may be only in memory.
+fn sync_interval(policy: &GatewayPolicy, collection: &str) -> Duration {
+    policy.keep_intervals.get(collection).copied().unwrap_or_default()
 }
 
 /// A message as any collection takes it. `None` for an empty retained message, which only clears its topic.
@@ -516,15 +519,15 @@ fn lend(message: &Message) -> Option<Lent<'_>> {
     }
     let is_import = message.exchange.as_deref() == Some(writes::IMPORT_MARK);
     let tag = if is_import { Some(ingest::import::mark()) } else { filter_tag(message) };
+    let (forwarded, declared) = gatewayd_uplink::provenance(super::uplinks::PROTOCOLS, message);
     let arrival = Arrival {
         sequence: 0,
         received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
         estimated: (!message.received_trusted).then_some(EstimatedBy::ThisStart),
         replayed: false,
-        forwarded: super::uplinks::forwarded(message),
-        declared: super::uplinks::PROTOCOLS.freshness(message),
+        forwarded,
     };
-    Some(Lent { arrival, topic: &message.address, tag, payload: &message.body })
+    Some(Lent { arrival, declared, topic: &message.address, tag, payload: &message.body })
 }
 
 /// The readings that are not in the series store yet.

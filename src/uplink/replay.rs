@@ -1,0 +1,219 @@
+//! Which stored readings a replay sends and in what form, and which replay makes up for an uplink's losses.
+
+use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
+use gatewayd_base::sort::CollectTree;
+use gatewayd_base::time::{Wall, calendar};
+use gatewayd_base::topic::{TopicFilter, filters_overlap, matches_text};
+use gatewayd_broker::{Broker, SpoolIndex};
+use gatewayd_codec::batch::PATH_HEADER;
+use gatewayd_codec::mqtt::PropertyList;
+use gatewayd_config::uplink::{Body, Source, Uplink};
+use gatewayd_ingest::Route;
+use gatewayd_ingest::import::{Imported, MessageWriter};
+use gatewayd_ingest::route::{GATEWAY_TEMPLATE, gateway_tags};
+use gatewayd_series::{DATABASE_TOPICS, ExactPage, Origin, RANK_BITS, StreamReading, Twins};
+use serde::{Deserialize, Serialize};
+
+use super::forwarded::is_gateway_name;
+use super::machine::Machine;
+use super::saved_state::unsent_losses;
+use super::{Context, Entry, Order, Replay, UplinkOutput, Uplinks};
+
+/// How far an offset may be ahead of its reading's arrival. Each restart can add ten minutes until the clock catches up.
+const OFFSET_LEAD_MS_MAX: i64 = 3_600_000;
+
+/// The options of a replay. The default is how one goes on that an earlier release has begun.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReplayScope {
+    /// It leaves out the topics that the uplink does not forward.
+    pub only_carried: bool,
+    /// Its span is one of arrivals at this gateway, as that of a loss receipt is.
+    pub by_arrival: bool,
+}
+
+impl ReplayScope {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it")]
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn spans(self, replay: &Replay, reading: &StreamReading) -> bool {
+        if !self.by_arrival || !reading.measured {
+            return (replay.from_ms..replay.to_ms).contains(&reading.time);
+        }
+        // Only the offset tells the arrival of a reading with a time of its own.
+        let lead_ms = if reading.time < replay.to_ms { OFFSET_LEAD_MS_MAX } else { 0 };
+        (replay.from_ms..replay.to_ms.saturating_add(lead_ms))
+            .contains(&(reading.offset >> RANK_BITS).cast_signed())
+    }
+}
+
+/// Sets the scope of the uplink's next replay, and returns the order that starts it.
+///
+/// # Errors
+/// Why the replay would send nothing.
+pub fn prepare(
+    uplinks: &mut Uplinks,
+    name: &str,
+    mut replay: Replay,
+    mut scope: ReplayScope,
+) -> Result<Order, String> {
+    let Entry { config, machine, .. } =
+        uplinks.entries.get_mut(name).ok_or_else(|| format!("there is no uplink {name}"))?;
+    let collection = &replay.collection;
+
+    if scope.only_carried && !machine.carries_collection(config, collection) {
+        let has_chosen_topics = !config.topics.is_empty()
+            || !config.sources.is_empty() && config.sources != Uplink::default().sources;
+        let are_topics_known = source_queues(config).next().is_none()
+            && uplinks.shared.lines.routes.iter().any(|route| route.collection == *collection);
+        if has_chosen_topics && are_topics_known {
+            return Err(format!(
+                "{name} forwards no topic of the collection {collection}; --all sends its readings all the same"
+            ));
+        }
+        // An uplink that was set up only for a backfill sends the collection that it is told to.
+        scope.only_carried = has_chosen_topics;
+    }
+
+    if scope.by_arrival {
+        replay.offset = Some(replay.from_ms.max(0).cast_unsigned().saturating_mul(1 << RANK_BITS));
+    }
+    machine.saved.replay_scope = scope;
+    Ok(Order::Replay(Some(replay)))
+}
+
+/// Spools those readings of a page that belong to the replay.
+pub fn spool_page(
+    uplinks: &mut Uplinks,
+    context: &mut Context<'_>,
+    (name, replay): (String, Replay),
+    (page, fractions_ns): ExactPage,
+) {
+    let Some(Entry { config, machine, .. }) = uplinks.entries.get(&name) else { return };
+    let scope = machine.saved.replay_scope;
+    let mut messages = Vec::new();
+    for (reading, fraction_ns) in page.readings.into_iter().zip(fractions_ns) {
+        if !scope.spans(&replay, &reading)
+            || scope.only_carried && !carries(context.broker, config, &replay.collection, &reading.origin)
+        {
+            continue;
+        }
+        let reading =
+            if config.body == Body::LineProtocol { finished(reading, fraction_ns) } else { reading };
+        let site = site_of(&uplinks.shared.lines.routes, &replay.collection, &reading.origin);
+        // Its own name in the header would look like a loop.
+        let site = site.filter(|site| config.gateway_headers && *site != uplinks.shared.gateway_id);
+        messages.push((reading.offset, message_of(&reading, site)));
+    }
+
+    if page.caught_up && scope.only_carried && replay.readings == 0 && messages.is_empty() {
+        let line = format!(
+            "{name}  the replay has found no reading on the uplink's topics; --all sends the other topics too"
+        );
+        uplinks.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
+    }
+    uplinks.feed_replay(context, (name, replay), messages, (!page.caught_up).then_some(page.next));
+}
+
+impl Uplinks {
+    /// Finds the collections of each uplink anew, after a change of uplinks or routes.
+    pub(super) fn note_carried_collections(&mut self) {
+        let overlap = |one: &str, other: &str| match (TopicFilter::parse(one), TopicFilter::parse(other)) {
+            (Ok(one), Ok(other)) => filters_overlap(one, other),
+            _ => false,
+        };
+        for Entry { config, machine, .. } in self.entries.values_mut() {
+            let routes = self.shared.lines.routes.iter().filter(|route| {
+                route.filters.iter().any(|stored| config.filters().any(|sent| overlap(&stored.plain, sent)))
+            });
+            machine.sources.collections = routes.map(|route| route.collection.clone()).collect_tree();
+        }
+    }
+}
+
+impl Machine {
+    /// The commands that send the dropped readings again, if a collection stores what the uplink carries.
+    pub(super) fn replay_advice(
+        &self,
+        broker: &Broker,
+        spool: SpoolIndex,
+        config: &Uplink,
+    ) -> Option<String> {
+        let from = unsent_losses(broker, spool).map(|receipt| receipt.first_received_at.0).min()?;
+        let to = unsent_losses(broker, spool).map(|receipt| receipt.last_received_at.0).max()?;
+        let [from, to] = [from, to.saturating_add(1)].map(|ms| calendar::show(ms.cast_signed()));
+
+        // A queue may be bound to the topics of any collection. The replay finds that out for each reading.
+        let has_queue = source_queues(config).next().is_some();
+        let carried =
+            broker.collections().filter(|(_, name)| has_queue || self.carries_collection(config, name));
+        let commands: Vec<String> = carried
+            .map(|(_, name)| {
+                format!("`gatewayd replay {name} --from {from} --to {to} --uplink {} --arrived`", config.name)
+            })
+            .collect();
+        (!commands.is_empty())
+            .then(|| format!("{} sends dropped readings again", commands.join(" and then ")))
+    }
+
+    fn carries_collection(&self, config: &Uplink, collection: &str) -> bool {
+        self.sources.collections.contains(collection)
+            || config.filters().any(|filter| matches_text(filter, &topic_of_writes(collection)))
+    }
+}
+
+/// Whether the uplink would forward a new message of this series.
+fn carries(broker: &mut Broker, config: &Uplink, collection: &str, origin: &Origin) -> bool {
+    let written = origin.is_written().then(|| topic_of_writes(collection));
+    let topic = written.as_deref().unwrap_or(&origin.topic);
+    config.filters().any(|filter| matches_text(filter, topic))
+        || source_queues(config)
+            .any(|name| broker.named_queue(name).is_some_and(|queue| broker.takers(topic).contains(&queue)))
+}
+
+fn topic_of_writes(collection: &str) -> String {
+    format!("{DATABASE_TOPICS}{collection}")
+}
+
+fn source_queues(config: &Uplink) -> impl Iterator<Item = &String> {
+    config.sources.iter().filter_map(|source| match source {
+        Source::Queue(name) => Some(name),
+        Source::Topic(_) => None,
+    })
+}
+
+/// The first gateway of a stored reading, if a route keeps it as a tag.
+fn site_of<'o>(routes: &[Route], collection: &str, origin: &'o Origin) -> Option<&'o str> {
+    let takes = |route: &Route| route.filters.iter().any(|filter| matches_text(&filter.plain, &origin.topic));
+    let route = routes.iter().find(|route| route.collection == collection && takes(route))?;
+    let tag = gateway_tags(route).find(|tag| route.tags[*tag] == GATEWAY_TEMPLATE)?;
+    origin.tag(tag).filter(|name| is_gateway_name(name))
+}
+
+/// A reading whose payload has its tags and its time too, so that no route reads it a second time.
+fn finished(reading: StreamReading, fraction_ns: u32) -> StreamReading {
+    let StreamReading { origin, time, payload, .. } = reading.clone();
+    // A point of a write is the only one of its series and time.
+    let twins = if reading.measured && origin.is_written() { Twins::Merged } else { Twins::Kept };
+    let mut writer = MessageWriter::new(twins);
+    writer.add(&Imported { origin, time_ms: time, fraction_ns, payload, ..Imported::default() }, usize::MAX);
+    StreamReading { payload: writer.take().into(), ..reading }
+}
+
+fn message_of(reading: &StreamReading, site: Option<&str>) -> Message {
+    let properties = site.map(|site| {
+        let mut headers = PropertyList::from_encoded(vec![PROPERTIES_MQTT5]);
+        headers.user_property(PATH_HEADER, site);
+        headers.into_bytes().into()
+    });
+    Message {
+        address: reading.origin.topic.clone(),
+        body: reading.payload.clone(),
+        received_at: Wall(reading.time.try_into().unwrap_or(0)),
+        received_trusted: !reading.estimated,
+        properties: properties.unwrap_or_default(),
+        ..Message::default()
+    }
+}

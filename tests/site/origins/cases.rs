@@ -1,0 +1,132 @@
+//! Single situations of sites and a centre, with their right results.
+
+use gatewayd_test_support::setup::parse_config;
+use gatewayd_uplink::Order;
+use serde_json::Value;
+
+use super::network::{BATCHED, CENTRE, Network, PROTOCOLS, SITE_TAG, settings};
+
+const WARM: &str = "[rule.warm]\nraise = 'value > 8'\n";
+const PAGER: &str = "[uplink.pager]\nurl = 'http://pager.test'\nsource = ['alarms/#']\nloss_topic = ''\n\
+                     json = { key = '{_key}', from = '{_gateway}', state = '{state}', past = '{past}' }\n";
+
+impl Network {
+    fn sense(&mut self, at: usize, value: i32, count: usize, interval_ms: u64) {
+        for _ in 0..count {
+            self.publish(at, "sensors/t", &format!(r#"{{"value":{value}}}"#));
+            self.pass(interval_ms);
+        }
+    }
+
+    /// The sender, the key and the state of each page since the last call.
+    fn pages(&mut self) -> Vec<String> {
+        let line = |page: &Value| ["from", "key", "state"].map(|name| page[name].as_str().unwrap()).join(" ");
+        self.webhooks.take("pager").iter().map(line).collect()
+    }
+}
+
+#[test]
+fn the_advice_after_two_outages_brings_the_dropped_readings_and_no_badges() {
+    let mut network = Network::new("");
+    let north = network.add("north", CENTRE, "mqtt5", "messages_max = 10");
+    for _ in 0..2 {
+        network.set_line(north, false);
+        network.sense(north, 2, 15, 1);
+        network.publish(north, "badges/door", "1");
+        network.set_line(north, true);
+        network.pass(1000);
+        network.sense(north, 2, 5, 1);
+    }
+    assert_eq!(network.stored().len(), 30);
+
+    network.follow_advice(north);
+    assert_eq!(network.stored().len(), 40);
+    network.replay(north, "gatewayd replay readings").unwrap();
+    assert!(network.replay(north, "gatewayd replay badges").unwrap_err().contains("--all"));
+    assert_eq!(network.stored().len(), 40);
+    network.replay(north, "gatewayd replay badges --all").unwrap();
+    assert_eq!(network.stored().len(), 42);
+}
+
+#[test]
+fn merged_sites_keep_their_series_and_the_advised_tag_parts_them() {
+    let rules = format!("{WARM}for = '5s'\n{PAGER}");
+    let mut network = Network::new(&rules);
+    let [north, south] = ["north", "south"].map(|id| network.add(id, CENTRE, "mqtt5", BATCHED));
+    let take_turns = |network: &mut Network| {
+        for _ in 0..10 {
+            network.sense(north, 20, 1, 500);
+            network.sense(south, 2, 1, 500);
+        }
+    };
+    take_turns(&mut network);
+    assert!(network.stored().iter().all(|(site, ..)| site.is_empty()));
+    let problem = network.merge_problem().unwrap().replace("\\\"", "'");
+    assert!(
+        problem.contains("north and south on sensors/t") && problem.contains(SITE_TAG.trim()),
+        "{problem}"
+    );
+
+    network.gateways[CENTRE]
+        .reload(parse_config(&settings("centre", &format!("{SITE_TAG}{rules}"))).unwrap());
+    take_turns(&mut network);
+    assert_eq!(network.merge_problem(), None);
+    assert_eq!(network.pages(), ["centre centre/alarms/warm/sensors/t/site=north raised"]);
+}
+
+#[test]
+fn a_page_names_the_first_gateway_and_one_site_does_not_resolve_another() {
+    for protocol in PROTOCOLS {
+        let mut network = Network::new(PAGER);
+        let relay = network.add("relay", CENTRE, protocol, "");
+        let north = network.add("north", relay, protocol, &format!("{BATCHED}{WARM}"));
+        let south = network.add("south", CENTRE, protocol, WARM);
+        for (site, value) in [(south, 9), (north, 20), (south, 2)] {
+            network.sense(site, value, 1, 2000);
+        }
+        let page = |(site, state)| format!("{site} {site}/alarms/warm/sensors/t {state}");
+        assert_eq!(network.pages(), [("south", "raised"), ("north", "raised"), ("south", "ok")].map(page));
+    }
+}
+
+#[test]
+fn a_dropped_alarm_is_restated_although_another_site_has_used_its_topic() {
+    let mut network = Network::new(&format!("{PAGER}messages_max = 2"));
+    let [north, south] = ["north", "south"].map(|id| network.add(id, CENTRE, "mqtt5", WARM));
+    network.order(CENTRE, "pager", Order::Pause);
+    for (site, value) in [(north, 20), (south, 9), (south, 2), (south, 9), (south, 2)] {
+        network.sense(site, value, 1, 2000);
+    }
+    network.order(CENTRE, "pager", Order::Resume);
+    network.pass(10_000);
+    let pages = network.pages();
+    assert!(pages.contains(&"north north/alarms/warm/sensors/t raised".to_owned()), "{pages:?}");
+}
+
+#[test]
+fn a_warm_spell_in_a_backlog_that_a_live_reading_overtakes_is_reported() {
+    let mut network = Network::new(&format!("{WARM}{PAGER}"));
+    let north = network.add("north", CENTRE, "amqp091", "rate = 10");
+    network.set_line(north, false);
+    for (value, count) in [(2, 80), (20, 20), (2, 10)] {
+        network.sense(north, value, count, 400);
+    }
+    network.set_line(north, true);
+    network.pass(200);
+    network.sense(north, 2, 1, 180_000);
+    let pages = network.webhooks.take("pager");
+    assert!(pages.len() == 1 && pages[0]["past"] == "true", "{pages:?}");
+}
+
+#[test]
+fn a_slow_backlog_does_not_clear_a_newer_alarm() {
+    let mut network = Network::new(&format!("{WARM}{PAGER}"));
+    let north = network.add("north", CENTRE, "amqp091", "rate = 1");
+    network.set_line(north, false);
+    network.sense(north, 2, 72, 460);
+    network.set_line(north, true);
+    network.pass(200);
+    network.sense(north, 20, 1, 180_000);
+    assert_eq!(network.stored().len(), 73);
+    assert_eq!(network.pages(), ["centre centre/alarms/warm/sensors/t raised"]);
+}
