@@ -1,5 +1,5 @@
 //! The bytes that a day of readings costs the flash: 2 000 series with a reading a minute each, flushed every
-//! minute as under `durability = "60s"`, where the row log gets none of them.
+//! minute as under `durability = "60s"`, where at this rate the row log gets none of them.
 //!
 //! `flash_day FOLDER [DAYS]` prints a line for each simulated day.
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a measurement")]

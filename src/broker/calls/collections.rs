@@ -223,6 +223,17 @@ impl Broker {
         left
     }
 
+    /// True when [`Broker::close_batch`] would write a batch now. One with only settled messages is elided.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_write_due(&self, now: Now) -> bool {
+        let is_elided = || {
+            let has_only_messages = self.pending_records() == 0 && self.ledger.pending().next().is_some();
+            has_only_messages && self.ledger.pending().all(|held| held.is_settled())
+        };
+        self.ledger.is_due(now.mono) && !is_elided()
+    }
+
     /// The readings up to the sequence `through` are in `series.redb`, synced.
     pub fn settle_readings(&mut self, now: Now, index: QueueIndex, through: u64) {
         let (queues, mut context) = self.queue_context(now);
