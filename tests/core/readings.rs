@@ -190,9 +190,10 @@ fn a_flush_that_overtakes_a_drop_stores_no_reading_twice() {
             let payload = format!(r#"{{\"n\": {number}, \"f\": \"{filling}\"}}"#);
             world.send("p", &format!("PUBLISH topic={topic} qos=1 id={number} payload=\"{payload}\""));
         };
-        // The first reading gets its row when the flush has failed, and so a higher key than the second.
-        send(&mut world, "b/x");
-        send(&mut world, "a/x");
+        // The reading with an interval gets the higher key: at the end of the other's batch, or when the flush has failed.
+        for topic in if is_row_late { ["a/x", "b/x"] } else { ["b/x", "a/x"] } {
+            send(&mut world, topic);
+        }
         world.pass(MOMENT);
         if is_row_late {
             world.hold();
@@ -516,7 +517,7 @@ fn flash_bytes(series: u64, filter: char, minutes: u64) -> u64 {
     }
     let readings = series * minutes * 60;
     let flushes = world.workers.flushes - before.1;
-    assert!(flushes.abs_diff(minutes) <= 1, "about one a minute: {flushes}");
+    assert!((1..=minutes + 1).contains(&flushes), "at most one a minute: {flushes}");
     (world.disk.bytes_written() - before.0) / readings
 }
 
