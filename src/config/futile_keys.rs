@@ -64,19 +64,16 @@ fn of_route(route: &Route) -> [Row; 2] {
 }
 
 /// The uplink has its labels filled in.
-fn of_uplink(uplink: &Uplink) -> [Row; 7] {
+fn of_uplink(uplink: &Uplink) -> [Row; 6] {
     const BY_LABEL: &str = "is no topic with its labels filled in: a label is empty, or has + or #";
     let is_no_topic =
         |topic: &Option<String>| topic.as_deref().is_some_and(|topic| TopicName::parse(topic).is_err());
-    let lines = || uplink.topics.iter().map(ToString::to_string);
-    let has_placeholder = lines().any(|line| line.contains('{') && line.contains('}'));
-    let has_open_quote = lines().any(|line| line.matches('"').count() % 2 == 1);
+    let has_open_quote = uplink.topics.iter().any(|line| line.to_string().matches('"').count() % 2 == 1);
     let ignores_address = uplink.protocol == Protocol::Amqp091 && !uplink.address.is_empty();
     let has_tls = uplink.urls.iter().any(|url| url.tls);
     [
         ("address", ignores_address, "has no effect without protocol = \"amqp10\""),
         ("alpn", uplink.alpn.is_some() && !has_tls, "has no effect on a URL without TLS"),
-        ("topics", has_placeholder, "expands no placeholders: the braces become part of the topic"),
         ("topics", has_open_quote, "has a quote that is not closed, so the rest of its line is one word"),
         ("loss_topic", is_no_topic(&uplink.loss_topic), BY_LABEL),
         ("batch_topic", is_no_topic(&uplink.batch_topic), BY_LABEL),

@@ -36,6 +36,7 @@ mod secret;
 mod settings;
 mod shadowed_routes;
 mod site;
+mod sites;
 mod source;
 mod spelling;
 mod syntax;
@@ -70,6 +71,7 @@ pub use scrub::Scrub;
 pub use secret::{Secret, SecretError, SecretForm};
 pub use settings::{ListenerSettings, RuleSettings, UplinkSettings};
 pub use site::{ByName, SiteConfig};
+pub use sites::{Reporting, SITE_PLACEHOLDER, SitesSettings};
 pub use source::{ConfigSource, FILE_BYTES_MAX, Files, default_state_path};
 pub use warnings::{futile_bindings, site_warnings};
 
@@ -109,6 +111,7 @@ impl SiteConfig {
         let documents: Vec<_> = files.iter().filter_map(|file| syntax::parse(file, &mut findings)).collect();
         findings.is_partial = !findings.errors.is_empty();
         let mut config = Self::from_documents(&documents, &mut findings);
+        uplink::expand_paths(&mut config, source, &mut findings);
         if !findings.is_written("storage.path") {
             config.storage.path = source.state_path();
         }

@@ -44,6 +44,7 @@ pub fn apply_settings(
     // The routes come before any connection ends, because that publishes its will.
     gateway.services.readings.retain(&gateway.broker);
     gateway.broker.reconcile_collections(now, &collection_plans(config, quota));
+    gateway.system_topics.configure(now, config);
     revoked.iter().for_each(|id| gateway.revoke(now, *id));
     gateway.configure_site_access(now, config);
     gateway.declare_topology(now, config);

@@ -153,8 +153,9 @@ pub fn start(
         summary.sessions, summary.queued, summary.retained,
     )));
     // The spools come before the gateway, which publishes the wills of the last run.
-    gatewayd_uplink::open_spools(began, &mut broker, config, seed);
     let policy = GatewayPolicy::new(config, (host.name)());
+    let uplinks = config.uplink_settings(&policy.id).map(|settings| settings.base);
+    gatewayd_uplink::open_spools_of(began, &mut broker, uplinks, seed);
     let mut gateway =
         Gateway::new(policy, settings.users.cloned(), settings.acl.cloned(), broker, summary, seed, began);
     gateway.set_facts(Facts { recovery_ms, last_stop, ..Facts::default() });

@@ -1,13 +1,14 @@
 //! Publishes the gateway's figures under `$SYS`.
 //!
-//! The figures are published every ten seconds while a client is subscribed. A new subscription gets them and
-//! the loss receipts at once, with the retain flag. None of them is really retained, and without a subscriber
-//! the gateway is not woken for them.
+//! The figures are published every ten seconds while a client is subscribed or a route stores them. A new
+//! subscription gets them and the loss receipts at once, with the retain flag. None of them is really retained.
+//! While nobody wants them, the gateway is not woken for them.
 
 use std::time::Duration;
 
-use gatewayd_base::message::Message;
+use gatewayd_base::message::{Message, is_reserved};
 use gatewayd_base::time::{Mono, Now};
+use gatewayd_config::Config;
 
 use crate::Gateway;
 use crate::insight::loss_figure;
@@ -17,13 +18,24 @@ const INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct SystemTopics {
     next: Option<Mono>,
+    has_route: bool,
+}
+
+impl SystemTopics {
+    pub fn configure(&mut self, now: Now, config: &Config) {
+        let mut filters = config.routes.iter().flat_map(|route| &route.filters);
+        self.has_route = filters.any(|filter| is_reserved(&filter.plain));
+        if self.has_route {
+            self.next.get_or_insert(now.mono + INTERVAL);
+        }
+    }
 }
 
 impl Gateway {
     /// Publishes the figures when it is time, and decides when it is time again.
     pub(crate) fn publish_system_topics(&mut self, now: Now) {
         let wanted = self.broker.take_wanted_figures();
-        if !self.broker.has_system_subscriptions() {
+        if !self.broker.has_system_subscriptions() && !self.system_topics.has_route {
             self.system_topics.next = None;
             return;
         }

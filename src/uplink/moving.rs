@@ -1,10 +1,14 @@
 //! Moves the spool of an uplink that is no longer configured into that of another, as after a rename.
 
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+
+use gatewayd_base::ids::BatchNumber;
 use gatewayd_broker::{QueueIndex, Settlement, SpoolLane};
 
-use super::parcel::Item;
+use super::parcel::{Item, Parcel};
 use super::sources::{MOVES_MAX, fits};
-use super::{Context, Uplinks, alarms};
+use super::{Context, Entry, REMOVED_KEPT, Shared, UplinkContext, Uplinks, alarms};
 
 /// Why a spool is not moved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -14,6 +18,71 @@ pub enum MoveRefused {
     StillConfigured,
     /// No enabled uplink has the other name.
     NoSuchTarget,
+}
+
+/// The serial numbers of moved messages, by the batch that takes them to flash. After a power cut before that, such a
+/// message is moved again and gets another number. So it must not be sent yet.
+#[derive(Debug, Default)]
+pub(super) struct UnsyncedSerials(VecDeque<(BatchNumber, RangeInclusive<u64>)>);
+
+impl UnsyncedSerials {
+    /// Notes the message that enters the spool next.
+    pub fn note_next(&mut self, context: &UplinkContext<'_>) {
+        self.forget_synced(context);
+        let (open, serial) = (context.broker.open_batch(), context.broker.next_serial(context.spool));
+        match self.0.back_mut() {
+            Some((batch, serials)) if *batch == open => *serials = *serials.start()..=serial,
+            _ => self.0.push_back((open, serial..=serial)),
+        }
+    }
+
+    /// True when the parcel must wait for a sync, which is then asked for. Nothing waits for a flash that fails or is
+    /// over its budget.
+    pub fn delay(&mut self, context: &mut UplinkContext<'_>, parcel: &Parcel) -> bool {
+        if self.0.is_empty() || !context.flash_works {
+            return false;
+        }
+        self.forget_synced(context);
+        let batch_of = |item: &Item| {
+            let serial: u64 = item.serial().parse().ok()?;
+            self.0.iter().find(|(_, serials)| serials.contains(&serial)).map(|(batch, _)| *batch)
+        };
+        let Some(batch) = parcel.items.iter().filter_map(batch_of).max() else { return false };
+        batch != context.broker.open_batch() || context.broker.hurry_batch(context.now)
+    }
+
+    fn forget_synced(&mut self, context: &UplinkContext<'_>) {
+        self.0.retain(|(batch, _)| *batch > context.broker.persisted_batch());
+    }
+}
+
+impl Entry {
+    /// Ends the spool of a removed uplink when it is empty or its time is over. True when nothing is left of it.
+    pub(super) fn end_if_due(&mut self, outer: &mut Context<'_>, shared: &mut Shared) -> bool {
+        let Some(ends_at) = self.machine.ends_at else { return false };
+        let now = outer.now;
+        let (machine, context) = &mut self.machine_and_context(outer, shared);
+        let has_parked = alarms::has_parked(context);
+        if now.mono < ends_at && (has_parked || context.broker.spool_account(context.spool).waiting > 0) {
+            return false;
+        }
+
+        machine.announce_state(context);
+        machine.sender.alarms.end(context);
+        context.broker.end_spool(now, context.spool);
+        if !has_parked {
+            return true;
+        }
+
+        // Parked messages never expire. An empty spool keeps them listed and movable, also after a restart.
+        let name = &self.config.name;
+        self.spool = outer.broker.open_spool(now, name, shared.random.next());
+        self.machine.sender.alarms.open(now, outer.broker, self.spool, name);
+        self.machine.ends_at = Some(now.mono + REMOVED_KEPT);
+        let (machine, context) = &mut self.machine_and_context(outer, shared);
+        machine.saved.write(context);
+        false
+    }
 }
 
 impl Uplinks {
@@ -40,7 +109,7 @@ impl Uplinks {
         for (to, from) in moves {
             let old = &self.entries[&from];
             let queues = context.broker.spool_queues(old.spool);
-            // The parked messages go first, because the old uplink ends as soon as its spool is empty.
+            // The parked messages are the oldest.
             let parking = context.broker.named_queue(&old.config.parking_queue());
             let sources: Vec<QueueIndex> = parking
                 .into_iter()
@@ -64,6 +133,7 @@ impl Uplinks {
                 let message = if item.is_replayed() {
                     item.held.message.clone()
                 } else {
+                    machine.sender.unsynced_serials.note_next(context);
                     alarms::moved(&item.held.message)
                 };
                 context.broker.add_to_spool(context.now, context.spool, SpoolLane::Live, message);

@@ -4,17 +4,19 @@
 //! opens.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use gatewayd_auth::{Identity, Rights};
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
-use gatewayd_base::time::Now;
+use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Envelope, Gate, Published, Routed, Service, Source};
-use gatewayd_config::uplink::Downlink;
+use gatewayd_broker::{Envelope, Gate, LossReason, Published, Routed, Service, Source};
+use gatewayd_config::uplink::{Downlink, NEVER_EXPIRES, Uplink};
 
 use super::UplinkContext;
 use super::connector::Connection;
+use super::discards::Rejected;
 use super::link::{Command, Token, Verdict};
 
 /// The number of commands that are remembered in order to recognise a repeat.
@@ -23,12 +25,21 @@ const REMEMBERED_MAX: usize = 256;
 const ID_BYTES_MAX: usize = 255;
 /// With so many answers waiting for flash the connection is not read.
 const OWED_MAX: usize = 1024;
+/// Nor is it read while messages of this size in all wait for room.
+const WAITING_BYTES_MAX: usize = 1 << 20;
+/// The pause before a full queue is tried again.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Publishes the far end's messages in the local broker, and answers them in order.
 #[derive(Debug, Default)]
 pub(super) struct Receiver {
     /// The number of received messages, by the name of their result.
     pub tally: BTreeMap<&'static str, u64>,
+    pub rejected: Rejected,
+    /// Messages that wait for room in a local queue, their size, and the time of the next try.
+    waiting: VecDeque<Command>,
+    waiting_bytes: usize,
+    pub retry_at: Option<Mono>,
     /// Answers that have not been sent, the oldest first.
     owed: VecDeque<(Token, Handled)>,
     /// Fingerprints of commands that were published, with their gates.
@@ -56,8 +67,8 @@ struct Handled {
 }
 
 /// Why a message from the far end is rejected.
-#[derive(Clone, Copy, Debug)]
-enum Rejection {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Rejection {
     /// The message's topic or size is not acceptable.
     Invalid,
     /// No inbound topic matches it, or no queue took it at its second delivery either.
@@ -81,11 +92,34 @@ impl Rejection {
             Self::QueueFull => "queue_full",
         }
     }
+
+    /// The reason as it follows a number of messages, and the remedy.
+    pub const fn explain(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Invalid => (
+                "too large or with an invalid topic",
+                "check limits.message_bytes_max, and send no key with a wildcard or a leading $, such as $batch",
+            ),
+            Self::Unwanted => (
+                "without a local subscriber",
+                "add a route or a persistent subscriber for their topics, or stop the remote broker from sending them",
+            ),
+            Self::Expired => ("expired", "raise downlink.expire, or set it to \"\" for a queue of readings"),
+            Self::UnknownAge => (
+                "of unknown age",
+                "give commands a timestamp and synchronise this clock, or set downlink.unknown_age = \"take\"",
+            ),
+            Self::Denied => {
+                ("denied by the ACL", "let the user uplink.NAME or bridge.NAME write their topics")
+            }
+            Self::QueueFull => ("refused by a full queue", "empty that queue, or raise its limit"),
+        }
+    }
 }
 
 impl Receiver {
     pub fn owes_too_much(&self) -> bool {
-        self.owed.len() >= OWED_MAX
+        self.owed.len() + self.waiting.len() >= OWED_MAX || self.waiting_bytes >= WAITING_BYTES_MAX
     }
 
     pub fn owes(&self) -> bool {
@@ -93,13 +127,54 @@ impl Receiver {
     }
 
     pub fn take(&mut self, context: &mut UplinkContext<'_>, command: Command) {
-        let token = command.token;
-        let rejected = |rejection: Rejection| Handled {
-            result: rejection.name(),
-            verdict: Verdict::Reject,
-            gate: Gate::Open,
-        };
-        let handled = self.handle(context, command).unwrap_or_else(rejected);
+        if never_expires(context.config) {
+            self.waiting_bytes += command.message.charge();
+            self.waiting.push_back(command);
+            self.publish_waiting(context);
+        } else {
+            let token = command.token;
+            let handled = self.handle(context, command);
+            self.record(context, token, handled);
+        }
+    }
+
+    /// Publishes the messages that never expire, in order, as far as the local queues have room. The others stay
+    /// unanswered: a broker counts each message that is given back, and drops it at its delivery limit.
+    fn publish_waiting(&mut self, context: &mut UplinkContext<'_>) {
+        let now = context.now;
+        self.retry_at.take_if(|at| *at <= now.mono);
+        // A collection does not refuse readings: it drops them unless their source is held back.
+        while !self.waiting.is_empty() && self.retry_at.is_none() && !context.broker.is_congested() {
+            let command = self.waiting[0].clone();
+            let (token, bytes) = (command.token, command.message.charge());
+            let handled = self.handle(context, command);
+            match handled {
+                Err(Rejection::QueueFull) => {
+                    self.retry_at = Some(now.mono + RETRY_AFTER);
+                    return;
+                }
+                // Its own sender has limited its life.
+                Ok(_) | Err(Rejection::Expired) => {}
+                Err(_) => {
+                    context.broker.report_service_loss(
+                        now,
+                        &context.config.path(),
+                        LossReason::Unrouted,
+                        bytes as u64,
+                    );
+                }
+            }
+            self.waiting.pop_front();
+            self.waiting_bytes -= bytes;
+            self.record(context, token, handled);
+        }
+    }
+
+    fn record(&mut self, context: &mut UplinkContext<'_>, token: Token, handled: Result<Handled, Rejection>) {
+        let handled = handled.unwrap_or_else(|rejection| {
+            self.rejected.add(context, rejection);
+            Handled { result: rejection.name(), verdict: Verdict::Reject, gate: Gate::Open }
+        });
         *self.tally.entry(handled.result).or_default() += 1;
         self.owed.push_back((token, handled));
     }
@@ -110,7 +185,8 @@ impl Receiver {
     }
 
     /// Sends the answers that are due, in order.
-    pub fn answer(&mut self, context: &UplinkContext<'_>, connection: &mut Connection) {
+    pub fn answer(&mut self, context: &mut UplinkContext<'_>, connection: &mut Connection) {
+        self.publish_waiting(context);
         let persisted = context.broker.persisted_batch();
         while let Some((token, handled)) =
             self.owed.pop_front_if(|(_, handled)| handled.gate.is_due(persisted))
@@ -123,6 +199,9 @@ impl Receiver {
     pub fn disconnected(&mut self) {
         self.owed.clear();
         self.released.clear();
+        self.waiting.clear();
+        self.waiting_bytes = 0;
+        self.retry_at = None;
     }
 
     fn handle(
@@ -173,17 +252,23 @@ impl Receiver {
             return Err(Rejection::Invalid);
         }
         // The time to live makes the command expire also in the session of an actuator that is offline.
-        let time_to_live_ms = Some(life_left_ms(context.now, downlink, &command)?);
+        let time_to_live_ms = life_left_ms(context.now, downlink, &command)?;
         let address = address.into();
         let assurance = Assurance::AtLeastOnce;
         let message = Message { address, assurance, retain: false, time_to_live_ms, ..command.message };
+        // A message that is tried again must not reach the queues with room each time.
+        let never_expires = never_expires(context.config);
+        if never_expires {
+            check_room(context, &message)?;
+        }
         let is_refusal_a_loss = false;
         let Routed { gate, refused, queues, .. } = publish(context, message, is_refusal_a_loss)?;
         if refused {
             return Err(Rejection::QueueFull);
         }
         let is_taken = queues > 0;
-        match (is_taken, was_released) {
+        // In a long queue, a released message could return after it has been forgotten, and so for ever.
+        match (is_taken, was_released || never_expires) {
             (false, true) => return Err(Rejection::Unwanted),
             (false, false) => {
                 remember(&mut self.released, fingerprint);
@@ -198,9 +283,24 @@ impl Receiver {
     }
 }
 
+/// Fails if a queue would refuse the message. One that can never fit must not hold up those behind it.
+fn check_room(context: &mut UplinkContext<'_>, message: &Message) -> Result<(), Rejection> {
+    let full = context.broker.queue_without_room(std::slice::from_ref(message), &Envelope::default());
+    match full.and_then(|queue| context.broker.status_of_queue(queue)) {
+        None => Ok(()),
+        Some(queue) if message.charge() as u64 > queue.bytes_max => Err(Rejection::Invalid),
+        Some(_) => Err(Rejection::QueueFull),
+    }
+}
+
+/// True for a down-link whose messages keep their worth at any age, as readings do.
+pub(super) fn never_expires(config: &Uplink) -> bool {
+    config.downlink.as_ref().is_some_and(|downlink| downlink.expire == NEVER_EXPIRES)
+}
+
 /// The time until a command expires, by `expire` or by its own lifetime. A clock that is not trusted can only
 /// be behind, so it can prove that a command is old, but not that it is young.
-fn life_left_ms(now: Now, downlink: &Downlink, command: &Command) -> Result<u64, Rejection> {
+fn life_left_ms(now: Now, downlink: &Downlink, command: &Command) -> Result<Option<u64>, Rejection> {
     let expire_ms = u64::try_from(downlink.expire.as_millis()).unwrap_or(u64::MAX);
     let age_ms = command.sent_at.map_or(0, |at| now.wall.0.saturating_sub(at.0));
     let is_age_known =
@@ -211,10 +311,12 @@ fn life_left_ms(now: Now, downlink: &Downlink, command: &Command) -> Result<u64,
     let is_past_expiry = command.expires_at.is_some_and(|at| at.0 <= now.wall.0);
     if is_past_expiry || age_ms >= expire_ms || waited_ms >= own_life_ms {
         Err(Rejection::Expired)
+    } else if downlink.expire == NEVER_EXPIRES {
+        Ok(command.message.time_to_live_ms.map(|_| own_life_ms - waited_ms))
     } else if command.waited && !is_age_known && !downlink.takes_unknown_age {
         Err(Rejection::UnknownAge)
     } else {
-        Ok((expire_ms - age_ms).min(own_life_ms - waited_ms))
+        Ok(Some((expire_ms - age_ms).min(own_life_ms - waited_ms)))
     }
 }
 

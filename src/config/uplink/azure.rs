@@ -1,6 +1,8 @@
 //! Azure's host names, and the connection strings that its portal shows.
 
-use super::{Password, Url};
+use gatewayd_base::percent;
+
+use super::{Auth, Password, Protocol, Uplink, Url};
 
 /// The domains of Service Bus, Event Hubs and IoT Hub in the public cloud, in China, and for the US
 /// government.
@@ -13,6 +15,71 @@ pub(super) const DOMAINS: [&str; 6] = [
     ".azure-devices.us",
 ];
 
+/// IoT Hub has no use for a URL's path, so after this prefix it holds the name of a shared access policy.
+const POLICY_PREFIX: &str = "skn=";
+
+/// What a connection string is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Service {
+    ServiceBus,
+    IotHub,
+}
+
+impl Service {
+    /// The released [`Url`] cannot gain a field. So from [`parse_marked`] to [`take_marks`], this is its scheme.
+    const fn mark(self) -> &'static str {
+        match self {
+            Self::ServiceBus => "servicebus",
+            Self::IotHub => "iothub",
+        }
+    }
+}
+
+/// Parses the key `url`, and marks a connection string as one.
+pub(super) fn parse_marked(text: &str) -> Result<Url, &'static str> {
+    let Some(fields) = ConnectionString::in_place_of_url(text) else { return Url::parse(text) };
+    Ok(Url { scheme: fields.service().mark(), ..fields.to_url()? })
+}
+
+/// Removes the marks. Returns the service if all URLs were connection strings for it.
+pub(super) fn take_marks(urls: &mut [Url]) -> Option<Service> {
+    let mut of_all = None;
+    for service in [Service::ServiceBus, Service::IotHub] {
+        if !urls.is_empty() && urls.iter().all(|url| url.scheme == service.mark()) {
+            of_all = Some(service);
+        }
+        for url in urls.iter_mut().filter(|url| url.scheme == service.mark()) {
+            url.scheme = if url.tls { "amqps" } else { "amqp" };
+        }
+    }
+    of_all
+}
+
+/// Sets what Azure's host names imply, for an emulator or a private endpoint under another name.
+pub(super) fn imply_settings(uplink: &mut Uplink, service: Service, is_emulator: bool) {
+    // With `protocol` written, earlier releases logged in to such a host with PLAIN, and that keeps working.
+    if std::mem::replace(&mut uplink.protocol, Protocol::Amqp10) == Protocol::Amqp10 && !is_emulator {
+        return;
+    }
+    let Some(url) = uplink.urls.iter().find(|url| !url.is_azure()) else { return };
+    if uplink.auth == Auth::Auto && uplink.has_password(url) {
+        uplink.auth = Auth::Sas;
+    }
+    if service == Service::IotHub
+        && uplink.address.is_empty()
+        && let Some((device, _)) = uplink.login(url)
+    {
+        let address = format!("/devices/{}/messages/events", percent::encoded(device));
+        uplink.address = address;
+    }
+}
+
+/// The shared access policy whose key a device uses in place of its own.
+#[must_use]
+pub fn iot_hub_policy(url: &Url) -> Option<&str> {
+    url.path.strip_prefix(POLICY_PREFIX)
+}
+
 /// The fields of a connection string, which has the form `NAME=VALUE;NAME=VALUE`.
 pub(super) struct ConnectionString<'a>(&'a str);
 
@@ -21,6 +88,15 @@ impl<'a> ConnectionString<'a> {
     pub fn of(text: &'a str) -> Option<Self> {
         let fields = Self(text.trim());
         fields.get("Endpoint").or_else(|| fields.get("HostName")).map(|_| fields)
+    }
+
+    /// `None` also for a URL that has such fields in its query.
+    pub fn in_place_of_url(text: &'a str) -> Option<Self> {
+        Self::of(text).filter(|_| text.split(':').next().is_some_and(|front| front.contains('=')))
+    }
+
+    pub fn service(&self) -> Service {
+        if self.get("HostName").is_some() { Service::IotHub } else { Service::ServiceBus }
     }
 
     /// The URL that says the same. An error quotes nothing, since the text holds a key.
@@ -41,7 +117,10 @@ impl<'a> ConnectionString<'a> {
             // A ready-made signature names its rule itself.
             user: Some(user.unwrap_or_default().to_owned()),
             password: key.map(|key| Password(key.into())),
-            path: self.get("EntityPath").unwrap_or_default().to_owned(),
+            path: match (self.service(), self.get("SharedAccessKeyName")) {
+                (Service::IotHub, Some(policy)) => format!("{POLICY_PREFIX}{policy}"),
+                _ => self.get("EntityPath").unwrap_or_default().to_owned(),
+            },
             ..Url::parse(&format!("{scheme}://{host}"))?
         })
     }
@@ -71,7 +150,7 @@ impl<'a> ConnectionString<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Credential, Protocol, Uplink};
+    use super::super::Credential;
     use super::*;
 
     const BUS: &str = "Endpoint=sb://plant.servicebus.windows.net/;SharedAccessKeyName=send;\

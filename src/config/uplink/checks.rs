@@ -4,7 +4,7 @@ use gatewayd_base::topic::{TopicFilter, TopicName, filters_overlap};
 use gatewayd_base::units::show_bytes;
 use gatewayd_ingest::route::references;
 
-use super::{Auth, Protocol, Source, Uplink, Url, http, mail};
+use super::{Auth, Protocol, Source, Uplink, Url, azure, http, mail};
 use crate::Config;
 use crate::findings::{Findings, join};
 
@@ -76,7 +76,12 @@ pub(super) fn is_header(name: &str, value: &str) -> bool {
 }
 
 fn check_protocol(uplink: &mut Uplink, is_bridge: bool, report: &mut Report<'_>) {
-    if !is_bridge && !report.is_written("protocol") {
+    let may_be_amqp10 =
+        uplink.protocol == Protocol::Amqp10 || !report.is_written("protocol") && !uplink.declare;
+    if let Some(service) = azure::take_marks(&mut uplink.urls).filter(|_| may_be_amqp10 && !is_bridge) {
+        let is_emulator = uplink.urls.iter().all(|url| !url.tls);
+        azure::imply_settings(uplink, service, is_emulator);
+    } else if !is_bridge && !report.is_written("protocol") {
         match uplink.urls.first() {
             Some(url) if url.is_http() || mail::is_smtp(url) => uplink.protocol = Protocol::Http,
             Some(url) if url.is_azure() => uplink.protocol = Protocol::Amqp10,

@@ -7,6 +7,7 @@ mod checks;
 mod forms;
 mod http;
 mod mail;
+mod placeholders;
 mod shape;
 mod topics;
 mod url;
@@ -17,14 +18,16 @@ use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
+pub use azure::iot_hub_policy;
+pub(super) use batching::check as check_batching;
 pub use batching::{BatchForm, Batching};
-pub(super) use batching::{check as check_batching, warnings};
 pub(super) use checks::check;
-use forms::{BANDWIDTH, FarEndForm, PasswordForm, SHORT_TEXT, SOURCE, Share, UrlForm};
+use forms::{BANDWIDTH, Expiry, FarEndForm, PasswordForm, SHORT_TEXT, SOURCE, Share, UrlForm};
 pub use http::is_free_http_header;
 pub use mail::{Address, is_free_mail_header, is_mail, uses_starttls};
+pub(super) use placeholders::expand_paths;
 pub use shape::{Field, OTHER_CASE, Piece, Shape, Style};
-pub use topics::{BridgeTopic, TopicSide};
+pub use topics::{BridgeTopic, TopicSide, remote_prefix};
 pub use url::{Password, Url};
 pub(super) use webhook::check as check_webhooks;
 pub use webhook::{Markup, Webhook};
@@ -34,12 +37,15 @@ use super::form::{
 };
 use super::ingest::DURABILITY;
 use super::table::{Key, Table, table};
-use super::{Config, Overflow, Secret};
+use super::{Config, Overflow, Secret, SiteConfig};
 use gatewayd_base::units::{DAY, HOUR, KIB, MIB, MINUTE, SECOND, TIB};
 use gatewayd_ingest::route::Durability;
 
 /// Stands for the message's topic in `routing_key` and `address`.
 pub const TOPIC_PLACEHOLDER: &str = "{topic}";
+
+/// The value of `downlink.expire` for messages that never expire. The released field cannot become an `Option`.
+pub const NEVER_EXPIRES: Duration = Duration::MAX;
 
 const TICK: Duration = Duration::from_millis(10);
 
@@ -153,7 +159,7 @@ uplink_tables! {
         loss_topic: Option<String> = Some("gateway/{id}/loss".to_owned()), OrEmpty(SHORT_TEXT, "none");
     }
     uplink {
-        /// Topic filters or `"queue:NAME"`. For e-mail, the default is `"alarms/#"`.
+        /// Topic filters, which expand `{id}` and labels, or `"queue:NAME"`. For e-mail, the default is `"alarms/#"`.
         sources as "source": Vec<Source> = vec![Source::Topic("sensors/#".to_owned())], List(SOURCE);
         /// Remote exchange; `""` is the default exchange.
         exchange: String = "amq.topic".to_owned(), SHORT_TEXT;
@@ -179,7 +185,7 @@ uplink_tables! {
         downlink: Option<Downlink> = None, OrEmpty(Nested, "none");
     }
     bridge {
-        /// Mosquitto `topic` lines: `PATTERN [out|in|both [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`.
+        /// Mosquitto `topic` lines: `PATTERN [out|in|both [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`. They expand `{id}` and labels.
         topics: Vec<BridgeTopic> = Vec::new(),
             Required(List(Text("a topic line", forms::parse_topic, BridgeTopic::to_string)), "a list such as [\"sensors/# out\"]");
         /// Expands `{id}`, the bridge's `{name}` and labels.
@@ -228,10 +234,10 @@ table! {
     pub struct Downlink {
         /// Existing remote queue; expands `{id}` and labels.
         queue: String = String::new(), Required(SHORT_TEXT, "the queue at the far end");
-        /// Prepended to the routing key.
+        /// Prepended to the routing key; expands `{id}` and labels.
         topic_prefix: String = "cmd/".to_owned(), SHORT_TEXT;
-        /// Older commands are rejected.
-        expire: Duration = 10 * MINUTE, Time(SECOND, 3650 * DAY);
+        /// Older commands are rejected. Write `""` for a queue of readings.
+        expire: Duration = 10 * MINUTE, Expiry;
         /// For commands without a timestamp that predate the connection.
         takes_unknown_age as "unknown_age": bool = false, Words(&[("drop", false), ("take", true)]);
     }
@@ -314,6 +320,11 @@ pub struct Credential {
     pub place: Option<Secret>,
     /// Empty until the secret in `place` has been read.
     pub password: Password,
+}
+
+pub(super) fn warnings(config: &SiteConfig, warn: &mut dyn FnMut(&str, String)) {
+    batching::warnings(config, warn);
+    placeholders::warnings(config, warn);
 }
 
 impl Protocol {
@@ -418,9 +429,12 @@ impl Uplink {
     pub fn apply_connection_string(&mut self) -> Result<(), String> {
         let text = self.password.as_ref().and_then(|credential| str::from_utf8(&credential.password.0).ok());
         let Some(fields) = text.and_then(azure::ConnectionString::of) else { return Ok(()) };
-        if self.protocol != Protocol::Amqp10 {
+        let is_for_its_host =
+            fields.to_url().is_ok_and(|given| self.urls.iter().all(|url| url.host == given.host));
+        if self.protocol != Protocol::Amqp10 && !(self.protocol == Protocol::Amqp091 && is_for_its_host) {
             return Ok(());
         }
+        let service = fields.service();
         let given = fields.to_url().map_err(|why| format!("password: {why}"))?;
         if self.urls.iter().any(|url| url.host != given.host) {
             return Err(format!("the connection string is for {}; write that host in url", given.host));
@@ -430,6 +444,8 @@ impl Uplink {
         }
         self.user = given.user;
         self.password = given.password.map(|password| Credential { place: None, password });
+        let is_emulator = !given.tls;
+        azure::imply_settings(self, service, is_emulator);
         Ok(())
     }
 
@@ -477,26 +493,7 @@ impl Uplink {
         }
     }
 
-    /// A copy with `{id}`, `{name}` and labels filled in, and the labels that have a value among its headers.
-    #[must_use]
-    pub fn filled(&self, gateway_id: &str, labels: &BTreeMap<String, String>) -> Self {
-        let labels = labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let values = [("id", gateway_id), ("name", self.name.as_str())].into_iter().chain(labels.clone());
-        let mut filled = self.clone();
-        for (_, template) in filled.templates() {
-            for (name, value) in values.clone() {
-                *template = template.replace(&format!("{{{name}}}"), value);
-            }
-        }
-        let is_sent =
-            |name, value: &str| self.gateway_headers && checks::is_header(name, value) && !value.is_empty();
-        for (name, value) in labels.filter(|(name, value)| is_sent(name, value)) {
-            filled.headers.entry(name.to_owned()).or_insert_with(|| value.to_owned());
-        }
-        filled
-    }
-
-    /// The values that may hold placeholders, with their keys.
+    /// The values in which every brace must belong to a placeholder, with their keys.
     fn templates(&mut self) -> Vec<(&'static str, &mut String)> {
         let mut all = vec![
             ("exchange", &mut self.exchange),

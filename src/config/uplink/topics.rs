@@ -34,10 +34,7 @@ impl BridgeTopic {
     /// # Errors
     /// The mistake in the entry.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let mut words = text.split('"').enumerate().flat_map(|(at, part)| match at % 2 {
-            0 => part.split_whitespace().collect(),
-            _ => vec![part],
-        });
+        let mut words = words_of(text);
         let pattern = words.next().ok_or(FORM)?;
         let (outbound, inbound) = match words.next() {
             None | Some("out") => (true, false),
@@ -55,6 +52,16 @@ impl BridgeTopic {
         Ok(Self { outbound, inbound, qos, local, remote, text: text.to_owned() })
     }
 
+    /// The entry with each word replaced. `None` if that changes nothing, or gives no valid entry.
+    pub(super) fn with_words(&self, replace: &dyn Fn(&str) -> Option<String>) -> Option<Self> {
+        let words: Vec<String> = words_of(&self.text).map(replace).collect::<Option<_>>()?;
+        if words.iter().eq(words_of(&self.text)) {
+            return None;
+        }
+        let quoted: Vec<String> = words.iter().map(|word| format!("\"{word}\"")).collect();
+        Self::parse(&quoted.join(" ")).ok()
+    }
+
     /// The remote topic for a local one, if this entry sends it.
     #[must_use]
     pub fn to_remote(&self, topic: &str) -> Option<String> {
@@ -66,6 +73,19 @@ impl BridgeTopic {
     pub fn to_local(&self, topic: &str) -> Option<String> {
         self.inbound.then(|| self.remote.map(topic, &self.local))?
     }
+}
+
+/// What an entry puts before its pattern at the far end.
+#[must_use]
+pub fn remote_prefix(topic: &BridgeTopic) -> &str {
+    &topic.remote.prefix
+}
+
+fn words_of(text: &str) -> impl Iterator<Item = &str> {
+    text.split('"').enumerate().flat_map(|(at, part)| match at % 2 {
+        0 => part.split_whitespace().collect(),
+        _ => vec![part],
+    })
 }
 
 impl TopicSide {

@@ -55,10 +55,7 @@ impl Url {
     /// The mistake. The text quotes nothing of the URL, as a password could be in any part of a malformed
     /// one.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
-        let begins_with_field = text.split(':').next().is_some_and(|front| front.contains('='));
-        if let Some(fields) = ConnectionString::of(text)
-            && begins_with_field
-        {
+        if let Some(fields) = ConnectionString::in_place_of_url(text) {
             return fields.to_url();
         }
         let (scheme, rest) =

@@ -120,7 +120,7 @@ impl Service for RuleService {
     fn configure(&mut self, context: &mut ServiceContext<'_>, SiteSettings { config, .. }: SiteSettings<'_>) {
         let id = &context.policy.id;
         self.bridged.clear();
-        for bridge in config.all_uplinks() {
+        for bridge in config.uplink_settings(id) {
             let inbound = bridge.topics.iter().filter(|topic| topic.inbound);
             self.bridged.extend(inbound.map(|topic| (bridge.name.clone(), topic.local.filter.clone())));
         }

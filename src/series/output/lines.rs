@@ -3,8 +3,11 @@
 //! In InfluxDB a field has one type. The first value of a name decides it here; a value of another type goes
 //! to `NAME_float`, `NAME_integer`, `NAME_string` or `NAME_boolean`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+
+use gatewayd_base::sort::CompactSort;
 
 use crate::terms::document::Payload;
 use crate::terms::fields::{FieldType, LongArrays, each_field, each_listed_field};
@@ -228,7 +231,7 @@ impl Default for Lines {
 impl Lines {
     /// The line of a reading; `None` when it has no value.
     pub fn line(&mut self, collection: &str, time: ExactTime, item: &Item<'_>) -> Option<String> {
-        let time_ns = self.free_time(time, item.origin).ns();
+        let time_ns = self.free_time(time, &origin_as_written(collection, item.origin)).ns();
         self.writer.line(&LinePoint { collection, item, time_ns, integers: &[] })
     }
 
@@ -250,6 +253,41 @@ impl Lines {
         self.fractions_ns.insert(series, (time.fraction_ns, fraction_ns));
         ExactTime { fraction_ns, ..time }
     }
+}
+
+/// An origin that is equal for all series of a collection that line protocol cannot tell apart.
+#[must_use]
+pub fn origin_as_written<'a>(collection: &str, origin: &'a Origin) -> Cow<'a, Origin> {
+    let is_plain = |text: &str| !text.contains(|c: char| c == '\\' || c.is_control());
+    let is_left_out = |name: &str, value: &str| {
+        value.is_empty() || name == MEASUREMENT_TAG && !origin.is_written() && writable(value) == collection
+    };
+    let new_name = |name: &str| match name {
+        "topic" if !origin.is_written() => Some(renamed_topic_tag(origin)),
+        _ if name != MEASUREMENT_TAG && is_reserved_key(name) => Some(format!("{name}_")),
+        _ => (!is_plain(name)).then(|| writable(name)),
+    };
+    let stays =
+        |name: &str, value: &str| is_plain(value) && !is_left_out(name, value) && new_name(name).is_none();
+    if is_plain(&origin.topic) && origin.tags.iter().all(|(name, value)| stays(name, value)) {
+        return Cow::Borrowed(origin);
+    }
+
+    let mut tags = Vec::new();
+    for (name, value) in origin.tags.iter().filter(|(name, value)| !is_left_out(name, value)) {
+        tags.push((new_name(name).map_or_else(|| name.clone(), Into::into), writable(value).into()));
+    }
+    tags.compact_sort();
+    Cow::Owned(Origin { topic: writable(&origin.topic).into(), tags })
+}
+
+/// What the reader of a line gets for a name or a tag's value.
+fn writable(name: &str) -> String {
+    line_name(name).replace("\\,", ",").replace("\\=", "=").replace("\\ ", " ")
+}
+
+fn is_reserved_key(name: &str) -> bool {
+    matches!(name, "" | "time" | "_field" | MEASUREMENT_TAG)
 }
 
 /// The name under which a reading's own tag `topic` does not stand in the place of its topic.
@@ -296,7 +334,7 @@ fn field_value(of: LineType, value: &str) -> String {
 
 /// The name of a tag or field. Those that InfluxDB keeps for itself get an underscore.
 fn key(name: &str) -> String {
-    line_name(name) + if matches!(name, "" | "time" | "_field" | MEASUREMENT_TAG) { "_" } else { "" }
+    line_name(name) + if is_reserved_key(name) { "_" } else { "" }
 }
 
 /// A name or a tag's value with its escapes. A character that line protocol cannot write there becomes an

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
@@ -17,6 +19,9 @@ use super::types::Trial;
 
 /// Group 6.
 const NUMBERS: RangeInclusive<u64> = (6 << 32)..=(7 << 32) - 1;
+
+/// The numbers of readings are saved while all memos take less than this part of their room. Rules need the rest.
+const RECENT_PERCENT_MAX: u64 = 50;
 
 #[derive(Serialize, Deserialize)]
 struct Memo {
@@ -40,6 +45,8 @@ enum Content {
     },
     Routes(RouteHistory),
     Carries(Carries),
+    /// The numbers of the last readings before a stop, in Base64.
+    Recent(String),
 }
 
 /// The memos that can be read. What another one said is learned again.
@@ -68,6 +75,10 @@ pub(super) fn load(broker: &Broker, uplink: &str, far_end: &mut FarEnd) {
             Content::Routes(history) => {
                 far_end.routes_memo = Some(number);
                 far_end.routes.history = history;
+            }
+            Content::Recent(text) => {
+                far_end.recent_memo = Some(number);
+                far_end.times.restore_recent(&BASE64_STANDARD.decode(text).unwrap_or_default());
             }
             Content::Carries(carries) => {
                 far_end.carries_memo = Some(number);
@@ -120,6 +131,13 @@ pub(super) fn keep_carries(now: Now, broker: &mut Broker, uplink: &str, far_end:
         let content = (times.carries != Carries::default()).then(|| Content::Carries(times.carries.clone()));
         far_end.carries_memo = replace(now, broker, far_end.carries_memo, uplink, content);
     }
+}
+
+pub(super) fn keep_recent(now: Now, broker: &mut Broker, uplink: &str, far_end: &mut FarEnd) {
+    let bytes = far_end.times.save_recent();
+    let is_kept = !bytes.is_empty() && broker.memos_are_below(RECENT_PERCENT_MAX);
+    let content = is_kept.then(|| Content::Recent(BASE64_STANDARD.encode(bytes)));
+    far_end.recent_memo = replace(now, broker, far_end.recent_memo, uplink, content);
 }
 
 /// Writes a memo anew, and returns its number. It is deleted if there is no content, or no room for more.

@@ -5,13 +5,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_ingest::{Point, Points};
-use gatewayd_series::MEASUREMENT_TAG;
+use gatewayd_series::{MEASUREMENT_TAG, origin_as_written};
 use serde::{Deserialize, Serialize};
 
 const NS_PER_MS: u32 = 1_000_000;
 /// The entries of each of the two generations that are remembered. A measured reading takes two.
 const GENERATION_MAX: usize = 1 << 14;
+/// The newest of those entries, which outlast a stop, and the bytes of each.
+const SAVED_MAX: usize = 4096;
+const SAVED_ENTRY_BYTES: usize = 12;
 /// The carries that are kept, and the counts in all of them.
 const CARRIES_MAX: usize = 32;
 const CARRIED_COUNTS_MAX: usize = 2048;
@@ -27,11 +31,19 @@ type Counts = BTreeMap<u64, u32>;
 #[derive(Debug, Default)]
 pub(super) struct Times {
     /// The recent readings with a measured time: by the hash of a reading its number, and the [`Counts`].
-    young: BTreeMap<u64, u32>,
-    old: BTreeMap<u64, u32>,
+    young: BTreeMap<u64, Recent>,
+    old: BTreeMap<u64, Recent>,
+    /// Counts the entries that were set. It wraps.
+    clock: u32,
     pub carries: Carries,
     /// The memo of the carries is out of date.
     pub is_changed: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Recent {
+    value: u32,
+    set_at: u32,
 }
 
 /// What batches have left for later ones.
@@ -114,7 +126,7 @@ impl Times {
             let is_measured = reading.measured_at.is_some();
             let moment = hash((
                 &reading.collection,
-                &reading.origin,
+                origin_as_written(&reading.collection, &reading.origin),
                 time_ms,
                 fraction_ns,
                 is_measured,
@@ -124,7 +136,7 @@ impl Times {
                 0
             } else if is_measured && !place.is_replayed {
                 // The collection takes an equal reading of another message for a repeat.
-                let twins = hash((moment, &reading.payload));
+                let twins = hash((moment, &reading.origin, &reading.payload));
                 let count = within_message.entry(twins).or_default();
                 *count += 1;
                 self.number(moment, hash((twins, *count)), 0)
@@ -187,15 +199,42 @@ impl Times {
     /// The number of a reading among those of its series and time, which are at least `count_min`. A repeat has the
     /// number that it had.
     fn number(&mut self, moment: u64, reading: u64, count_min: u32) -> u32 {
-        let known = |key| self.young.get(&key).or_else(|| self.old.get(&key)).copied();
+        let known = |key| self.young.get(&key).or_else(|| self.old.get(&key)).map(|recent| recent.value);
         let count = known(moment).unwrap_or(0).max(count_min);
         let number = known(reading).unwrap_or(count);
         if self.young.len() >= GENERATION_MAX {
             self.old = std::mem::take(&mut self.young);
         }
-        self.young.insert(reading, number);
-        self.young.insert(moment, count.max(number.saturating_add(1)));
+        self.set(reading, number);
+        self.set(moment, count.max(number.saturating_add(1)));
         number
+    }
+
+    fn set(&mut self, key: u64, value: u32) {
+        self.clock = self.clock.wrapping_add(1);
+        self.young.insert(key, Recent { value, set_at: self.clock });
+    }
+
+    /// The newest entries as they are stored, the oldest of them first: hash and value, in little-endian order.
+    pub fn save_recent(&self) -> Vec<u8> {
+        let old = self.old.iter().filter(|(key, _)| !self.young.contains_key(key));
+        let mut entries: Vec<_> = old.chain(&self.young).collect();
+        entries.compact_sort_by_key(|(_, recent)| self.clock.wrapping_sub(recent.set_at));
+
+        let mut bytes = Vec::new();
+        for (key, recent) in entries.into_iter().take(SAVED_MAX).rev() {
+            bytes.extend(key.to_le_bytes());
+            bytes.extend(recent.value.to_le_bytes());
+        }
+        bytes
+    }
+
+    pub fn restore_recent(&mut self, bytes: &[u8]) {
+        for entry in bytes.chunks_exact(SAVED_ENTRY_BYTES) {
+            if let Some((key, value)) = entry.first_chunk().zip(entry.last_chunk()) {
+                self.set(u64::from_le_bytes(*key), u32::from_le_bytes(*value));
+            }
+        }
     }
 }
 

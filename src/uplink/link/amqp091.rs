@@ -21,11 +21,14 @@ use super::{
     COMMANDS_IN_FLIGHT, Command, Failure, HeaderValue, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing,
     Token, UNNAMED_COMMAND, Verdict, Wire,
 };
+use crate::receiver::never_expires;
 
 const CHANNEL: u16 = 1;
 /// The channel for the methods of class connection.
 const CONNECTION_CHANNEL: u16 = 0;
 const DELIVERY_MODE_PERSISTENT: u8 = 2;
+/// The prefetch for a queue of readings, which share one sync.
+const READINGS_IN_FLIGHT: u16 = 200;
 const FRAME_BYTES_MIN: u32 = 4096;
 const FRAME_BYTES_MAX: u32 = 128 * 1024;
 
@@ -294,7 +297,9 @@ impl Amqp091Link {
                 queue::Declare { queue, passive: true, durable, exclusive, auto_delete, no_wait, arguments };
             requests.push(Method::Queue(queue::Method::Declare(declare)));
             if !self.is_probe {
-                let qos = basic::Qos { prefetch_size: 0, prefetch_count: COMMANDS_IN_FLIGHT, global: false };
+                let prefetch_count =
+                    if never_expires(&self.uplink) { READINGS_IN_FLIGHT } else { COMMANDS_IN_FLIGHT };
+                let qos = basic::Qos { prefetch_size: 0, prefetch_count, global: false };
                 let consumer_tag = "downlink";
                 let no_local = false;
                 let no_ack = false;

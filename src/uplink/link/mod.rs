@@ -223,6 +223,8 @@ pub enum LinkEvent {
     /// Messages may be offered.
     Ready,
     Answered(Token, Outcome),
+    /// The far end has no subscriber for this message. Its confirmation follows.
+    Discarded(Token),
     /// The far end has stopped reading, for this reason.
     Blocked(String),
     Unblocked,

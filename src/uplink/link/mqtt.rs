@@ -191,11 +191,7 @@ impl MqttLink {
                 self.start(connack.session_present, wire)?;
             }
             (true, ServerPacket::SubAck(suback)) => self.handle_suback(now, suback, wire)?,
-            (true, ServerPacket::PubAck(puback)) => {
-                if let Some((token, _)) = self.unconfirmed.remove(&puback.packet_identifier.number()) {
-                    wire.tell(LinkEvent::Answered(token, outcome(&puback)));
-                }
-            }
+            (true, ServerPacket::PubAck(puback)) => self.handle_puback(&puback, wire),
             (true, ServerPacket::Publish(publish)) => {
                 wire.tell(LinkEvent::Command(Box::new(command(now, &publish))))
             }
@@ -216,6 +212,21 @@ impl MqttLink {
             _ => return Err(Failure::broken("the far end sent an unexpected packet")),
         }
         Ok(())
+    }
+
+    fn handle_puback(&mut self, puback: &Acknowledgement<'_>, wire: &mut Wire) {
+        let Some((token, _)) = self.unconfirmed.remove(&puback.packet_identifier.number()) else { return };
+        if puback.reason == ReasonCode::NoMatchingSubscribers {
+            // Those who read batches on a topic of their own have no reason to subscribe to that of a test alarm.
+            if self.is_probe && (self.uplink.batch_topic.is_none() || self.uplink.batches_for_gateway()) {
+                let why = "the broker has discarded the message, because nobody has subscribed to its topic";
+                return wire.tell(LinkEvent::Answered(token, Outcome::Unroutable(why.to_owned())));
+            }
+            // MQTT counts this as delivered. Keeping the message would fill the spool of a bridge whose subscribers
+            // only want what is sent while they are connected.
+            wire.tell(LinkEvent::Discarded(token));
+        }
+        wire.tell(LinkEvent::Answered(token, outcome(puback)));
     }
 
     fn take_limits(&mut self, ConnAck5 { reason, properties, .. }: ConnAck5<'_>) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_broker::Settlement;
+use gatewayd_config::uplink::Uplink;
 
 use super::meaning::{Meaning, meaning};
 use super::{CUTS_MAX, Failures, Sender, Throttle, Unsynced};
@@ -89,6 +90,18 @@ impl Sender {
                 self.back_off(context, &parcel, reason, delay);
             }
             Meaning::Fail => self.note_failure(context, parcel, reason),
+        }
+    }
+
+    /// Notes that the far end had no subscriber for the parcel that it confirms next.
+    pub fn discarded(&mut self, context: &mut UplinkContext<'_>, token: Token) {
+        let Some(parcel) = self.position_of(token).map(|position| &self.sent[position]) else { return };
+        let config = context.config;
+        // Mosquitto answers so for a message that it has retained, too. Loss reports need no subscriber.
+        let is_retained = config.retain && is_single(parcel, config) && parcel.first().held.message.retain;
+        if !is_retained && !parcel.first().is_receipt() {
+            self.last_discarded = parcel.number;
+            self.unrouted.discarded(context, remote_topic(parcel, config), parcel.items.len() as u64);
         }
     }
 
@@ -185,6 +198,9 @@ impl Sender {
             .batch_messages_max
             .map(|length| length.max(messages + messages.div_ceil(4)))
             .filter(|length| *length < usize::from(context.config.batch.messages));
+        if !self.unrouted.is_empty() && parcel.number != self.last_discarded {
+            self.unrouted.kept(remote_topic(parcel, context.config));
+        }
         self.alarms.confirmed(context, parcel);
         self.pace.confirmed(now);
         self.objections.confirmed(context, parcel);
@@ -342,4 +358,13 @@ impl Sender {
         self.give_back(context, halves.into(), Settlement::Requeue);
         self.objections.release(context);
     }
+}
+
+/// True for a parcel that was sent without a batch around it.
+fn is_single(parcel: &Parcel, config: &Uplink) -> bool {
+    config.batch.messages == 1 || parcel.goes_singly || parcel.first().is_receipt()
+}
+
+fn remote_topic<'a>(parcel: &'a Parcel, config: &'a Uplink) -> &'a str {
+    config.batch_topic.as_deref().filter(|_| !is_single(parcel, config)).unwrap_or_else(|| parcel.key())
 }

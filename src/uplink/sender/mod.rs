@@ -25,8 +25,10 @@ use gatewayd_config::uplink::{Body, BridgeTopic, Drain, Protocol, Uplink};
 
 use super::alarms::{Alarms, is_deletion};
 use super::connector::Connection;
+use super::discards::Unrouted;
 use super::lanes::Lanes;
 use super::link::{Offer, Token};
+use super::moving::UnsyncedSerials;
 use super::objections::{Objection, Objections};
 use super::pace::Pace;
 use super::parcel::{Item, Load, Parcel, find_key};
@@ -112,6 +114,10 @@ pub(super) struct Sender {
     pub throttle: Option<Throttle>,
     pub objections: Objections,
     pub alarms: Alarms,
+    pub unrouted: Unrouted,
+    /// The number of the last parcel that had no subscriber.
+    last_discarded: u64,
+    pub unsynced_serials: UnsyncedSerials,
     /// The far end has taken nothing through several pauses or tries, so that another URL is worth a try.
     pub wants_other_url: bool,
     /// When objections last called for another URL.
@@ -354,6 +360,9 @@ impl Sender {
             if self.sent.len() >= in_flight_max || self.awaits_answer() {
                 return;
             }
+            if self.staged.front().is_some_and(|parcel| self.unsynced_serials.delay(context, parcel)) {
+                return;
+            }
             let Some(parcel) = self.offer_staged(context, connection) else { return };
             if self.sent.is_empty() {
                 self.unwritten_bytes = connection.wire.output.len();
@@ -566,12 +575,24 @@ impl Sender {
         self.next_token += 1;
     }
 
+    /// A token for a message that is no parcel.
+    pub const fn take_token(&mut self) -> Token {
+        self.next_token += 1;
+        Token(self.next_token - 1)
+    }
+
+    /// Counts such a message against the rate and the bandwidth cap.
+    pub fn count_against_rate(&mut self, now: Mono, config: &Uplink, bytes: usize) {
+        self.pace.sent(now, config, bytes);
+    }
+
     /// Forgets what was learned about the far end, because the uplink's settings have changed.
     pub fn reconfigured(&mut self) {
         *self = Self {
             tally: std::mem::take(&mut self.tally),
             unsynced: std::mem::take(&mut self.unsynced),
             alarms: std::mem::take(&mut self.alarms),
+            unsynced_serials: std::mem::take(&mut self.unsynced_serials),
             next_token: self.next_token,
             sent_serials: self.sent_serials,
             ..Self::default()

@@ -48,6 +48,7 @@ pub enum Answer {
 }
 
 /// What outlives connections.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fault of its own")]
 pub struct Cloud {
     pub answer: Box<dyn FnMut(&Arrival) -> Answer>,
     pub stored: Vec<Arrival>,
@@ -62,6 +63,8 @@ pub struct Cloud {
     pub second: (u64, u32),
     /// The down-link's queue does not exist, and subscriptions to filters with "denied" are refused.
     pub refuses_inbound: bool,
+    /// MQTT 5 confirms with "no matching subscribers".
+    pub lacks_subscribers: bool,
     /// The exchange does not exist.
     pub lacks_exchange: bool,
     /// The response to every HTTP request, in place of an answer. Nothing is stored then.
@@ -112,6 +115,7 @@ impl Default for Cloud {
             rate_limit: None,
             second: (0, 0),
             refuses_inbound: false,
+            lacks_subscribers: false,
             lacks_exchange: false,
             response: None,
             states: Vec::new(),
@@ -446,6 +450,7 @@ impl Session {
         let (key, id) = (publish.topic.as_str().into(), headers.remove("message-id").unwrap_or_default());
         let body = text_of(publish.payload);
         let reason = match cloud.take(Arrival { connection: self.number, key, id, headers, body }) {
+            Answer::Confirm if cloud.lacks_subscribers => ReasonCode::NoMatchingSubscribers,
             Answer::Confirm => ReasonCode::Success,
             Answer::Ignore => return,
             Answer::HangUp => {

@@ -245,3 +245,15 @@ fn a_first_url_that_always_names_a_pause_is_left_and_never_asked_early() {
         assert!(second != "gone" || (6..40).contains(&tries), "{tries} tries of the second URL");
     }
 }
+
+#[test]
+fn see_other_confirms_the_request_of_a_webhook_but_no_write_to_a_database() {
+    for (keys, confirmed) in [("", 2), ("body = 'line-protocol'", 0)] {
+        let mut site = Site::online(HTTP, keys);
+        site.cloud.response =
+            Some("HTTP/1.1 303 See Other\r\nLocation: /done\r\nContent-Length: 0\r\n\r\n".into());
+        site.publish([1, 2]);
+        site.pass(5);
+        assert_eq!(site.status().confirmed, confirmed);
+    }
+}

@@ -1,5 +1,7 @@
 //! What the configuration refuses, and that it never shows a password.
 
+use gatewayd_config::uplink::{Auth, Protocol};
+
 use super::site::{AMQP, HTTP, MAIL, MQTT5, parse};
 
 #[test]
@@ -91,4 +93,18 @@ fn user_and_password_win_over_the_url_and_no_password_is_shown() {
     let uplink = config.uplinks["a"].filled("7", &config.gateway.labels);
     assert_eq!(uplink.login(&uplink.urls[0]), Some(("gw-7", &b"s3cret2"[..])));
     assert!(!format!("{config:?}{}", config.show_effective()).contains("s3cret"));
+}
+
+#[test]
+fn a_connection_string_implies_protocol_and_login_whatever_its_host() {
+    let string =
+        "Endpoint=sb://localhost;SharedAccessKeyName=k;SharedAccessKey=s;UseDevelopmentEmulator=true";
+    for keys in [format!("url = '{string}'"), format!("url = 'amqp://k@localhost'\npassword = '{string}'")] {
+        let mut uplink = parse(&format!("[uplink.a]\n{keys}")).unwrap().uplinks["a"].clone();
+        uplink.apply_connection_string().unwrap();
+        assert_eq!(
+            (uplink.protocol, uplink.auth, uplink.urls[0].scheme),
+            (Protocol::Amqp10, Auth::Sas, "amqp")
+        );
+    }
 }

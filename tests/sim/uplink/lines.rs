@@ -1,12 +1,15 @@
 //! Line protocol to a far end: the points that it gets are those of the collections.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::message::Message;
+use gatewayd_base::random::Random;
 use gatewayd_ingest::import::{Imported, MessageWriter};
 use gatewayd_series::Twins;
 use gatewayd_test_support::driver::World;
+use gatewayd_test_support::effort;
 use gatewayd_test_support::packet::quote;
+use gatewayd_test_support::seeds::Seeds;
 use gatewayd_uplink::{Order, Replay};
 
 use super::cloud::Answer;
@@ -321,4 +324,31 @@ fn a_payload_names_no_measurement_in_a_replay_either() {
     assert!(live[0].starts_with("r,topic=s,_measurement_=m t=3 "), "{live:?}");
     replay(&mut site, "r");
     assert_eq!(arrived(&mut site), live);
+}
+
+#[test]
+fn a_database_keeps_each_reading_once_whatever_its_tags_and_across_restarts() {
+    Seeds::new(0..effort(3, 60)).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut site = site("[ingest.t]\ntopics = 't'\ntime = 'ts'\ntag_fields = 'id'\n");
+        let mut readings = BTreeSet::new();
+        let mut database = BTreeMap::new();
+        for _ in 0..16 {
+            let id = ["a_", r"a\\", r"a\n", "b"][usize::try_from(random.below(4)).unwrap()];
+            let reading =
+                format!(r#"{{"ts":177200000{},"id":"{id}","v":{}}}"#, random.below(2), random.below(3));
+            publish(&mut site, "t", [&reading]);
+            readings.insert(reading);
+            for line in arrived(&mut site) {
+                let [series, fields, time] = line.split(' ').collect::<Vec<_>>()[..] else {
+                    panic!("{line}")
+                };
+                database.insert(format!("{series} {time}"), fields.to_owned());
+            }
+            if random.below(6) == 0 {
+                site.restart(World::stop);
+            }
+        }
+        assert_eq!(database.len(), readings.len(), "{database:#?}");
+    });
 }

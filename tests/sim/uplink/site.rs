@@ -136,6 +136,12 @@ impl Site {
         status
     }
 
+    /// The text of the first problem with this name.
+    pub fn problem(&self, name: &str) -> Option<String> {
+        let problems = self.world.gateway.view().problems(self.world.now);
+        problems.into_iter().find(|problem| problem.name == name).map(|problem| problem.what)
+    }
+
     pub fn tell(&mut self, dial: Dial, event: DialEvent<'_>) {
         self.world
             .gateway

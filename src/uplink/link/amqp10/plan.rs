@@ -4,7 +4,7 @@
 use gatewayd_base::message::swap_separators;
 use gatewayd_base::percent;
 use gatewayd_codec::amqp10::address::Address;
-use gatewayd_config::uplink::{Auth, Password, TOPIC_PLACEHOLDER, Url};
+use gatewayd_config::uplink::{Auth, Password, TOPIC_PLACEHOLDER, Url, iot_hub_policy};
 
 use super::sas::Signer;
 use crate::link::{LinkSetup, Outgoing};
@@ -74,7 +74,7 @@ impl Plan {
         let destination = destination(setup, far_end, user);
         let source = source(setup, far_end, user);
         let signer = (auth == Auth::Sas).then(|| match (far_end, &destination) {
-            (FarEnd::IotHub, _) => Signer::for_device(&url.host, user, password),
+            (FarEnd::IotHub, _) => Signer::for_device(&url.host, user, iot_hub_policy(url), password),
             (_, Destination::Fixed(entity)) => {
                 Signer::for_entities(&url.host, user, password, std::iter::once(entity).chain(&source))
             }
@@ -174,5 +174,28 @@ fn node(exchange: &str, key: &str) -> String {
     match exchange {
         "" => Address::Queue(key.into()).to_string(),
         _ => Address::Exchange { name: exchange.into(), key: key.into() }.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::time::{Mono, Now, Wall};
+    use gatewayd_config::uplink::Uplink;
+
+    use super::*;
+
+    #[test]
+    fn the_token_of_a_device_names_the_policy_whose_key_has_signed_it() {
+        for (field, has_policy) in [("", false), (";SharedAccessKeyName=device", true)] {
+            let url =
+                &Url::parse(&format!("HostName=h.azure-devices.net;DeviceId=d;SharedAccessKey=aw=={field}"))
+                    .unwrap();
+            let uplink = &Uplink::default();
+            let plan =
+                Plan::new(LinkSetup { uplink, url, gateway_id: "gw", message_bytes_max: 0, is_probe: false });
+            let now = Now { mono: Mono::ZERO, wall: Wall(0), wall_trusted: true };
+            let request = plan.signer.unwrap().requests(now).next().unwrap();
+            assert_eq!(request.ends_with(b"&skn=device"), has_policy);
+        }
     }
 }

@@ -31,7 +31,7 @@ const SCHEME: &str = "SharedAccessSignature ";
 pub(super) struct Signer {
     /// The resources to be authorised. Each needs a token of its own.
     audiences: Vec<String>,
-    /// The name of the access rule; a device has none.
+    /// The name of the access rule; a device's own key has none.
     key_name: Option<String>,
     key: Password,
 }
@@ -50,9 +50,9 @@ impl Signer {
     }
 
     /// IoT Hub signs with the bytes that the key's Base64 stands for.
-    pub fn for_device(host: &str, device: &str, key: &[u8]) -> Self {
+    pub fn for_device(host: &str, device: &str, policy: Option<&str>, key: &[u8]) -> Self {
         let key = Password(STANDARD.decode(key).unwrap_or_else(|_| key.into()));
-        Self { audiences: vec![format!("{host}/devices/{device}")], key_name: None, key }
+        Self { audiences: vec![format!("{host}/devices/{device}")], key_name: policy.map(str::to_owned), key }
     }
 
     /// Leaves out the entity to which messages are sent, if the down-link has one of its own.

@@ -142,6 +142,11 @@ impl HttpLink {
             self.unfinished = None;
         }
         match token {
+            // See Other points to the result of a request that was processed. No database answers a write so, but
+            // the login page of a proxy in front of it may.
+            Some(token) if head.status == 303 && self.uplink.body == config::Body::Payload => {
+                wire.tell(LinkEvent::Answered(token, Outcome::Confirmed));
+            }
             Some(token) => answer(token, &head, wire)?,
             // InfluxDB 2 finds an empty write invalid, but only after it has checked token and bucket.
             None if (200..300).contains(&head.status) || head.status == 400 && head.is_of_influxdb_2 => {

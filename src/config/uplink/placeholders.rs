@@ -1,0 +1,219 @@
+//! Expands `{id}`, `{name}` and labels, so that many sites can share one file.
+//!
+//! Paths are expanded when the configuration is loaded, since every subcommand must find the same files. All other
+//! values are expanded by [`Uplink::filled`], when the gateway knows its id.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use gatewayd_base::percent;
+use gatewayd_base::topic::TopicFilter;
+
+use super::{BridgeTopic, Shape, Source, Uplink, Url, checks};
+use crate::findings::{Findings, join};
+use crate::futile_keys::table_of;
+use crate::{Config, ConfigSource, GatewayId, Secret, SiteConfig};
+
+/// The names of placeholders with their values. The first of a name counts.
+struct Values<'a>(Vec<(&'a str, &'a str)>);
+
+impl<'a> Values<'a> {
+    fn new(built_in: &[(&'a str, &'a str)], labels: &'a BTreeMap<String, String>) -> Self {
+        let labels = labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        Self(built_in.iter().copied().chain(labels).collect())
+    }
+
+    /// Braces around any other name stay as they are.
+    fn expand(&self, template: &str) -> String {
+        self.expand_with(template, str::to_owned)
+    }
+
+    fn expand_with(&self, template: &str, escape: fn(&str) -> String) -> String {
+        let replace =
+            |text: String, (name, value): &(&str, &str)| text.replace(&braced(name), &escape(value));
+        self.0.iter().fold(template.to_owned(), replace)
+    }
+
+    /// `None` if a value would add a wildcard, a quote or a leading `$`, and so change which topics are meant.
+    fn expand_topic(&self, template: &str) -> Option<String> {
+        let expanded = self.expand(template);
+        let syntax = |text: &str| (text.matches(['+', '#', '"']).count(), text.starts_with('$'));
+        (syntax(&expanded) == syntax(template)).then_some(expanded)
+    }
+}
+
+fn braced(name: &str) -> String {
+    format!("{{{name}}}")
+}
+
+impl Uplink {
+    /// A copy with `{id}`, `{name}` and labels filled in, and the labels that have a value among its headers.
+    #[must_use]
+    pub fn filled(&self, gateway_id: &str, labels: &BTreeMap<String, String>) -> Self {
+        let values = Values::new(&[("id", gateway_id), ("name", &self.name)], labels);
+        let mut filled = self.clone();
+        for (_, template) in filled.templates() {
+            *template = values.expand(template);
+        }
+        filled.urls.iter_mut().for_each(|url| expand_url(url, &values));
+        filled.expand_topics(&values);
+
+        for (name, value) in labels {
+            if self.gateway_headers && checks::is_header(name, value) && !value.is_empty() {
+                filled.headers.entry(name.clone()).or_insert_with(|| value.clone());
+            }
+        }
+        filled
+    }
+
+    /// A value that would become invalid stays as it is written, and [`warnings`] reports it.
+    fn expand_topics(&mut self, values: &Values<'_>) {
+        for topic in &mut self.topics {
+            if let Some(expanded) = topic.with_words(&|word| values.expand_topic(word)) {
+                *topic = expanded;
+            }
+        }
+        for source in &mut self.sources {
+            if let Source::Topic(filter) = source
+                && let Some(expanded) = values.expand_topic(filter)
+                && TopicFilter::parse(&expanded).is_ok()
+            {
+                *filter = expanded;
+            }
+        }
+        if let Some(downlink) = &mut self.downlink
+            && let Some(expanded) = values.expand_topic(&downlink.topic_prefix)
+        {
+            downlink.topic_prefix = expanded;
+        }
+    }
+
+    /// The values that [`Uplink::expand_topics`] expands, with their keys.
+    fn topic_templates(&self) -> Vec<(&'static str, String)> {
+        let mut all: Vec<_> =
+            self.topics.iter().map(|topic| ("topics", BridgeTopic::to_string(topic))).collect();
+        if !self.protocol.is_mqtt() {
+            all.extend(self.filters().map(|filter| ("source", filter.to_owned())));
+        }
+        all.extend(
+            self.downlink.iter().map(|downlink| ("downlink.topic_prefix", downlink.topic_prefix.clone())),
+        );
+        all
+    }
+}
+
+fn expand_url(url: &mut Url, values: &Values<'_>) {
+    url.user = url.user.as_deref().map(|user| values.expand(user));
+    if url.is_http() || url.is_websocket() {
+        url.path = values.expand_with(&url.path, |value| percent::encoded(value).to_string());
+    } else {
+        // AMQP cannot encode a longer virtual host.
+        let path = values.expand(&url.path);
+        if u8::try_from(path.len()).is_ok() {
+            url.path = path;
+        }
+    }
+}
+
+/// Expands the paths of certificates, and of the secrets of uplinks.
+pub(crate) fn expand_paths(config: &mut SiteConfig, source: &dyn ConfigSource, findings: &mut Findings) {
+    let gateway = config.gateway.clone();
+    let values = match &gateway.id {
+        GatewayId::Fixed(id) => Values::new(&[("id", id)], &gateway.labels),
+        GatewayId::Auto => Values::new(&[], &gateway.labels),
+    };
+    let expand = |path: &mut PathBuf| {
+        // A file that really has braces in its name stays in use.
+        let is_absent =
+            |path: &Path| source.read(path).is_err_and(|error| error.kind() == ErrorKind::NotFound);
+        let Some(template) = path.to_str().filter(|text| text.contains('{') && is_absent(path)) else {
+            return;
+        };
+        *path = values.expand(template).into();
+    };
+    let expand_secret = |secret: &mut Secret| {
+        if let Secret::File(path) = secret {
+            expand(path);
+        }
+    };
+
+    let SiteConfig { base, webhooks, .. } = config;
+    for files in base.tls.values_mut() {
+        let optional = [&mut files.ca, &mut files.client_ca, &mut files.crl].into_iter().flatten();
+        optional.chain([&mut files.cert, &mut files.key]).for_each(expand);
+    }
+    for uplink in base.all_uplinks_mut() {
+        uplink.credentials_mut().filter_map(|one| one.place.as_mut()).for_each(expand_secret);
+        for url in &mut uplink.urls {
+            if let Some(mut place) = url.place() {
+                expand_secret(&mut place);
+                *url = Url::unread(&place);
+            }
+        }
+        if webhooks.of(&uplink.name).json.is_some() {
+            let members = webhooks.of_mut(&uplink.name).json.iter_mut().flat_map(Shape::secrets_mut);
+            members.filter_map(|one| one.place.as_mut()).for_each(expand_secret);
+        }
+    }
+    explain_unknown_id(base, source, findings);
+}
+
+/// An enabled uplink cannot start without its files. This names the cause, which "not found" would not.
+fn explain_unknown_id(config: &Config, source: &dyn ConfigSource, findings: &mut Findings) {
+    let mut check = |table: &str, key: &str, path: &Path| {
+        if path.to_string_lossy().contains("{id}") && source.read(path).is_err() {
+            let text = "{id} in a path needs a fixed gateway.id; set one, or use a label such as {site}";
+            findings.refuse(&join(table, key), text);
+        }
+    };
+    for uplink in config.all_uplinks().filter(|uplink| uplink.enabled && config.gateway.id == GatewayId::Auto)
+    {
+        for (key, credential) in [("password", &uplink.password), ("token", &uplink.token)] {
+            if let Some(Secret::File(path)) = credential.as_ref().and_then(|one| one.place.as_ref()) {
+                check(&table_of(uplink), key, path);
+            }
+        }
+        if let Some((name, files)) = uplink.tls.as_ref().and_then(|name| config.tls.get_key_value(name)) {
+            check(&join("tls", name), "cert", &files.cert);
+        }
+    }
+}
+
+/// Warns of labels that are used and empty, and of braces that stay in a topic.
+pub(super) fn warnings(config: &SiteConfig, warn: &mut dyn FnMut(&str, String)) {
+    let labels = &config.gateway.labels;
+    for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
+        let mut texts = uplink.topic_templates();
+        texts.extend(uplink.clone().templates().into_iter().map(|(key, text)| (key, text.clone())));
+        for url in &uplink.urls {
+            texts.extend(url.user.iter().chain([&url.path]).map(|text| ("url", text.clone())));
+        }
+        let webhook = config.webhooks.of(&uplink.name);
+        for (key, shape) in [("json", &webhook.json), ("subject", &webhook.subject), ("text", &webhook.text)]
+        {
+            texts.extend(shape.iter().flat_map(Shape::labels).map(|label| (key, braced(label))));
+        }
+
+        let mut found = Vec::new();
+        for (label, _) in labels.iter().filter(|(_, value)| value.is_empty()) {
+            let text = format!(
+                "the label {label} is empty: set it under [gateway], as in labels.{label} = \"north\""
+            );
+            let users = texts.iter().filter(|(_, text)| text.contains(&braced(label)));
+            found.extend(users.map(|(key, _)| (*key, text.clone())));
+        }
+        for (key, topic) in uplink.filled("id", labels).topic_templates() {
+            if topic.contains('{') && topic.contains('}') {
+                let text = "keeps its braces as part of the topic: only {id}, {name} and labels expand, and only to \
+                            a valid topic without further wildcards or quotes";
+                found.push((key, text.to_owned()));
+            }
+        }
+
+        found.dedup();
+        for (key, text) in found {
+            warn(&format!("{}.{key}", table_of(uplink)), text);
+        }
+    }
+}

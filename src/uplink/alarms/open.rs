@@ -1,0 +1,52 @@
+//! Sends the open alarms to an uplink that did not carry their topics when they were raised.
+
+use std::ops::Bound;
+
+use gatewayd_base::message::Message;
+use gatewayd_base::topic::matches_text;
+use gatewayd_broker::SpoolLane;
+
+use super::is_alarm;
+use crate::UplinkContext;
+use crate::saved_state::SavedState;
+
+/// Spools the open alarms that only the uplink's new filters match. The filters are saved in the same batch, so this
+/// happens once, whether a reload or a start has brought them.
+pub(crate) fn send_open_alarms(context: &mut UplinkContext<'_>, saved: &mut SavedState) {
+    let config = context.config;
+    let filters: Vec<String> = config.filters().filter(|_| config.enabled).map(str::to_owned).collect();
+    if saved.filters.as_ref() == Some(&filters) {
+        return;
+    }
+    let former = saved.filters.replace(filters.clone());
+    saved.write(context);
+    // Earlier releases saved no filters, and an upgrade must not page anybody again.
+    let Some(former) = former else { return };
+
+    let carries = |filters: &[String], topic: &str| filters.iter().any(|filter| matches_text(filter, topic));
+    let may_be_inbound = |message: &Message| {
+        let mut inbound = config.topics.iter().filter(|topic| topic.inbound);
+        inbound.any(|topic| matches_text(&topic.local.filter, &message.address))
+            && context.shared.protocols.path_of(message).is_some()
+    };
+    let retained = context.broker.topics_from(Bound::Unbounded).filter_map(|topic| topic.retained);
+    let alarms: Vec<Message> = retained
+        .filter(|message| carries(&filters, &message.address) && !carries(&former, &message.address))
+        .filter(|message| {
+            is_open_alarm(message) && context.broker.is_upheld(message) && !may_be_inbound(message)
+        })
+        .cloned()
+        .collect();
+
+    for Message { address, body, properties, .. } in alarms {
+        // The copy counts as received now, since an alarm may be open for longer than `age_max`.
+        let copy =
+            Message { body, properties, retain: true, ..Message::received(context.now, &address, &[]) };
+        context.broker.add_to_spool(context.now, context.spool, SpoolLane::Live, copy);
+    }
+}
+
+fn is_open_alarm(message: &Message) -> bool {
+    let is_open = |body: serde_json::Value| body["state"] == "raised" || body["state"] == "silent";
+    is_alarm(message) && serde_json::from_slice(&message.body).is_ok_and(is_open)
+}
