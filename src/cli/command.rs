@@ -20,6 +20,7 @@ use gatewayd_host::admin::user::UserCommand;
 #[derive(Debug)]
 pub(crate) enum AnyCommand {
     Released(Box<Command>),
+    Trial(crate::trial::TrialCommand),
     /// This machine takes back the state that it has handed over.
     CancelTransfer {
         config: Option<PathBuf>,
@@ -43,6 +44,7 @@ impl From<Command> for AnyCommand {
 impl AnyCommand {
     pub fn prints_json(&self) -> bool {
         matches!(self, Self::Released(command) if command.prints_json())
+            || matches!(self, Self::Trial(trial) if trial.json)
             || matches!(self, Self::ListProfiles { json: true, .. })
     }
 

@@ -31,6 +31,7 @@ const NEEDS_KEYS: &str = "this verb needs the gateway's private keys: run it on 
 pub(crate) fn any_job(command: &AnyCommand) -> Job<'_> {
     match command {
         AnyCommand::Released(command) => job(command),
+        AnyCommand::Trial(trial) => trial.job(),
         AnyCommand::ListProfiles { config, json } => {
             Job::local(|io| profile::list(config.as_deref(), *json, io))
         }

@@ -52,6 +52,8 @@ pub(crate) fn status_screen(status: &Status, zone: Option<&TimeZone>) -> String 
         ("flash", flash(status)),
         ("lost", format!("{} messages; {}", status.lost.messages, counted(&status.lost.by_reason))),
         ("memory", format!("{} in messages", about_bytes(status.memory_bytes))),
+        ("settings", status.configuration.hash.clone()),
+        ("trial", status.configuration.trial.as_ref().map(crate::trial::summary).unwrap_or_default()),
     ] {
         if !text.is_empty() {
             push_line(&mut out, &format!("{name:<12} {text}"));

@@ -244,7 +244,7 @@ impl Target {
         }
     }
 
-    fn send(&self, method: &str, target: &str, body: &[u8]) -> Answer {
+    pub fn send(&self, method: &str, target: &str, body: &[u8]) -> Answer {
         self.client.send(method, target, body).and_then(|(status, body)| Ok((status, body.text()?)))
     }
 
@@ -269,7 +269,7 @@ impl Target {
         writeln!(io.err, "{why}").map(|()| exit)
     }
 
-    fn failure(&self, answer: Answer) -> Failure {
+    pub fn failure(&self, answer: Answer) -> Failure {
         match (answer, self.config.as_ref().zip(self.client.socket())) {
             (Ok((status, body)), _) => (refusal(status, &body), Exit::Failed),
             (Err(error), Some((config, socket))) => (no_answer(config, socket, &error), Exit::Unreachable),

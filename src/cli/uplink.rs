@@ -24,9 +24,11 @@ pub(super) const UPLINK: Verb = group(
             .examples(&["gatewayd uplink flush cloud", "gatewayd uplink flush cloud --parked"]),
         ask("move", Uplink(Move), UPLINKS).with(&[NAME]).examples(&["gatewayd uplink move cloud --to azure"]),
         ask("park", Uplink(Park), UPLINKS).with(&[NAME]).examples(&["gatewayd uplink park cloud"]),
-        ask("test", Uplink(Test), UPLINKS)
-            .with(&[NAME])
-            .examples(&["gatewayd uplink test cloud", "gatewayd uplink test pager --send"]),
+        ask("test", Uplink(Test), UPLINKS).with(&[NAME]).examples(&[
+            "gatewayd uplink test cloud",
+            "gatewayd uplink test cloud --saved",
+            "gatewayd uplink test pager --send",
+        ]),
     ],
 );
 
@@ -55,6 +57,9 @@ fn uplink_text(uplink: &Value) -> String {
 fn step_text(step: &Value) -> String {
     let [url, name, detail] =
         ["url", "step", "detail"].map(|member| printable(step[member].as_str().unwrap_or_default()));
+    if name == "settings" {
+        return format!("note: {detail}\n");
+    }
     let head = if name == "name" { format!("{url}\n") } else { String::new() };
     let result = if step["ok"] == true { "ok" } else { "FAILED" };
     format!("{head}  {result:6}  {name:8}  {:>5} ms  {detail}\n", step["took_ms"].to_string())

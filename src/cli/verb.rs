@@ -61,6 +61,15 @@ pub(super) const fn routed(name: &'static str, operation: Operation, read: fn(Gi
     Verb::new(name, Some(operation), Action::Read(read))
 }
 
+/// The same, for a command that the frozen library lacks.
+pub(super) const fn routed_any(
+    name: &'static str,
+    operation: Operation,
+    read: fn(Given<'_>) -> AnyCommand,
+) -> Verb {
+    Verb::new(name, Some(operation), Action::ReadAny(read))
+}
+
 /// A verb without a route.
 pub(super) const fn local(name: &'static str, summary: &'static str, read: fn(Given<'_>) -> Command) -> Verb {
     Verb::new(name, None, Action::Read(read)).summary(summary)

@@ -23,7 +23,7 @@ use super::identity::{self, UnsavedName};
 use super::notices;
 use super::process::random_seed;
 use super::rehearsal;
-use super::reload::{ReloadedParts, Reloader};
+use super::reload::{ReloadedParts, Reloader, trial};
 use super::rounds::Rounds;
 use super::socket::listeners::{BindError, Listeners, ReservedSockets};
 use super::socket::socket_path::{SocketAccess, SocketPath, unix_peer};
@@ -158,7 +158,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         let stays = stays.map_err(|error| RunError::Rehearsal(error.to_string()))?;
         return if stays { Err(RunError::StartAgain) } else { Ok(()) };
     }
-    let uplinks = PreparedUplinks::read(&settings.config);
+    let uplinks = Rc::new(PreparedUplinks::read(&settings.config, &source.files));
     let (started, unsaved_name) = recover(uplinks.site(&settings), clock, disk)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -172,6 +172,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         }
         let tasks = Tasks::start(clock, started).map_err(RunError::System)?;
         tasks.dialer.configure(uplinks);
+        trial::recover(&tasks.core, &source, &settings);
         let http = http_state(&tasks, &settings.config.storage.path);
         let on_accept =
             accept::handler(Rc::clone(&tasks.rounds), Rc::clone(&tasks.sockets), Rc::clone(&http));

@@ -1,6 +1,9 @@
 //! Changes the settings of a running gateway. They are read and checked as a whole on another thread, and
 //! then swapped on the core thread. The files of certificates are also watched, because they are renewed
-//! without a reload.
+//! without a reload. `trial` swaps in a `candidate` for a time.
+
+mod candidate;
+pub(crate) mod trial;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +23,7 @@ use super::http::connections::HttpConnections;
 use super::log;
 use super::socket::active_listener::ActiveListener;
 use super::socket::clients::ClientSockets;
-use super::socket::listeners::Listeners;
+use super::socket::listeners::{Listeners, Prepared};
 use super::stores::collections::HealthPoll;
 use super::systemd::notify;
 use super::uplink::{Dialer, PreparedUplinks};
@@ -29,6 +32,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_base::units::HOUR;
 use gatewayd_config::{Config, ListenerProtocol, SiteConfig, schemas};
+use gatewayd_gateway::trial::TrialControl;
 use gatewayd_gateway::{ConnectionInfo, SeriesSettings, apply_settings};
 use gatewayd_host::ca::renewal::{Renewal, is_renewal_due, renew_if_permitted};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, needs_restart, read_certificates};
@@ -75,7 +79,9 @@ pub(super) struct ReloadedParts {
 /// Applies new settings on SIGHUP or on request, and new certificates when their files change.
 pub(super) struct Reloader {
     source: SettingsSource,
+    /// The settings of the last start, reload or confirmation.
     current: RefCell<LoadedSettings>,
+    trial: RefCell<Option<Rc<trial::Trial>>>,
     core: Rc<Core>,
     parts: ReloadedParts,
     pub host: Rc<HostWatch>,
@@ -105,6 +111,7 @@ impl Reloader {
             host: HostWatch::new(&core, source.clone(), &settings),
             source,
             current: RefCell::new(settings),
+            trial: RefCell::default(),
             core,
             parts,
             change_lock: Mutex::new(()),
@@ -119,6 +126,20 @@ impl Reloader {
     /// Where the settings come from, and the configuration as it was last loaded.
     pub fn loaded(&self) -> (SettingsSource, SiteConfig) {
         (self.source.clone(), self.current.borrow().config.clone())
+    }
+
+    /// The uplinks that a reload would put in force. `None` if it would fail.
+    pub async fn saved_uplinks(&self) -> Option<PreparedUplinks> {
+        let SettingsSource { path, files } = self.source.clone();
+        let read = spawn_blocking(move || {
+            // A pipe cannot be read a second time.
+            if path.as_ref().is_some_and(|path| !path.is_file()) {
+                return None;
+            }
+            let settings = LoadedSettings::load(path.as_deref(), &files).ok()?;
+            Some(PreparedUplinks::read(&settings.config, &files))
+        });
+        read.await.ok()?
     }
 
     /// Starts the tasks that serve SIGHUP and watch the certificates and the problems.
@@ -173,40 +194,76 @@ impl Reloader {
     }
 
     async fn try_reload(&self) -> Result<Reloaded, Vec<String>> {
-        let core = &self.core;
+        if self.trial.borrow().is_some() {
+            return Err(vec![trial::UNDER_WAY.to_owned()]);
+        }
         let source = self.source.clone();
-        let loaded = spawn_blocking(move || source.read()).await;
-        let settings = loaded.map_err(|error| vec![error.to_string()])??;
-        let prepared = self.parts.listeners.prepare(&settings).await;
-        let prepared = prepared.map_err(|error| vec![error.to_string()])?;
-        // From here on nothing fails.
-        let before = self.parts.listeners.active();
-        self.parts.listeners.commit(prepared);
-        let uplinks = PreparedUplinks::read(&settings.config);
-        let anonymous = self.parts.listeners.anonymous();
-        let mut ended = core
-            .with_gateway(|gateway, now| apply_settings(gateway, now, uplinks.site(&settings), &anonymous));
-        let undeclared = core.gateway().undeclared().iter().map(ToString::to_string).collect();
-        core.guard().configure(&settings);
+        let loaded = spawn_blocking(move || {
+            source.read().map(|settings| (PreparedUplinks::read(&settings.config, &source.files), settings))
+        });
+        let (uplinks, settings) = loaded.await.map_err(|error| vec![error.to_string()])??;
+        let listeners = self.parts.listeners.prepare(&settings).await;
+        let listeners = listeners.map_err(|error| vec![error.to_string()])?;
+        Ok(self.adopt(settings, Some(listeners), Rc::new(uplinks)).await)
+    }
+
+    /// Puts settings in force for good.
+    async fn adopt(
+        &self,
+        settings: LoadedSettings,
+        listeners: Option<Prepared>,
+        uplinks: Rc<PreparedUplinks>,
+    ) -> Reloaded {
+        let core = &self.core;
+        // The series worker gets the new routes before any reading that they bring. A trial changes neither.
+        let applied = self.put_in_force(&settings, listeners, uplinks);
         let removals = core.series().reconfigure(SeriesSettings::of_site(&settings.config));
-        self.parts.dialer.configure(uplinks);
-        log::set_level(settings.config.log.level);
-        ended += self.check_clients(&before).await;
+        core.gateway_mut().set_configuration_hash(settings.public_hash(self.source.path.as_deref()));
+        let undeclared = core.gateway().undeclared().iter().map(ToString::to_string).collect();
+        let ended = applied.await;
         self.host.configure(&settings);
         let old = self.current.replace(settings);
-        self.watched.take();
-        self.reloaded.notify_one();
+        self.restart_watch();
+
         let removals = tokio::time::timeout(SERIES_TIMEOUT, removals).await;
         let removals = removals.ok().and_then(Result::ok).unwrap_or_default();
         let settings = self.current.borrow();
         core.request_round();
-        Ok(Reloaded {
+        Reloaded {
             changed: changed(&old, &settings),
             warnings: [settings.warnings.clone(), undeclared, removals, self.parts.dialer.removal_warnings()]
                 .concat(),
             restart: needs_restart(&old.config, &settings.config),
             ended,
-        })
+        }
+    }
+
+    /// Swaps the settings at once. The future checks the clients' certificates, and gives the number of all
+    /// connections that were ended.
+    fn put_in_force<'a>(
+        &'a self,
+        settings: &LoadedSettings,
+        listeners: Option<Prepared>,
+        uplinks: Rc<PreparedUplinks>,
+    ) -> impl Future<Output = usize> + use<'a> {
+        let before = self.parts.listeners.active();
+        if let Some(listeners) = listeners {
+            self.parts.listeners.commit(listeners);
+        }
+        let anonymous = self.parts.listeners.anonymous();
+        let ended = self
+            .core
+            .with_gateway(|gateway, now| apply_settings(gateway, now, uplinks.site(settings), &anonymous));
+        self.core.guard().configure(settings);
+        self.parts.dialer.configure(uplinks);
+        log::set_level(settings.config.log.level);
+        async move { ended + self.check_clients(&before).await }
+    }
+
+    /// Has the watch read the certificates now, and judge them by their contents.
+    fn restart_watch(&self) {
+        self.watched.take();
+        self.reloaded.notify_one();
     }
 
     /// Ends the connections that their listener would no longer admit. Returns how many.
@@ -279,6 +336,10 @@ impl Reloader {
     /// the contents decide whether there was one.
     async fn take_certificates(&self, is_known: bool) {
         let _change = self.change_lock.lock().await;
+        // The listeners have the candidate's certificates then, and the end of the trial restarts the watch.
+        if self.trial.borrow().is_some() {
+            return;
+        }
         let source = self.source.clone();
         let settings = self.current.borrow().clone();
         let loaded = spawn_blocking(move || {
@@ -417,14 +478,16 @@ fn fingerprints(settings: &LoadedSettings) -> Vec<[u8; 32]> {
     settings.certificates.values().map(|one| one.fingerprint).collect()
 }
 
-/// The sections whose settings or files have changed, in the order of the shipped file.
+/// The sections whose settings or files have changed, in the order of the shipped file, and then the uplinks whose
+/// secret files have.
 fn changed(old: &LoadedSettings, new: &LoadedSettings) -> Vec<String> {
     let mut names = old.config.differing_sections(&new.config);
     names.extend((fingerprints(old) != fingerprints(new)).then_some("tls"));
     names.extend((old.lists != new.lists).then_some("auth"));
     let mut ordered: Vec<_> = schemas().iter().map(|section| section.name).collect();
     ordered.dedup();
-    ordered.into_iter().filter(|name| names.contains(name)).map(str::to_owned).collect()
+    let sections = ordered.into_iter().filter(|name| names.contains(name)).map(str::to_owned);
+    sections.chain(old.secrets.changed_in(&new.secrets)).collect()
 }
 
 #[cfg(test)]

@@ -16,9 +16,11 @@ mod records;
 mod rules;
 mod selection;
 mod shape;
+mod sites;
 mod status;
 mod topics;
 mod trace;
+mod trial;
 mod uplinks;
 mod workers;
 
@@ -34,9 +36,11 @@ pub use rules::*;
 pub use selection::{Page, Pager, Selection};
 pub(crate) use shape::documents;
 pub use shape::{Document, Member, Shape, is_optional};
+pub use sites::*;
 pub use status::*;
 pub use topics::*;
 pub use trace::*;
+pub use trial::*;
 pub use uplinks::*;
 pub use workers::*;
 
@@ -57,7 +61,7 @@ documents! {
 
     /// What a reload did.
     pub struct Reloaded {
-        /// Sections that differ from before.
+        /// Sections that differ from before, and as `uplink.NAME` each uplink with another secret in its file.
         pub changed: Vec<String>,
         /// Changes that apply at the next start.
         pub needs_restart: Vec<String>,

@@ -11,6 +11,8 @@ documents! {
         pub id: String,
         /// Version of gatewayd.
         pub version: String,
+        /// The hash of its configuration, and the last trial of another.
+        pub configuration: super::ConfigurationStatus,
         /// The flash takes writes and collections are stored. All is well only if `problems` is empty too.
         pub healthy: bool,
         /// Conditions that need attention, a sentence each.
@@ -47,6 +49,8 @@ documents! {
         pub rules: Vec<super::RuleStatus>,
         /// Their open alarms. These do not make the gateway unhealthy.
         pub alarms: super::Alarms,
+        /// The number of reporting sites in each state, and their `total`; null if this gateway lists none.
+        pub sites: Option<BTreeMap<String, u64>>,
         /// The time series store.
         pub readings: Readings,
         /// Retained messages.
@@ -290,9 +294,9 @@ documents! {
 
     /// An action that mends a problem.
     pub struct Remedy {
-        /// `acknowledge_losses`, `remove_session`, `purge_queue`, `purge_session` or `test_uplink`.
+        /// `acknowledge_losses`, `remove_session`, `purge_queue`, `purge_session`, `test_uplink`, `forget_site` or `acknowledge_site`.
         pub action: String,
-        /// The queue, session or uplink that it is done to.
+        /// The queue, session, uplink or site that it is done to.
         pub name: String,
     }
 }

@@ -90,7 +90,8 @@ documents! {
     pub struct UplinkTestStep {
         /// Without its password.
         pub url: String,
-        /// name, tcp, tls, login or exchange; transfer if the uplink itself gets no message through.
+        /// name, tcp, tls, login or exchange; transfer if the uplink itself gets no message through; settings for the
+        /// note that the saved settings differ from those that run.
         pub step: String,
         /// Whether it passed.
         pub ok: bool,

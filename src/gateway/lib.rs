@@ -33,6 +33,7 @@ mod start;
 mod stores;
 mod system_topics;
 mod tickets;
+pub mod trial;
 mod turns;
 mod unpacking;
 
@@ -81,6 +82,9 @@ pub use services::readings::collections::{
 };
 pub use services::readings::{Readings, SeriesBatch, SeriesRequest};
 pub use services::rules::RuleService;
+pub use services::sites::Sites;
+pub use services::sites::own_report::OwnReports;
+pub use services::sites::report::{REPORT_BYTES_MAX, parse_loss_receipt, parse_report};
 pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
 pub use services::{ServiceContext, ServiceEvent, Services};
 pub use start::{Findings, Host, SiteSettings, StartError, Started, UplinkMode, start};
@@ -428,6 +432,7 @@ impl Gateway {
     /// The next batch for the store, when it is idle and something is due.
     pub fn close_batch(&mut self, now: Now) -> Option<Batch> {
         self.services.uplinks.note_alarms(now, &mut self.broker);
+        self.services.readings.join_batch(now, &mut self.broker);
         self.broker.close_batch(now)
     }
 

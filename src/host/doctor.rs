@@ -22,7 +22,7 @@ use serde_json::Value;
 
 use crate::display::{about_bytes, printable};
 use crate::service::{Service, Verdict};
-use crate::settings::LoadedSettings;
+use crate::settings::{LoadedSettings, SecretDigests};
 use crate::terminal::{Exit, Io};
 use gatewayd_base::percent::encoded;
 use gatewayd_base::time::Now;
@@ -195,9 +195,9 @@ pub fn findings_with(
     found.lines.into_iter().map(|(level, text)| Finding { level: level.word().to_owned(), text }).collect()
 }
 
-/// The problems of the files behind `config`, which is in force with the password file and the ACL file of this digest.
+/// The problems of the files behind `config`, which is in force with the lists and the secrets of these digests.
 pub fn file_problems(
-    (config, lists): (&SiteConfig, [u8; 32]),
+    (config, lists, secrets): (&SiteConfig, [u8; 32], &SecretDigests),
     file: Option<&Path>,
     now: Now,
     files: &dyn ConfigSource,
@@ -213,7 +213,7 @@ pub fn file_problems(
     let changed = saved.map(|saved| {
         let mut sections = config.differing_sections(&saved.config);
         sections.extend((saved.lists != lists && !sections.contains(&"auth")).then_some("auth"));
-        sections
+        sections.into_iter().map(str::to_owned).chain(secrets.changed_in(&saved.secrets)).collect::<Vec<_>>()
     });
     if let Some(sections) = changed.filter(|sections| !sections.is_empty()) {
         let what =

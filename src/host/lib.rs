@@ -20,3 +20,4 @@ pub mod terminal;
 mod time_sync;
 pub mod tls;
 pub mod transfer_hold;
+pub mod trial_files;

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::path::{Component, Path, PathBuf};
 
 use gatewayd_base::sort::CompactSort;
+use gatewayd_config::uplink::Uplink;
 use gatewayd_config::{Secret, SiteConfig};
 
 /// systemd makes the files below this folder for each start.
@@ -16,7 +17,7 @@ pub fn named_by(config: &SiteConfig) -> (Vec<PathBuf>, Vec<String>) {
         paths.extend([&table.cert, &table.key]);
         paths.extend([&table.ca, &table.client_ca, &table.crl].into_iter().flatten());
     }
-    let secrets = secrets_of(config);
+    let secrets: Vec<_> = config.all_uplinks().flat_map(|uplink| secrets_of_uplink(config, uplink)).collect();
     let mut others = Vec::new();
     for secret in &secrets {
         match secret {
@@ -32,19 +33,17 @@ pub fn named_by(config: &SiteConfig) -> (Vec<PathBuf>, Vec<String>) {
     (paths, others)
 }
 
-/// Where the uplinks' secrets are kept.
-fn secrets_of(config: &SiteConfig) -> Vec<Secret> {
+/// Where an uplink's secrets are kept.
+pub fn secrets_of_uplink(config: &SiteConfig, uplink: &Uplink) -> Vec<Secret> {
     let secrets = RefCell::new(Vec::new());
     let note = |secret: &Secret| -> Result<Option<Vec<u8>>, String> {
         secrets.borrow_mut().push(secret.clone());
         Ok(None)
     };
-    for uplink in config.all_uplinks() {
-        let credentials = [&uplink.password, &uplink.proxy_password, &uplink.token].into_iter().flatten();
-        secrets.borrow_mut().extend(credentials.filter_map(|credential| credential.place.clone()));
-        let noted = config.webhooks.of(&uplink.name).clone().read_secrets(&mut uplink.clone(), &note);
-        debug_assert!(noted.is_ok(), "a secret that is not read cannot be wrong");
-    }
+    let credentials = [&uplink.password, &uplink.proxy_password, &uplink.token].into_iter().flatten();
+    secrets.borrow_mut().extend(credentials.filter_map(|credential| credential.place.clone()));
+    let noted = config.webhooks.of(&uplink.name).clone().read_secrets(&mut uplink.clone(), &note);
+    debug_assert!(noted.is_ok(), "a secret that is not read cannot be wrong");
     secrets.into_inner()
 }
 

@@ -4,6 +4,7 @@
 
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
+mod digests;
 mod rights;
 mod synced;
 
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
+pub use self::digests::SecretDigests;
 use self::synced::SyncedFiles;
 use crate::tls::{Certificates, ClientCertificates};
 use gatewayd_auth::{Acl, LineError, Users};
@@ -36,6 +38,7 @@ pub struct LoadedSettings {
     pub certificates: BTreeMap<String, Certificates>,
     /// A digest of the password file and the ACL file, which stays equal while neither changes.
     pub lists: [u8; 32],
+    pub secrets: SecretDigests,
     /// Warnings about settings that are valid but probably not meant, one line each.
     pub warnings: Vec<String>,
 }
@@ -133,6 +136,7 @@ impl LoadedSettings {
                 warnings.extend(uplinks_without_roots(&config, &places, source));
                 warnings.extend(gatewayd_modbus::warnings(&config, &places));
                 Ok(Self {
+                    secrets: SecretDigests::read(&config, source),
                     config,
                     files: files(path, source),
                     places,

@@ -21,7 +21,9 @@ mod request;
 pub mod routes;
 pub mod rules;
 pub mod scope;
+pub mod sites;
 pub mod tiles;
+pub mod trial;
 pub mod uplinks;
 mod workers;
 

@@ -76,6 +76,8 @@ pub enum Operation {
     Logout,
     Plant(super::plant::PlantOperation),
     Poll(super::polls::PollOperation),
+    Trial(super::trial::TrialOperation),
+    Site(super::sites::SiteOperation),
 }
 
 /// The callers that may use a route.
@@ -227,6 +229,8 @@ static TABLES: &[&[Route]] = &[
     super::uplinks::ROUTES,
     super::rules::ROUTES,
     super::polls::ROUTES,
+    super::trial::ROUTES,
+    super::sites::ROUTES,
 ];
 
 /// All routes.

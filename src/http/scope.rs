@@ -7,6 +7,8 @@ use super::plant::PlantOperation;
 use super::polls::PollOperation;
 use super::routes::{InventoryOperation, Operation};
 use super::rules::RuleOperation;
+use super::sites::SiteOperation;
+use super::trial::TrialOperation;
 use super::uplinks::UplinkOperation;
 
 /// What a route reads or changes.
@@ -70,10 +72,12 @@ impl Scope {
             | O::InfluxPing
             | O::InfluxHealth
             | O::InfluxFlux
+            | O::Trial(TrialOperation::Status)
             | O::Poll(PollOperation::List) => Self::Gateway,
             O::Configuration
             | O::CheckConfig
             | O::Reload
+            | O::Trial(TrialOperation::Start | TrialOperation::Confirm | TrialOperation::Revert)
             | O::Backup
             | O::TestAcl
             | O::TestIngest
@@ -97,8 +101,12 @@ impl Scope {
             | O::TailCollection
             | O::InfluxQuery
             | O::InfluxForm
+            | O::Site(SiteOperation::List | SiteOperation::Show)
             | O::Poll(PollOperation::Test) => Self::ReadsTopics,
-            O::Publish | O::InfluxWrite | O::InfluxWrite2 => Self::ChangesTopics,
+            O::Publish
+            | O::InfluxWrite
+            | O::InfluxWrite2
+            | O::Site(SiteOperation::Acknowledge | SiteOperation::Forget) => Self::ChangesTopics,
             O::DeclareQueue
             | O::DeleteQueue
             | O::TakeFromQueue

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_broker::Settlement;
+use gatewayd_config::UplinkSettings;
 use gatewayd_config::uplink::{Protocol, Uplink};
 use gatewayd_documents::UplinkStatus;
 use gatewayd_documents::json::Object;
@@ -77,7 +78,7 @@ impl Uplinks {
     pub(super) fn with_test_alarm(
         &self,
         now: Now,
-        config: &Uplink,
+        config: &UplinkSettings,
         offer: impl FnOnce(&Outgoing<'_>) -> Offer,
     ) -> Offer {
         let gateway = &self.shared.gateway_id;
@@ -91,7 +92,7 @@ impl Uplinks {
         body.string("text", &format!("test of uplink {}: an alarm would look like this", config.name));
         let message =
             Message { assurance: Assurance::AtLeastOnce, ..Message::received(now, &topic, &body.end()) };
-        let shaped = self.shaped_test(config, &message);
+        let shaped = self.shared.shaped(&config.webhook, &message);
         let headers =
             config.headers.iter().map(|(name, value)| (&**name, HeaderValue::Text(Cow::from(value))));
         let outgoing = Outgoing {
@@ -105,22 +106,10 @@ impl Uplinks {
         };
         offer(&outgoing)
     }
-
-    /// What a probe has heard, without the uplink's secrets and those of its shaped body.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn test_reason(&self, now: Now, config: &Uplink, said: &str) -> crate::Reason {
-        let shaped = self.shaped_test(config, &Message::received(now, &test_topic(config), b"{}"));
-        crate::Reason::new(said, config, shaped.iter().map(|message| &message.body[..]))
-    }
-
-    fn shaped_test(&self, config: &Uplink, message: &Message) -> Option<Message> {
-        self.shared.shaped(&self.entries.get(&config.name)?.config.webhook, message)
-    }
 }
 
 /// A topic that the uplink forwards and that no device has: a filter with `test` for its wildcards.
-fn test_topic(config: &Uplink) -> String {
+pub(super) fn test_topic(config: &Uplink) -> String {
     let filter = config.filters().find(|filter| filter.contains(['+', '#']));
     filter.unwrap_or("alarms/#").replace(['+', '#'], "test")
 }

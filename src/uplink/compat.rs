@@ -55,20 +55,37 @@ impl Uplinks {
     /// A link that only checks login and target.
     #[must_use]
     pub fn probe(&self, config: &Uplink, url: &Url) -> Box<dyn Link> {
-        Box::new(Adapter(self.open_probe(config, url, ProbeKind::Login)))
+        Box::new(Adapter(self.open_probe(&self.with_later_keys(config), url, ProbeKind::Login)))
     }
 
     /// A link for [`Uplinks::offer_test`].
     #[doc(hidden)]
     #[must_use]
     pub fn sending_probe(&self, config: &Uplink, url: &Url) -> Box<dyn Link> {
-        Box::new(Adapter(self.open_probe(config, url, ProbeKind::Sending)))
+        Box::new(Adapter(self.open_probe(&self.with_later_keys(config), url, ProbeKind::Sending)))
     }
 
     /// Offers the link of a probe a test alarm, in the form in which the uplink would send a real one.
     #[doc(hidden)]
     pub fn offer_test(&self, now: Now, config: &Uplink, link: &mut dyn Link, wire: &mut Wire) -> Offer {
-        self.with_test_alarm(now, config, |alarm| link.offer(now, Token(0), alarm, wire))
+        self.with_test_alarm(now, &self.with_later_keys(config), |alarm| {
+            link.offer(now, Token(0), alarm, wire)
+        })
+    }
+
+    /// What a probe has heard, without the uplink's secrets and those of its shaped body.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn test_reason(&self, now: Now, config: &Uplink, said: &str) -> crate::Reason {
+        self.probe_reason(now, &self.with_later_keys(config), said)
+    }
+
+    /// `config` with the later keys of the running uplink of its name.
+    fn with_later_keys(&self, config: &Uplink) -> UplinkSettings {
+        match self.entries.get(&config.name) {
+            Some(entry) => UplinkSettings { base: config.clone(), ..entry.config.clone() },
+            None => config.clone().into(),
+        }
     }
 
     /// Applies `config`. An uplink whose settings changed reconnects; every spool stays.

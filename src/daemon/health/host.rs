@@ -17,11 +17,12 @@ use crate::spawn::{spawn_blocking, spawn_local};
 use crate::stores::collections;
 use gatewayd_base::time::Now;
 use gatewayd_base::units::{HOUR, MIB};
-use gatewayd_config::{Config, SiteConfig, files};
+use gatewayd_config::{Config, Secret, SiteConfig, files};
 use gatewayd_documents::Problem;
 use gatewayd_gateway::ProblemKind;
 use gatewayd_host::doctor;
-use gatewayd_host::settings::{LoadedSettings, SettingsSource, needs_restart};
+use gatewayd_host::named_files::secrets_of_uplink;
+use gatewayd_host::settings::{LoadedSettings, SecretDigests, SettingsSource, needs_restart};
 
 /// How long a request waits for the files to be read. A later result is there for the next request.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -42,6 +43,7 @@ pub(crate) struct HostWatch {
     config: RefCell<Rc<SiteConfig>>,
     /// The digest of the password file and the ACL file that are in force.
     lists: Cell<[u8; 32]>,
+    secrets: RefCell<SecretDigests>,
     /// The configuration of the start, which decides the keys that a reload cannot change.
     started: Config,
     /// What the files were like when they were last read, and their problems.
@@ -58,13 +60,18 @@ impl HostWatch {
         let config = settings.config.clone();
         let now = core.now();
         let basis = basis(&source, &config, now);
-        let problems =
-            doctor::file_problems((&config, settings.lists), source.path.as_deref(), now, &source.files);
+        let problems = doctor::file_problems(
+            (&config, settings.lists, &settings.secrets),
+            source.path.as_deref(),
+            now,
+            &source.files,
+        );
         let watch = Self {
             core: Rc::clone(core),
             source,
             started: config.base.clone(),
             lists: Cell::new(settings.lists),
+            secrets: RefCell::new(settings.secrets.clone()),
             config: RefCell::new(Rc::new(config)),
             found: RefCell::new((basis, problems)),
             free_in_outage: Cell::new(None),
@@ -83,6 +90,7 @@ impl HostWatch {
     pub fn configure(&self, settings: &LoadedSettings) {
         self.config.replace(Rc::new(settings.config.clone()));
         self.lists.set(settings.lists);
+        self.secrets.replace(settings.secrets.clone());
         self.found.borrow_mut().0 = Basis::default();
     }
 
@@ -119,9 +127,9 @@ impl HostWatch {
         let Some(basis) = self.changed_basis() else { return };
         let in_force = Rc::clone(&self.config.borrow());
         let (source, config, now) = (self.source.clone(), SiteConfig::clone(&in_force), self.core.now());
-        let lists = self.lists.get();
+        let (lists, secrets) = (self.lists.get(), self.secrets.borrow().clone());
         let read = spawn_blocking(move || {
-            doctor::file_problems((&config, lists), source.path.as_deref(), now, &source.files)
+            doctor::file_problems((&config, lists, &secrets), source.path.as_deref(), now, &source.files)
         });
         let Ok(problems) = read.await else { return };
         // After a reload in between, the next refresh reads again.
@@ -146,6 +154,9 @@ fn basis(source: &SettingsSource, config: &SiteConfig, now: Now) -> Basis {
     let main = source.path.as_deref().unwrap_or_else(|| Path::new(gatewayd_config::DEFAULT_PATH));
     let mut paths = files(Some(main), &source.files);
     paths.extend([&config.auth.password_file, &config.auth.acl_file].into_iter().flatten().cloned());
+    let secrets = config.all_uplinks().flat_map(|uplink| secrets_of_uplink(config, uplink));
+    paths
+        .extend(secrets.filter_map(|secret| if let Secret::File(path) = secret { Some(path) } else { None }));
     for tls in config.tls.values() {
         paths.extend([&tls.cert, &tls.key].map(PathBuf::clone));
         paths.extend([&tls.ca, &tls.client_ca, &tls.crl].into_iter().flatten().cloned());

@@ -10,7 +10,7 @@ use super::response::{HttpResponse, ok, stream_after_first_piece, whole};
 use super::state::HttpState;
 use super::{
     administration, admission, collections, influx, inventory, lists, login, messages, polls, rules, scope,
-    uplinks, workers,
+    sites, uplinks, workers,
 };
 use crate::core::Core;
 use crate::stores::backup::{self, StartError};
@@ -83,11 +83,13 @@ pub(super) async fn answer(
         Operation::AclLines => ok(&core.gateway().view().acl_lines()),
         Operation::Trace => messages::trace(core, call, &caller).await?,
         Operation::Uplink(operation) => return uplinks::answer(state, operation, call, &caller).await,
+        Operation::Site(operation) => sites::answer(state.core(), operation, call, &caller).await?,
         Operation::Poll(operation) => polls::answer(state, operation, call, &caller).await?,
         Operation::Inventory(operation) => inventory::answer(state, operation, call, &caller).await?,
         Operation::Login => login::log_in(core, caller)?,
         Operation::Logout => login::log_out(state, &caller),
         Operation::Reload => reload(state).await?,
+        Operation::Trial(operation) => super::trial::answer(state, operation, call).await?,
         Operation::Publish => messages::publish(state, call, &caller, request).await?,
         Operation::Collections => ok(&collections::all(core).await),
         Operation::Collection => collections::one(core, call, &caller).await?,

@@ -31,10 +31,12 @@ mod request_body;
 mod response;
 mod rules;
 mod scope;
+mod sites;
 pub(super) mod state;
 pub(super) mod status_only;
 mod tile_cache;
 mod tiles;
+mod trial;
 mod uplinks;
 mod workers;
 

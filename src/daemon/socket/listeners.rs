@@ -236,6 +236,14 @@ impl Listeners {
         }
     }
 
+    /// [`Self::prepare`] for the end of a trial, at which all listeners may wait for their addresses.
+    ///
+    /// # Errors
+    /// A listener's certificates or group cannot be used.
+    pub async fn prepare_leniently(&self, settings: &LoadedSettings) -> Result<Prepared, BindError> {
+        self.bind_all(settings, &|_| true).await
+    }
+
     async fn bind_all(
         &self,
         settings: &LoadedSettings,

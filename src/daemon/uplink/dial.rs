@@ -41,7 +41,7 @@ pub(super) type Stream = Box<dyn Duplex>;
 /// The settings that connecting needs beside the URL.
 #[derive(Clone)]
 pub(super) struct Transport {
-    files: Option<TlsFiles>,
+    pub files: Option<TlsFiles>,
     alpn: Option<String>,
     proxy: Option<Proxy>,
     state_path: PathBuf,

@@ -13,7 +13,7 @@ mod starttls;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{env, fs, io};
 
@@ -22,17 +22,18 @@ use crate::spawn::spawn_local;
 use connection::Connection;
 use dial::Transport;
 use gatewayd_config::uplink::{Password, Uplink, Webhook};
-use gatewayd_config::{Secret, SiteConfig};
+use gatewayd_config::{ConfigSource, Secret, SiteConfig, UplinkSettings};
 use gatewayd_documents::UplinkTest;
+use gatewayd_gateway::trial::Plan;
 use gatewayd_gateway::{SiteSettings, UplinkMode};
 use gatewayd_host::settings::LoadedSettings;
 use gatewayd_uplink::{Dial, UplinkOutput, Uplinks};
+use probe::ProbeTarget;
 
 /// Owns the connections of all uplinks and bridges, and the settings with which they are made.
 pub(super) struct Dialer {
     core: Rc<Core>,
-    /// How to connect, by the name of the uplink.
-    transports: RefCell<BTreeMap<String, Transport>>,
+    in_force: RefCell<Rc<PreparedUplinks>>,
     connections: RefCell<BTreeMap<Dial, Connection>>,
     watches_routes: Cell<bool>,
     /// Whether a page of a replay is being read.
@@ -40,22 +41,52 @@ pub(super) struct Dialer {
 }
 
 /// The uplinks of a configuration, with what their files and variables hold.
+#[derive(Clone, Default)]
 pub(super) struct PreparedUplinks {
     /// The configuration with the passwords of its uplinks.
     pub config: SiteConfig,
+    /// How to connect, by the name of the uplink.
     transports: BTreeMap<String, Transport>,
 }
 
 impl PreparedUplinks {
-    pub fn read(config: &SiteConfig) -> Self {
+    pub fn read(config: &SiteConfig, files: &dyn ConfigSource) -> Self {
         let mut with_secrets = config.clone();
         let mut transports = BTreeMap::new();
         let SiteConfig { base, webhooks, .. } = &mut with_secrets;
         for uplink in base.all_uplinks_mut() {
-            let missing_secret = read_secrets(uplink, webhooks.of_mut(&uplink.name)).err();
+            let missing_secret = read_secrets(uplink, webhooks.of_mut(&uplink.name), files).err();
             transports.insert(uplink.name.clone(), Transport::new(config, uplink, missing_secret));
         }
         Self { config: with_secrets, transports }
+    }
+
+    /// A copy that reads a certificate's file at the place that `moved` gives, if any. Each connection reads them anew.
+    pub fn with_files_at(&self, moved: &dyn Fn(&Path) -> Option<PathBuf>) -> Self {
+        let mut copy = self.clone();
+        for files in copy.transports.values_mut().filter_map(|transport| transport.files.as_mut()) {
+            for file in
+                [&mut files.cert, &mut files.key].into_iter().chain(&mut files.ca).chain(&mut files.crl)
+            {
+                if let Some(place) = moved(file) {
+                    *file = place;
+                }
+            }
+        }
+        copy
+    }
+
+    /// What these uplinks become while `candidate` is on trial.
+    pub fn during_trial(&self, plan: &Plan, candidate: &Self) -> Self {
+        let mut transports = self.transports.clone();
+        transports.extend(
+            candidate.transports.clone().into_iter().filter(|(name, _)| plan.reconnected.contains(name)),
+        );
+        Self { config: plan.interim.clone(), transports }
+    }
+
+    fn target(&self, settings: UplinkSettings) -> Option<ProbeTarget> {
+        Some(ProbeTarget { transport: self.transports.get(&settings.name)?.clone(), settings })
     }
 
     /// The settings for a gateway whose uplinks connect.
@@ -69,7 +100,7 @@ impl Dialer {
     pub fn new(core: &Rc<Core>) -> Rc<Self> {
         Rc::new(Self {
             core: Rc::clone(core),
-            transports: RefCell::default(),
+            in_force: RefCell::default(),
             connections: RefCell::default(),
             watches_routes: Cell::new(false),
             is_replaying: Cell::new(false),
@@ -77,17 +108,21 @@ impl Dialer {
     }
 
     /// Takes the ways to connect, at the start and at each reload.
-    pub fn configure(&self, uplinks: PreparedUplinks) {
-        self.transports.replace(uplinks.transports);
+    pub fn configure(&self, uplinks: Rc<PreparedUplinks>) {
         if uplinks.config.all_uplinks().any(|uplink| uplink.enabled) && !self.watches_routes.get() {
             self.watches_routes.set(true);
             spawn_local(routes::watch(Rc::clone(&self.core)));
         }
+        self.in_force.replace(uplinks);
+    }
+
+    pub fn in_force(&self) -> Rc<PreparedUplinks> {
+        Rc::clone(&self.in_force.borrow())
     }
 
     /// The names of all configured uplinks and bridges.
     pub fn uplink_names(&self) -> Vec<String> {
-        self.transports.borrow().keys().cloned().collect()
+        self.in_force.borrow().transports.keys().cloned().collect()
     }
 
     /// A warning for each uplink that is no longer configured while its spool holds messages.
@@ -104,10 +139,32 @@ impl Dialer {
         removed.map(warning).collect()
     }
 
-    /// Runs `uplink test`, which with `sends` ends in a test alarm. Returns `None` when there is no such uplink.
-    pub async fn test(&self, name: &str, sends: bool) -> Option<UplinkTest> {
-        let transport = self.transports.borrow().get(name)?.clone();
-        probe::test(&self.core, name, &transport, sends).await
+    /// The uplink of this name among `uplinks`, for a test.
+    pub fn target(&self, uplinks: &PreparedUplinks, name: &str) -> Option<ProbeTarget> {
+        let id = self.core.gateway().view().figures(self.core.now()).id.to_owned();
+        let settings = uplinks.config.uplink_settings(&id).find(|uplink| uplink.name == name)?;
+        uplinks.target(settings)
+    }
+
+    /// Runs `uplink test`, which with `sends` ends in a test alarm.
+    pub async fn test(&self, target: &ProbeTarget, sends: bool) -> UplinkTest {
+        let name = &target.settings.name;
+        let mut test = probe::start(&self.core, target, sends).await;
+        if !sends && self.target(&self.in_force(), name).as_ref() == Some(target) {
+            probe::add_objection(&mut test, &self.core, name);
+        }
+        test
+    }
+
+    /// Tests the logins of some of `uplinks`, all at once.
+    pub async fn probe_all(&self, wanted: &[UplinkSettings], uplinks: &PreparedUplinks) -> Vec<UplinkTest> {
+        let targets: Vec<_> = wanted.iter().filter_map(|settings| uplinks.target(settings.clone())).collect();
+        let mut tests = Vec::new();
+        for probe in targets.iter().map(|target| probe::start(&self.core, target, false)).collect::<Vec<_>>()
+        {
+            tests.push(probe.await);
+        }
+        tests
     }
 
     /// Does the uplinks' part of a round.
@@ -133,7 +190,9 @@ impl Dialer {
             match output {
                 UplinkOutput::Connect { dial, uplink, url } => {
                     // A reload may have removed the uplink since. Its `Close` follows then.
-                    let Some(transport) = self.transports.borrow().get(&uplink).cloned() else { continue };
+                    let Some(transport) = self.in_force.borrow().transports.get(&uplink).cloned() else {
+                        continue;
+                    };
                     connections.insert(dial, Connection::start(&self.core, dial, transport, url));
                 }
                 UplinkOutput::Close { dial, farewell: last_bytes } => {
@@ -156,11 +215,11 @@ impl Dialer {
 
 /// Reads an uplink's secrets, each from its file, credential or variable. Only the daemon has its
 /// credentials and environment, so a missing secret keeps the uplink down but lets the gateway start.
-fn read_secrets(uplink: &mut Uplink, webhook: &mut Webhook) -> Result<(), String> {
+fn read_secrets(uplink: &mut Uplink, webhook: &mut Webhook, files: &dyn ConfigSource) -> Result<(), String> {
     let variable =
         |name: &str| env::var_os(name).ok_or_else(|| io::Error::other(format!("${name} is not set")));
     let read = |secret: &Secret| match secret {
-        Secret::File(path) => fs::read(path),
+        Secret::File(path) => files.read(path),
         Secret::Credential(name) => fs::read(Path::new(&variable("CREDENTIALS_DIRECTORY")?).join(name)),
         Secret::Env(name) => Ok(variable(name)?.into_encoded_bytes()),
     };

@@ -15,7 +15,8 @@ use super::dial::{Stream, Transport, describe};
 use crate::core::Core;
 use crate::spawn::spawn_local;
 use gatewayd_base::time::Mono;
-use gatewayd_config::uplink::{Body, Protocol, Uplink, Url, is_mail};
+use gatewayd_config::UplinkSettings;
+use gatewayd_config::uplink::{Body, Protocol, Url, is_mail};
 use gatewayd_documents::{UplinkTest, UplinkTestStep};
 use gatewayd_uplink::link::{Link, LinkEvent, Offer, Outcome, Step, Wire};
 use gatewayd_uplink::{ProbeKind, Reason, UplinkControl, step_advice};
@@ -29,10 +30,23 @@ const HELD_UP_AFTER: Duration = Duration::from_millis(500);
 const SEND_ADVICE: &str =
     "check the rights of the login, and that the far end wants this topic and this body";
 
+/// An uplink as it runs, as it is saved, or as the candidate of a trial has it.
+pub(crate) struct ProbeTarget {
+    pub settings: UplinkSettings,
+    pub(super) transport: Transport,
+}
+
+/// The rest of a transport follows from the settings.
+impl PartialEq for ProbeTarget {
+    fn eq(&self, other: &Self) -> bool {
+        self.settings == other.settings && self.transport.files == other.transport.files
+    }
+}
+
 /// The test of one URL.
 struct Probe {
     core: Rc<Core>,
-    config: Uplink,
+    config: UplinkSettings,
     url: Url,
     /// The last step sends a test alarm.
     sends: bool,
@@ -41,14 +55,9 @@ struct Probe {
     done: RefCell<Vec<UplinkTestStep>>,
 }
 
-/// Tries all URLs at once. `None` when there is no such uplink.
-pub(super) async fn test(
-    core: &Rc<Core>,
-    name: &str,
-    transport: &Transport,
-    sends: bool,
-) -> Option<UplinkTest> {
-    let config = core.gateway().uplinks().config(name)?.clone();
+/// Begins to try all URLs at once. The result need not be awaited for them to go on.
+pub(super) fn start(core: &Rc<Core>, target: &ProbeTarget, sends: bool) -> impl Future<Output = UplinkTest> {
+    let ProbeTarget { settings: config, transport } = target;
     let start = |url: &Url| {
         let step = Cell::new((Step::Name, core.now().mono));
         let probe = Probe {
@@ -61,23 +70,29 @@ pub(super) async fn test(
         };
         spawn_local(probe.run(transport.clone()))
     };
-    let mut all = UplinkTest { error: None, steps: Vec::new() };
-    for probe in config.urls.iter().map(start).collect::<Vec<_>>() {
-        let one = outcome_of(probe, core, name).await?;
-        all.error = all.error.or(one.error);
-        all.steps.extend(one.steps);
+    let probes: Vec<_> = config.urls.iter().map(start).collect();
+    async move {
+        let mut all = UplinkTest::default();
+        for probe in probes {
+            // A task ends early only when the gateway stops.
+            let one = outcome_of(probe, core, &config.name).await.unwrap_or_default();
+            all.error = all.error.or(one.error);
+            all.steps.extend(one.steps);
+        }
+        all
     }
-    // Only messages show whether the far end takes them, so without one this step is the uplink's own experience.
+}
+
+/// Only messages show whether the far end takes them, so without one this step is the running uplink's experience.
+pub(super) fn add_objection(all: &mut UplinkTest, core: &Core, name: &str) {
     if let Some((why, advice)) = core.gateway().uplinks().objection(core.now(), name)
         && all.error.is_none()
-        && !sends
     {
         let url = all.steps.last().map(|last| last.url.clone()).unwrap_or_default();
         let step = Step::Transfer.name().to_owned();
         all.error = Some(format!("step {step} failed: {why}; {advice}"));
         all.steps.push(UplinkTestStep { url, step, ok: false, took_ms: 0, detail: why });
     }
-    Some(all)
 }
 
 /// Waits for a probe. A web server with one thread turns to it only when the uplink's own connection has ended.
@@ -207,7 +222,7 @@ impl Probe {
     }
 
     fn reason(&self, said: &str) -> Reason {
-        self.core.gateway().uplinks().test_reason(self.core.now(), &self.config, said)
+        self.core.gateway().uplinks().probe_reason(self.core.now(), &self.config, said)
     }
 
     /// IoT Hub allows a device one connection.

@@ -38,6 +38,7 @@ impl View<'_> {
         documents::Status {
             id: figures.id.to_string(),
             version: env!("CARGO_PKG_VERSION").to_string(),
+            configuration: self.services.trial.status(now),
             healthy: figures.can_store(),
             warnings: problems.iter().map(|problem| problem.what.clone()).collect(),
             problems,
@@ -64,6 +65,7 @@ impl View<'_> {
             uplinks: self.uplink_status(now),
             rules: self.services.rules.rules.status(now),
             alarms: self.services.rules.rules.counts(),
+            sites: self.services.sites.counts(now.mono, &self.services.uplinks),
             fullest,
             readings: documents::Readings {
                 store: figures.series_failing.unwrap_or("working").to_string(),

@@ -9,6 +9,7 @@ mod context;
 pub(crate) mod displays;
 pub(crate) mod readings;
 pub(crate) mod rules;
+pub(crate) mod sites;
 pub(crate) mod uplinks;
 pub(crate) mod workers;
 
@@ -24,6 +25,8 @@ pub use context::ServiceContext;
 use displays::Displays;
 use readings::Readings;
 use rules::RuleService;
+use sites::Sites;
+use sites::own_report::OwnReports;
 use workers::Workers;
 
 /// An event of the broker for a service.
@@ -128,6 +131,9 @@ services! {
     rules: RuleService,
     buses: Buses,
     workers: Workers,
+    trial: crate::trial::Trials,
+    sites: Sites,
+    own_reports: OwnReports,
 }
 
 impl Gateway {
@@ -151,6 +157,7 @@ impl Gateway {
     #[inline(never)]
     pub(crate) fn serve(&mut self, now: Now, client: broker::Service, event: ServiceEvent) {
         if client == broker::Service::Direct {
+            self.services.sites.receive(now, &mut self.broker, &self.services.uplinks);
             return self.tickets.release(self.broker.persisted_batch(), &mut self.outputs);
         }
         let (services, context) = &mut self.lend_to_services(now);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::{LoadedSettings, SettingsSource};
+use super::{LoadedSettings, SecretDigests, SettingsSource};
 use crate::tls::Certificates;
 use gatewayd_auth::{Acl, Users};
 use gatewayd_config::{Config, ConfigSource, KeyLocations, SiteConfig};
@@ -68,5 +68,15 @@ impl SettingsSource {
 pub fn with_later_keys(settings: Settings, mut later: SiteConfig) -> LoadedSettings {
     let Settings { config, files, places, users, acl, certificates, lists, warnings } = settings;
     later.base = config;
-    LoadedSettings { config: later, files, places, users, acl, certificates, lists, warnings }
+    LoadedSettings {
+        config: later,
+        files,
+        places,
+        users,
+        acl,
+        certificates,
+        lists,
+        secrets: SecretDigests::default(),
+        warnings,
+    }
 }
