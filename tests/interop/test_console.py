@@ -57,3 +57,13 @@ def test_a_freezer_keeps_its_limit_mail_and_record_when_its_sensor_is_replaced(g
         gateway.set("uplink.mail", **server.uplink()).start()
         addresses = [f"http://{gateway.address('http')}", gateway.address("mqtt")]
         run("node", PROGRAMS / "page_freezer.cjs", *addresses, screen, server.folder, cwd=ROOT, timeout=280)
+
+
+@pytest.mark.parametrize("screen", ["desktop", "phone"])
+def test_a_central_gateway_lists_its_sites_worst_first(gateway, screen):
+    gateway.users(ada="secret", vera="secret").set("auth", operators=["ada"])
+    gateway.set("gateway", id="centre").set("sites", enabled=True).start()
+    north = gateway.sibling("north").set("gateway", id="north")
+    north.set("uplink.central", url=f"amqp://ada:secret@{gateway.address('amqp')}", report="1m").start()
+    addresses = [f"http://{gateway.address('http')}", gateway.address("mqtt"), f"http://{north.address('http')}"]
+    run("node", PROGRAMS / "page_sites.cjs", *addresses, screen, cwd=ROOT, timeout=280)

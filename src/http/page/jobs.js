@@ -35,3 +35,17 @@ export async function kick({ client_identifier: name, peer, connection }) {
   await send("DELETE", ["clients", String(connection)], { by: "connection" });
   notify(`Disconnected ${name || peer}.`);
 }
+
+/** @param {string} id */
+export async function acknowledgeSite(id) {
+  await send("POST", ["sites", id, "ack"]);
+  notify(`Acknowledged the losses of ${id}.`);
+}
+
+/** @param {string} id */
+export async function forgetSite(id) {
+  if (!(await confirmed(`Forget the site ${id}? Its silence will page nobody. Its readings stay, and its next report lists it again.`, "Forget"))) return;
+  await send("DELETE", ["sites", id]);
+  closeDetails();
+  notify(`Forgot the site ${id}.`);
+}

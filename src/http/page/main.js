@@ -17,6 +17,7 @@ import { showPolls } from "./polls.js";
 import { showOutage, showProblems } from "./problems.js";
 import { enterReadings, readingsChart, showReadings } from "./readings.js";
 import { refresh, refreshWanted } from "./refresh.js";
+import { showSites } from "./sites.js";
 import { showRetained, showTree } from "./topics.js";
 import { enterTrace, showTrace } from "./trace.js";
 import { uplinkTable } from "./uplinks.js";
@@ -32,8 +33,8 @@ import { startWall } from "./wall.js";
 const REFRESH_MS = 2 * SECOND;
 /** The tiles count as out of date when a refresh takes longer. Other views may wait for a long query. */
 const TILES_PATIENCE_MS = 8 * SECOND;
-/** The headings that a phone always shows. */
-const PHONE_HEADINGS = 3;
+/** The headings that a phone always shows. The style sheet hides Sites, except on a central gateway. */
+const PHONE_HEADINGS = 4;
 
 /** The views under each heading of the navigation. @type {Record<string, View[]>} */
 const HEADINGS = {
@@ -42,6 +43,7 @@ const HEADINGS = {
     { id: "captions", label: "Names and units", show: showCaptions },
     { id: "displays", label: "Wall displays", show: showDisplays },
   ],
+  Sites: [{ id: "sites", show: showSites }],
   Readings: [{ id: "readings", show: showReadings, enter: enterReadings }],
   Alarms: [
     { id: "alarms", label: "Open", show: showAlarms },
@@ -111,7 +113,8 @@ function showState(tone, text) {
 }
 
 /** @param {Api.Status} state */
-function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, alarms }) {
+function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, alarms, sites }) {
+  byId("views").classList.toggle("central", Boolean(sites));
   document.title = byId("id").textContent = id;
   byId("summary").textContent = `gatewayd ${version} · up ${seconds(uptime)}`;
   byId("alarm-count").hidden = alarms.raised + alarms.silent === 0;

@@ -2,7 +2,7 @@
 
 import { roleButton } from "./api.js";
 import { button, byId, element, prose, update } from "./dom.js";
-import { acknowledgeLosses, purge, removeSession } from "./jobs.js";
+import { acknowledgeLosses, acknowledgeSite, forgetSite, purge, removeSession } from "./jobs.js";
 import { testUplink } from "./uplinks.js";
 
 /** Problems that are shown until the user asks for all. */
@@ -15,6 +15,8 @@ const REMEDIES = {
   purge_queue: ["Purge queue", name => purge("queue", name)],
   purge_session: ["Purge session", name => purge("session", name)],
   test_uplink: ["Test uplink", testUplink],
+  acknowledge_site: ["Acknowledge", acknowledgeSite],
+  forget_site: ["Forget site", forgetSite],
 };
 
 /** @type {Set<string>} */
@@ -30,7 +32,7 @@ function problemLine(problem) {
   const isOpen = openKeys.has(key);
   const toggle = () => openKeys.delete(key) || openKeys.add(key);
   // These sentences hold names that clients chose, in which a backtick is only a backtick.
-  const sentence = subject === "loss" || subject === "queue" ? what : prose(what);
+  const sentence = ["loss", "queue", "site"].includes(subject) ? what : prose(what);
   const buttons = remedies.slice(0, isOpen ? undefined : 1).flatMap(({ action, name }) => {
     const remedy = REMEDIES[action];
     return remedy ? roleButton("operator", remedy[0], name, () => remedy[1](name)) : [];

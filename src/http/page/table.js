@@ -139,6 +139,8 @@ export class Table {
 export class PagedTable extends Table {
   /** What the gateway has remarked on the last page. @type {Api.ReadingsNotice[]} */
   notices = [];
+  /** The whole of the last answer, for a list that comes inside a document. @type {any} */
+  answer = null;
   #offset = 0;
   #hiddenNote = "";
   #controls = element("div", { class: "controls" });
@@ -165,6 +167,11 @@ export class PagedTable extends Table {
     this.#turnTo(0);
   }
 
+  /** Turns to the first page. */
+  rewind() {
+    this.#turnTo(0);
+  }
+
   /** Forgets the rows, the search and the page, before the table lists something else. */
   reset() {
     this.search = "";
@@ -181,8 +188,9 @@ export class PagedTable extends Table {
   /** Asks for the rows of the present page. @param {string[]} path @param {Query} query @returns {Promise<Api.Documents[Schema][]>} */
   async page(path, query) {
     const offset = this.#offset;
-    const { rows, total, hidden, notices } = await pageOf(path, { ...query, search: this.search }, offset);
+    const { rows, total, hidden, notices, body } = await pageOf(path, { ...query, search: this.search }, offset);
     this.notices = notices;
+    this.answer = body;
     this.#hiddenNote = hidden > 0 ? `${count(hidden)} hidden from you by the access rules` : "";
     if (rows.length === 0 && offset > 0) {
       this.#turnTo(0);
@@ -204,13 +212,13 @@ export class PagedTable extends Table {
   }
 }
 
-/** @param {string[]} path @param {Query} query @param {number} offset @returns {Promise<{rows: any[], total: number, hidden: number, notices: Api.ReadingsNotice[]}>} */
+/** @param {string[]} path @param {Query} query @param {number} offset @returns {Promise<{body: any, rows: any[], total: number, hidden: number, notices: Api.ReadingsNotice[]}>} */
 export async function pageOf(path, query, offset) {
   const answer = await request(path, { ...query, offset, limit: PAGE_ROWS });
   const body = await answer.json();
   const [total, hidden] = ["X-Total-Count", "X-Hidden-Count"].map(name => Number(answer.headers.get(name)));
-  // The list of tiles comes inside a document.
-  return { rows: body.tiles ?? body, total, hidden, notices: JSON.parse(answer.headers.get("X-Notices") ?? "{}").notices ?? [] };
+  // The lists of tiles and sites come inside a document.
+  return { body, rows: body.tiles ?? body.sites ?? body, total, hidden, notices: JSON.parse(answer.headers.get("X-Notices") ?? "{}").notices ?? [] };
 }
 
 /** @param {number} offset @param {number} length @param {number} total */

@@ -1,0 +1,178 @@
+// The sites that report to this gateway, and the details of one. All their texts come from other machines, and stay plain text.
+
+import { alarmPill } from "./alarms.js";
+import { get, Refusal, roleButton } from "./api.js";
+import { Details } from "./details.js";
+import { button, byId, dim, element, fillBar, opener, pill, update } from "./dom.js";
+import { age, bytes, count, counted, localTime, NONE, seconds, shortened, tagsText, total, withoutOverrides } from "./format.js";
+import { acknowledgeSite, forgetSite } from "./jobs.js";
+import { choice, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, Table, textColumn } from "./table.js";
+
+const SUMMARY_LENGTH_MAX = 100;
+const SHORT_HASH_LENGTH = 8;
+/** Worst first. */
+const STATES = /** @type {const} */ (["dark", "cloned", "critical", "warning", "unknown", "ok"]);
+/** What the details say first about a site whose figures cannot be trusted. @type {Record<string, string | undefined>} */
+const CAUTIONS = {
+  dark: "This site has stopped reporting. The figures are those of its last report.",
+  cloned: "Several gateways report under this ID. Give each its own gateway.id.",
+  unknown: "The link that receives this site's reports is down. The figures are those of its last report.",
+};
+
+let chosenState = "";
+let openedId = "";
+
+/** @param {string} state */
+const statePill = state => pill(state === "ok" ? "good" : ["warning", "unknown"].includes(state) ? "warn" : "bad", state);
+
+/** @param {string | null} text */
+const secondLine = text => element("div", { class: "dim" }, shortened(withoutOverrides(text ?? ""), SUMMARY_LENGTH_MAX));
+
+/** A count of problems or alarms, with the first of them. @param {number} open @param {string} noun @param {string | null} first */
+const summary = (open, noun, first) => (open > 0 ? element("div", {}, element("strong", {}, counted(open, noun)), secondLine(first)) : null);
+
+/** @param {string} hash @param {Api.Site} site */
+function configuration(hash, { trial }) {
+  const hasFailed = trial === "rejected" || trial === "reverted";
+  const note = trial === null || trial === "confirmed" ? null : element("div", {}, pill("warn", hasFailed ? `change ${trial}` : "on trial"));
+  return element("span", {}, element("code", {}, hash.slice(0, SHORT_HASH_LENGTH) || NONE), note);
+}
+
+/** @param {number} lost @param {Api.Site} site */
+const losses = (lost, site) => (site.lost_unacknowledged > 0 ? pill("bad", count(lost)) : count(lost));
+
+/** @param {string} id @param {Api.Site} site */
+const siteLink = (id, { labels }) =>
+  element("div", {}, opener(`site ${id}`, () => openSite(id), withoutOverrides(id)), secondLine(Object.values(labels).join(", ")));
+
+const order = choice("Order", { worst: "worst first", name: "by name" });
+const siteTable = new PagedTable("site-list", "Site", [order], [
+  { label: "site", member: "id", kind: "text", format: siteLink },
+  { label: "state", member: "state", kind: "word", format: statePill },
+  { label: "last contact", member: "last_contact_ms", kind: "word", format: time => `${age(time)} ago` },
+  { label: "problems", member: "problems_open", kind: "text", format: (open, site) => summary(open, "problem", site.first_problem) },
+  { label: "alarms", member: "alarms_open", kind: "text", format: (open, site) => summary(open, "alarm", site.first_alarm) },
+  countColumn("spool", "spool_messages"),
+  { label: "lost", member: "lost_messages", kind: "number", format: losses },
+  { label: "version", member: "version", kind: "word", format: version => shortened(version, 16) || NONE },
+  { label: "config", member: "config_hash", kind: "word", format: configuration },
+]);
+
+/** A button for each state that some site has, which also filters the list. @param {NonNullable<Api.Status["sites"]>} counts */
+function stateButtons(counts) {
+  return STATES.filter(state => counts[state] > 0 || state === chosenState).map(state => {
+    const toggle = () => {
+      chosenState = state === chosenState ? "" : state;
+      siteTable.rewind();
+    };
+    return button({ class: "chip tick", "data-state": state, "aria-pressed": String(state === chosenState) }, toggle, `${count(counts[state])} ${state}`);
+  });
+}
+
+/** @param {Api.Status} status */
+export async function showSites({ sites: counts }) {
+  update(byId("site-states"), counts ? stateButtons(counts) : []);
+  if (!counts) return siteTable.show([], "This gateway lists no sites. The key sites.enabled makes it a central gateway.");
+
+  const whenEmpty = chosenState ? "No site is in this state." : 'No site has reported yet. Set report = "5m" in the uplink of each site.';
+  await siteTable.load(["sites"], { order: order.value, ...(chosenState ? { state: chosenState } : null) }, whenEmpty);
+
+  // This is where somebody looks for a site that is missing.
+  /** @type {Api.SiteList} */
+  const { ignored, last_ignored: why } = siteTable.answer;
+  byId("sites-ignored").textContent = why ? `${counted(total(ignored), "report")} ignored since the start. The last: ${withoutOverrides(why)}` : "";
+}
+
+const siteDetails = new Details("site", showSite);
+const [contactFigures, messageFigures] = ["site-contact", "site-messages"].map(id => new Figures(id));
+const problemTable = new Table("site-problems", "ReportedProblem", [
+  { label: "problem", member: "what", kind: "text", format: withoutOverrides },
+  { label: "severity", member: "critical", kind: "word", format: isCritical => statePill(isCritical ? "critical" : "warning") },
+  momentColumn("since", "since_ms"),
+]);
+const alarmTable = new Table("site-alarms", "ReportedAlarm", [
+  { label: "alarm", member: "text", kind: "text", format: (text, { rule, topic }) => withoutOverrides(text || `${rule} for ${topic}`) },
+  { label: "state", member: "state", kind: "word", format: alarmPill },
+  flagColumn("acknowledged", "acknowledged"),
+  momentColumn("since", "since_ms"),
+]);
+const uplinkTable = new Table("site-uplinks", "ReportedUplink", [
+  textColumn("name", "name"),
+  textColumn("state", "state"),
+  countColumn("waiting", "waiting_messages"),
+  durationColumn("oldest", "oldest_age_ms"),
+]);
+
+/** @param {string} id */
+function openSite(id) {
+  openedId = id;
+  byId("site-body").hidden = true;
+  siteDetails.open(`site ${withoutOverrides(id)}`);
+}
+
+/** @returns {Promise<void>} */
+async function showSite() {
+  const id = openedId;
+  /** @type {Api.SiteDetails | null} */
+  const details = await get(["sites", id]).catch(error => (error instanceof Refusal && error.status === 404 ? null : Promise.reject(error)));
+  // Meanwhile the user may have opened another site, or somebody may have forgotten this one.
+  if (id !== openedId) return;
+  if (!details) return siteDetails.close();
+
+  const { site, report } = details;
+  siteDetails.offer(
+    site.lost_unacknowledged > 0 && roleButton("operator", "Acknowledge losses", id, () => acknowledgeSite(id)),
+    roleButton("operator", "Forget", id, () => forgetSite(id)),
+  );
+  const cautions = [
+    report ? CAUTIONS[site.state] : "This site has reported only losses. Set report in its uplink to see more.",
+    report?.trial?.reason && `The last configuration change was ${report.trial.state}: ${report.trial.reason}`,
+  ];
+  update(byId("site-cautions"), cautions.flatMap(text => (text ? element("p", { class: "problem warn" }, withoutOverrides(text)) : [])));
+  showFigures(site, report);
+  showLists(report);
+  byId("site-body").hidden = false;
+}
+
+/** @param {Api.Site} site @param {Api.SiteReport | null} report */
+function showFigures(site, report) {
+  const figure = figuresOf("Site", site);
+  const reported = report && figuresOf("SiteReport", report);
+  contactFigures.show([
+    figure("state", "state", statePill),
+    figure("last contact", "last_contact_ms", localTime),
+    ...(reported ? [
+      reported("reports every", "interval_s", seconds),
+      reported("uptime", "uptime_s", seconds),
+      reported("clock", "clock_trusted", isTrusted => (isTrusted ? "synchronised" : "not synchronised")),
+      reported("version", "version", String),
+      reported("configuration", "config_hash", hash => element("code", {}, hash)),
+      reported("labels", "labels", labels => withoutOverrides(tagsText(labels)) || NONE),
+    ] : []),
+  ]);
+  messageFigures.show([
+    figure("in the spool", "spool_messages", count),
+    figure("their size", "spool_bytes", bytes),
+    figure("spool fill", "spool_fill", fill => fillBar(fill * 100)),
+    figure("lost", "lost_messages", count),
+    figure("lost, not acknowledged", "lost_unacknowledged", lost => losses(lost, site)),
+    figure("received by", "via", uplink => (uplink === null ? "a listener" : `uplink ${uplink}`)),
+  ]);
+}
+
+/** A report has room for only some of its problems and alarms. @param {string} id of a heading's note @param {number} listed @param {number} open */
+const noteOmissions = (id, listed, open) => update(byId(id), listed < open ? [dim(`${count(listed)} of ${count(open)}`)] : []);
+
+/** @param {Api.SiteReport | null} report */
+function showLists(report) {
+  byId("site-problems").hidden = !report?.problems_open;
+  byId("site-alarms").hidden = !report?.alarms_open;
+  byId("site-uplinks").hidden = !report?.uplinks.length;
+  if (!report) return;
+
+  problemTable.show(report.problems, "The site's own console lists them.");
+  alarmTable.show(report.alarms, "The site's own console lists them.");
+  uplinkTable.show(report.uplinks, "");
+  noteOmissions("site-problems-listed", report.problems.length, report.problems_open);
+  noteOmissions("site-alarms-listed", report.alarms.length, report.alarms_open);
+}
