@@ -239,7 +239,7 @@ fn a_value_that_cannot_take_effect_is_warned_of_at_its_line() {
         ("[limits]", "keep_alive_max = '500ms'"),
         ("[storage]", "path = '~/state'"),
         ("[uplink.a]\nurl = 'amqp://localhost'", "address = '/queues/a'"),
-        (bridge, "topics = '# out 1 a/ {id}/'"),
+        (bridge, "topics = '# out 1 a/ {room}/'"),
         (bridge, "topics = '\"a out'"),
         (&with_topics, "alpn = 'mqtt'"),
         (&with_topics, "state_topic = 'state/{site}'"),
