@@ -76,7 +76,7 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
-pub use calls::collections::reading_keys;
+pub use calls::collections::{is_write_due, reading_keys};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::faults::FlashFaults;
 pub use context::chunks::BacklogRequest;
@@ -85,6 +85,7 @@ pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
 pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;
 pub use insight::inventory::{BindingView, ExchangeView, SessionView, TopicView};
+pub use insight::site_inbox::{SiteMessage, SiteTopic};
 pub use insight::status::{BrokerStatus, QueueStatus};
 pub use insight::taps::Seen;
 pub use insight::topics::LastMessage;

@@ -111,7 +111,9 @@ impl Broker {
         self.counters.published += 1;
         let traced = if self.is_tracing() { self.insight.traces.received(now, &held.message) } else { None };
         if envelope.exchange == ExchangeIndex::SHARED {
-            self.insight.taps.show(&held.message);
+            if self.insight.taps.show(&held.message) {
+                self.offer_site_inbox(&held);
+            }
             self.insight.topics.note(now.mono, &held.message, self.policy.memory_max);
         }
         let mut retained_batch = None;
@@ -121,19 +123,25 @@ impl Broker {
             retained_batch = self.retain(now, &held, bound);
             kept = Some(self.counters.retained_refused == refused);
         }
-        let RouteOutcome { queues, refused, refused_by, unkept, elision, is_appended } =
+        let RouteOutcome { mut queues, refused, refused_by, unkept, elision, is_appended } =
             self.route(now, &held, &envelope, &[]);
         let is_promised = held.message.assurance != Assurance::AtMostOnce || envelope.waiter.is_some();
         let awaits_receipt = refused_by.is_some()
             && held.is_refusal_a_loss.get()
             && held.message.assurance != Assurance::AtMostOnce;
-        let gate = if is_appended && is_promised || awaits_receipt {
+        let mut gate = if is_appended && is_promised || awaits_receipt {
             // No consumer can spare the write of a stream's message, or of a receipt.
             self.ledger.demand_commit();
             Gate::Batch(self.ledger.open_batch())
         } else {
             self.gate(now, &held, elision, retained_batch, envelope.waiter)
         };
+        if queues == 0
+            && envelope.exchange == ExchangeIndex::SHARED
+            && self.site_inbox_takes(&held, &mut gate)
+        {
+            queues = 1;
+        }
         if queues == 0 {
             self.counters.unrouted += 1;
             if let Some(address) = traced {

@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use crate::import::readings::ReadingsImport;
 use crate::import::{MosquittoImport, RabbitMqImport};
 use crate::printer::Layout;
-use crate::request::ApiRequest;
+use crate::request::{ApiRequest, Parameters};
 use crate::restore::Restore;
 use crate::setup::{CertificateCommand, Setup};
 use crate::storage::StorageCommand;
@@ -20,7 +20,7 @@ use gatewayd_host::admin::user::UserCommand;
 #[derive(Debug)]
 pub(crate) enum AnyCommand {
     Released(Box<Command>),
-    Trial(crate::trial::TrialCommand),
+    Trial(TrialCommand),
     /// This machine takes back the state that it has handed over.
     CancelTransfer {
         config: Option<PathBuf>,
@@ -33,6 +33,31 @@ pub(crate) enum AnyCommand {
         config: Option<PathBuf>,
         name: String,
     },
+}
+
+/// `trial apply`, `trial confirm` or `trial revert`.
+#[derive(Debug)]
+pub(crate) struct TrialCommand {
+    pub config: Option<PathBuf>,
+    pub json: bool,
+    pub step: TrialStep,
+}
+
+#[derive(Debug)]
+pub(crate) enum TrialStep {
+    Apply(TrialApply),
+    Confirm { force: bool },
+    Revert,
+}
+
+#[derive(Debug)]
+pub(crate) struct TrialApply {
+    pub path: Option<PathBuf>,
+    pub removed: Vec<String>,
+    pub confirms: bool,
+    pub only_checks: bool,
+    /// Those of the route that starts a trial.
+    pub parameters: Parameters,
 }
 
 impl From<Command> for AnyCommand {

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 
 use crate::table::render_table;
-use gatewayd_documents::{Certificate, Connections, Document, Listener, Recovery, Sessions, Status, Traffic};
+use gatewayd_documents::{
+    Certificate, Connections, Document, Listener, Recovery, Sessions, Status, Traffic, TrialStatus,
+};
 use gatewayd_host::display::{about_bytes, about_time, printable};
 
 /// Rows of a table that are shown on the screen.
@@ -18,6 +20,18 @@ const NEWEST_ALARMS: usize = 5;
 const QUEUE_COLUMNS: [&str; 7] =
     ["name", "kind", "fill_percent", "messages", "bytes", "oldest_ms", "full_in_s"];
 const COLLECTION_COLUMNS: [&str; 6] = ["name", "readings", "bytes", "series_count", "unflushed", "last"];
+
+/// A trial in one line.
+pub(crate) fn trial_summary(trial: &TrialStatus) -> String {
+    let TrialStatus { hash, state, .. } = trial;
+    match (trial.reverts_in_s, &trial.reason) {
+        (Some(left_s), _) => {
+            format!("{hash} {state}, reverts in {}", about_time(left_s.saturating_mul(1000)))
+        }
+        (None, Some(reason)) => format!("{hash} {state}: {reason}"),
+        (None, None) => format!("{hash} {state}"),
+    }
+}
 
 /// The screen for `status`.
 #[must_use]
@@ -53,7 +67,7 @@ pub(crate) fn status_screen(status: &Status, zone: Option<&TimeZone>) -> String 
         ("lost", format!("{} messages; {}", status.lost.messages, counted(&status.lost.by_reason))),
         ("memory", format!("{} in messages", about_bytes(status.memory_bytes))),
         ("settings", status.configuration.hash.clone()),
-        ("trial", status.configuration.trial.as_ref().map(crate::trial::summary).unwrap_or_default()),
+        ("trial", status.configuration.trial.as_ref().map(trial_summary).unwrap_or_default()),
     ] {
         if !text.is_empty() {
             push_line(&mut out, &format!("{name:<12} {text}"));

@@ -39,6 +39,8 @@ pub struct UplinkSettings {
     pub webhook: Webhook,
     pub field_names: FieldNames,
     pub batch_form: BatchForm,
+    /// The time between status reports.
+    pub report: Option<Duration>,
 }
 
 /// A rule. It dereferences to its released keys.
@@ -75,6 +77,7 @@ impl SiteConfig {
             webhook: self.webhooks.of(&uplink.name).clone(),
             field_names: self.lines.of(&uplink.name).field_names,
             batch_form: self.batch_form(uplink),
+            report: self.report_interval(uplink),
         })
     }
 
@@ -107,6 +110,7 @@ impl From<Uplink> for UplinkSettings {
             webhook: Webhook::default(),
             field_names: FieldNames::Export,
             batch_form: BatchForm::Lines,
+            report: None,
         }
     }
 }

@@ -21,6 +21,7 @@ use super::modbus::{self, Bus, Poll};
 use super::profiles::{self, Profile};
 use super::reader::{Document, Naming, Reader};
 use super::rules::{self, OnCall};
+use super::sites::{self, Reporting, SitesSettings};
 use super::table::{Entry, SectionOf, Table, entries, harmless_part};
 use super::uplink::{self, Batching, Webhook};
 
@@ -79,6 +80,8 @@ later_sections! {
     captions as "caption": ByName<DeclaredCaption>;
     /// Tells somebody of the gateway's problems.
     health as "health": Health;
+    /// Collects the status reports of other gateways.
+    sites as "sites": SitesSettings;
     /// A Modbus connection or serial line, which polls share.
     buses as "bus": ByName<Bus>;
     /// Reads registers of Modbus devices, and publishes one JSON object for each device.
@@ -95,6 +98,10 @@ later_sections! {
     uplink_batching as "uplink": ByName<Batching>;
     /// The form of each bridge's batches.
     bridge_batching as "bridge": ByName<Batching>;
+    /// The status reports of each uplink.
+    uplink_reporting as "uplink": ByName<Reporting>;
+    /// The status reports of each bridge.
+    bridge_reporting as "bridge": ByName<Reporting>;
     /// Messages whose age is not known.
     ages as "limits": Ages;
     /// How often stored data is verified.
@@ -116,6 +123,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     rules::check_on_call,
     lines::check,
     uplink::check_batching,
+    sites::check,
     super::binary::check,
     listener_protocols::resolve,
 ];

@@ -41,6 +41,13 @@ impl StopSignals {
     }
 }
 
+/// Lets a subcommand outlive its SSH session. The handler stays when its runtime is gone.
+pub fn ignore_hangup() -> io::Result<()> {
+    let runtime = Builder::new_current_thread().enable_io().build()?;
+    let _context = runtime.enter();
+    signal(SignalKind::hangup()).map(drop)
+}
+
 fn ignored_mask() -> Option<u128> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;

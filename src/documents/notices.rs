@@ -13,7 +13,7 @@ documents! {
 
     /// A time span in which old readings were removed, or in which a counter was irregular.
     pub struct ReadingsNotice {
-        /// One of `retention`, `bytes_max`, `archive`, `hidden`, `uncalibrated`, `alarm_history` and `irregular_counter`. Later versions may add others.
+        /// One of `retention`, `bytes_max`, `archive`, `hidden`, `uncalibrated`, `alarm_history`, `site_alarms` and `irregular_counter`. Later versions may add others.
         pub kind: String,
         /// The topic of the series; null if it may be any series of the answer.
         pub topic: Option<String>,
@@ -39,6 +39,7 @@ impl ReadingsNotices {
 impl ReadingsNotice {
     pub const RETENTION: &str = "retention";
     pub const ALARM_HISTORY: &str = "alarm_history";
+    pub const SITE_ALARMS: &str = "site_alarms";
     pub const ARCHIVE: &str = "archive";
     pub const HIDDEN: &str = "hidden";
     pub const UNCALIBRATED: &str = "uncalibrated";
@@ -66,6 +67,9 @@ impl ReadingsNotice {
                 )
             }
             Self::ALARM_HISTORY => format!("the alarm history is complete only after {last}"),
+            Self::SITE_ALARMS => format!(
+                "other gateways have open alarms, which this list leaves out, as on {series}; see gatewayd site ls"
+            ),
             Self::ARCHIVE => format!("the values {when} come from the archive; each summary counts at its start"),
             Self::HIDDEN => format!("the access rules hide readings {when}"),
             Self::UNCALIBRATED => "the result lacks the calibration offset, which applies to avg, sum, min, max, spread, first and last without where and by".to_owned(),

@@ -135,6 +135,13 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_poll_duration_seconds", Gauge, &["poll"], "Length of its last turn"),
     Family("gatewayd_poll_silent_units", Gauge, &["poll"], "Units that have not answered in three turns"),
     Family("gatewayd_poll_failures_total", Counter, &["poll", "kind"], "Failed requests, and fields without a value"),
+    Family("gatewayd_sites", Gauge, &["state"], "Sites that report to this gateway"),
+    Family("gatewayd_site_reports_total", Counter, &["result"], "Their reports: accepted, or why they were ignored"),
+    Family("gatewayd_site_silent_seconds", Gauge, &["site"], "Listening time since a site's last report"),
+    Family("gatewayd_site_problems", Gauge, &["site"], "Its problems"),
+    Family("gatewayd_site_alarms", Gauge, &["site"], "Its open alarms"),
+    Family("gatewayd_site_spool_messages", Gauge, &["site"], "Messages in its spools"),
+    Family("gatewayd_site_lost_messages", Gauge, &["site"], "Messages that it has lost"),
     Family("gatewayd_uplink_waiting_messages", Gauge, &["uplink"], "Spool length"),
     Family("gatewayd_uplink_waiting_bytes", Gauge, &["uplink"], "Spool size"),
     Family("gatewayd_uplink_fill_ratio", Gauge, &["uplink"], "Spool fill level"),
@@ -164,6 +171,7 @@ macro_rules! named {
 
 mod polls;
 mod rules;
+mod sites;
 mod uplinks;
 
 const fn family_named(name: &str) -> &'static Family {
@@ -231,6 +239,7 @@ pub fn render(
     }
     rules::write(&mut scrape, &gateway.rules().status(now));
     polls::write(&mut scrape, gateway, now);
+    sites::write(&mut scrape, gateway, now);
     uplinks::write(&mut scrape, &view.uplink_status(now));
     scrape.family(named!("process_resident_memory_bytes")).one(process.resident_bytes);
     scrape.family(named!("process_cpu_seconds_total")).one(process.cpu_s);

@@ -130,6 +130,42 @@ impl Routing for Collector {
         self.forget_origins();
     }
 
+    fn points_from<'b>(
+        &mut self,
+        taken: &Taken,
+        gateway: Option<&str>,
+        birth: &dyn Fn(&str) -> Option<&'b str>,
+    ) -> Points {
+        if import::is_import(taken) {
+            let point = |(reading, fraction_ns)| Point { reading, fraction_ns, integers: Vec::new() };
+            let points = import::readings(taken, &self.routes).map(point).collect();
+            return Points { points, merges: import::twins(taken) == Twins::Merged, birth: None };
+        }
+        let (origin, first) = self.origin_of_message(taken, gateway);
+        let route = first.map(|at| &self.routes[at]);
+        let mut is_birth = false;
+        if route.is_some_and(|route| route.format == PayloadFormat::SparkplugB) {
+            let birth_topic = sparkplug::birth_topic(&taken.topic);
+            is_birth = *birth_topic == *taken.topic;
+            self.births.assume(&birth_topic, birth(&birth_topic));
+        }
+        let decoder = Decoder::new(taken, route, origin).noting_integers();
+        let mut outcome = decoder.decode(&mut self.births, None);
+        let route =
+            self.try_later_routes(taken, gateway, first, &mut outcome, |decoder| decoder.noting_integers());
+        let route = route.map(|at| &self.routes[at]);
+        let Outcome { readings, fractions_ns, mut integers, .. } = outcome;
+        let birth =
+            readings.first().filter(|_| is_birth).and_then(|first| sparkplug::table_in(&first.payload));
+        let point = |(at, reading)| Point {
+            reading,
+            fraction_ns: fractions_ns.get(at).map_or(0, |ns| ns & !ESTIMATED_ELSEWHERE),
+            integers: integers.remove(&at).unwrap_or_default(),
+        };
+        let points = readings.into_iter().enumerate().map(point).collect();
+        Points { points, merges: twins(taken, route) == Twins::Merged, birth }
+    }
+
     fn route_of(&mut self, taken: &Taken) -> Option<&RouteSettings> {
         let (_, route) = self.outcome(taken, None);
         self.routes.get(route?)
@@ -248,44 +284,6 @@ impl Collector {
     #[doc(hidden)]
     pub fn points<'b>(&mut self, taken: &Taken, birth: &dyn Fn(&str) -> Option<&'b str>) -> Points {
         self.points_from(taken, None, birth)
-    }
-
-    /// The same for a message that `gateway` has received first.
-    #[doc(hidden)]
-    pub fn points_from<'b>(
-        &mut self,
-        taken: &Taken,
-        gateway: Option<&str>,
-        birth: &dyn Fn(&str) -> Option<&'b str>,
-    ) -> Points {
-        if import::is_import(taken) {
-            let point = |(reading, fraction_ns)| Point { reading, fraction_ns, integers: Vec::new() };
-            let points = import::readings(taken, &self.routes).map(point).collect();
-            return Points { points, merges: import::twins(taken) == Twins::Merged, birth: None };
-        }
-        let (origin, first) = self.origin_of_message(taken, gateway);
-        let route = first.map(|at| &self.routes[at]);
-        let mut is_birth = false;
-        if route.is_some_and(|route| route.format == PayloadFormat::SparkplugB) {
-            let birth_topic = sparkplug::birth_topic(&taken.topic);
-            is_birth = *birth_topic == *taken.topic;
-            self.births.assume(&birth_topic, birth(&birth_topic));
-        }
-        let decoder = Decoder::new(taken, route, origin).noting_integers();
-        let mut outcome = decoder.decode(&mut self.births, None);
-        let route =
-            self.try_later_routes(taken, gateway, first, &mut outcome, |decoder| decoder.noting_integers());
-        let route = route.map(|at| &self.routes[at]);
-        let Outcome { readings, fractions_ns, mut integers, .. } = outcome;
-        let birth =
-            readings.first().filter(|_| is_birth).and_then(|first| sparkplug::table_in(&first.payload));
-        let point = |(at, reading)| Point {
-            reading,
-            fraction_ns: fractions_ns.get(at).map_or(0, |ns| ns & !ESTIMATED_ELSEWHERE),
-            integers: integers.remove(&at).unwrap_or_default(),
-        };
-        let points = readings.into_iter().enumerate().map(point).collect();
-        Points { points, merges: twins(taken, route) == Twins::Merged, birth }
     }
 
     /// The readings of a message. The faults of its payload go to the error lane.

@@ -4,6 +4,7 @@ use std::ops::Deref;
 
 use super::binary::Layout;
 use super::collector::Taken;
+use super::points::Points;
 use super::route::Route;
 
 /// A route. It dereferences to its released keys.
@@ -24,6 +25,14 @@ pub trait Routing {
 
     /// Replaces the routes. The tags of each topic are decided anew, and a route that has changed is judged anew.
     fn configure(&mut self, routes: Vec<RouteSettings>);
+
+    /// As [`Collector::points`](super::Collector::points), for a message that `gateway` has received first.
+    fn points_from<'b>(
+        &mut self,
+        taken: &Taken,
+        gateway: Option<&str>,
+        birth: &dyn Fn(&str) -> Option<&'b str>,
+    ) -> Points;
 
     /// The route that decodes a message, or the first that decodes a part of it.
     fn route_of(&mut self, taken: &Taken) -> Option<&RouteSettings>;

@@ -59,7 +59,7 @@ fn hash_of(id: &str, freshness: Freshness) -> u32 {
     let spool_hash = crc32fast::hash(spool.as_bytes());
     let place = u32::try_from(serial % u64::from(ID_HASHES)).expect("it is below a million");
     if freshness == Freshness::History {
-        replayed_fraction_ns(spool_hash, place)
+        replayed_fraction_ns(spool_hash, serial)
     } else {
         (spool_hash % ID_HASHES + place) % ID_HASHES
     }
@@ -67,9 +67,7 @@ fn hash_of(id: &str, freshness: Freshness) -> u32 {
 
 impl Protocols {
     /// The gateway that received a message first, if that is another one.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn first_gateway(&self, message: &Message) -> Option<String> {
+    pub(super) fn first_gateway(self, message: &Message) -> Option<String> {
         first_of(&self.path_of(message)?).map(str::to_owned)
     }
 

@@ -7,6 +7,7 @@ mod conversation;
 mod examples;
 mod modbus;
 mod parsers;
+mod sites;
 
 /// One thing to fuzz.
 pub struct Target {
@@ -26,6 +27,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "payloads", run: parsers::payload, examples: examples::payloads },
     Target { name: "questions", run: parsers::question, examples: examples::questions },
     Target { name: "files", run: parsers::file, examples: examples::files },
+    Target { name: "sites", run: sites::report, examples: sites::examples },
 ];
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ mod queue_warnings;
 mod released;
 mod reload;
 mod rules;
+mod sites;
 mod starts;
 mod support;
 mod systemd;

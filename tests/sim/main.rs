@@ -41,6 +41,7 @@ mod series;
 mod streams;
 mod trace;
 mod uplink;
+mod wear;
 mod wills;
 mod workload;
 mod world;

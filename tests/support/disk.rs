@@ -99,6 +99,7 @@ struct State {
     faults_met: u64,
     power_off: bool,
     bytes_written: u64,
+    bytes_written_by_file: BTreeMap<String, u64>,
     syncs: u64,
 }
 
@@ -141,6 +142,7 @@ impl SimDisk {
             faults_met: 0,
             power_off: false,
             bytes_written: 0,
+            bytes_written_by_file: BTreeMap::new(),
             syncs: 0,
         })))
     }
@@ -218,6 +220,11 @@ impl SimDisk {
     /// Bytes written, each write rounded out to whole 4 KiB pages.
     pub fn bytes_written(&self) -> u64 {
         self.state().bytes_written
+    }
+
+    /// The same, by the name that each file had at the time of the write.
+    pub fn bytes_written_by_file(&self) -> BTreeMap<String, u64> {
+        self.state().bytes_written_by_file.clone()
     }
 
     pub fn syncs(&self) -> u64 {
@@ -565,7 +572,10 @@ impl File for SimFile {
         }
         {
             let mut state = self.disk.state();
-            state.bytes_written += (end.div_ceil(PAGE) - offset / PAGE) * PAGE;
+            let bytes = (end.div_ceil(PAGE) - offset / PAGE) * PAGE;
+            let name = state.names.iter().find(|(_, id)| **id == self.id).map(|(name, _)| name.clone());
+            state.bytes_written += bytes;
+            *state.bytes_written_by_file.entry(name.unwrap_or_default()).or_default() += bytes;
         }
         self.with(|node, _, _| node.write(offset, data));
         self.disk.state().done()

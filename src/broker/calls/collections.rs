@@ -40,6 +40,12 @@ pub fn reading_keys(broker: &Broker, index: QueueIndex) -> Vec<RowKey> {
     queue.waiting.readings().iter().map(|entry| entry.held.key()).collect()
 }
 
+/// True when [`Broker::close_batch`] would write a batch now.
+#[must_use]
+pub fn is_write_due(broker: &Broker, now: Now) -> bool {
+    broker.ledger.is_due(now.mono) && !broker.ledger.is_batch_elided()
+}
+
 impl Broker {
     /// Makes the collections those of the configuration. One that is no longer wanted takes no more, and goes
     /// when the readings that it holds are settled.
@@ -221,17 +227,6 @@ impl Broker {
             self.ledger.request_commit(now.mono, Urgency::Lazy(Duration::ZERO));
         }
         left
-    }
-
-    /// True when [`Broker::close_batch`] would write a batch now. One with only settled messages is elided.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_write_due(&self, now: Now) -> bool {
-        let is_elided = || {
-            let has_only_messages = self.pending_records() == 0 && self.ledger.pending().next().is_some();
-            has_only_messages && self.ledger.pending().all(|held| held.is_settled())
-        };
-        self.ledger.is_due(now.mono) && !is_elided()
     }
 
     /// The readings up to the sequence `through` are in `series.redb`, synced.

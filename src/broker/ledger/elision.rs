@@ -17,6 +17,12 @@ impl Ledger {
         self.settled_pending_bytes as u64 + self.settled_pending as u64 * HELD_BYTES
     }
 
+    /// True when the open batch has only settled messages, so that closing it writes nothing.
+    pub fn is_batch_elided(&self) -> bool {
+        let has_only_messages = !self.pending.is_empty() && self.dirty.is_empty() && !self.urgent;
+        has_only_messages && self.pending.iter().all(|held| held.is_settled()) && !self.has_settled_rows()
+    }
+
     /// Takes a pending message off the account: its last taker has settled it.
     pub(super) fn needs_no_flash(&mut self, held: &Held) {
         let charge = held.charge();

@@ -310,6 +310,11 @@ impl Ledger {
         if !matches!(held.stage.get(), Stage::Memory | Stage::Cold(_)) {
             let mentions = self.settled.entry(index).or_default();
             mentions.push(Mention::of(held));
+            // A message that gets no row needs no settlement. A batch for it would write all that is in flight.
+            let needs_no_row = held.stage.get() == Stage::Pending && held.is_settled() && !held.dropped.get();
+            if needs_no_row && self.lazy_until.is_some() {
+                return elided;
+            }
             if mentions.len() >= SETTLEMENTS_WORTHWHILE || held.dropped.get() {
                 self.request_commit(now, Urgency::Lazy(LAZY_SETTLEMENT));
             } else if self.settle_until.is_none() {

@@ -6,16 +6,16 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::argument::{Kind, option, parameter, word};
-use crate::command::{AnyCommand, Command};
+use crate::command::{AnyCommand, TrialApply, TrialCommand, TrialStep};
 use crate::discovery::OnInvalidConfig;
 use crate::job::Job;
 use crate::printer::Layout;
-use crate::request::Parameters;
+use crate::status::trial_summary;
 use crate::target::Target;
 use crate::verb::{Given, Verb, ask, group, routed_any};
-use gatewayd_documents::{ConfigurationStatus, Document, TrialResult, TrialStatus};
+use gatewayd_documents::{ConfigurationStatus, Document, TrialResult};
 use gatewayd_gateway::trial::State;
-use gatewayd_host::display::{about_time, printable};
+use gatewayd_host::display::printable;
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::routes::Operation::Trial;
 use gatewayd_http::trial::TrialOperation::{Confirm, Revert, Start, Status};
@@ -40,57 +40,29 @@ pub(super) const TRIAL: Verb = group(
                 "gatewayd trial apply candidate --timeout 30m",
             ]),
         routed_any("confirm", Trial(Confirm), |given| {
-            command(given, Step::Confirm { force: given.flag("force") })
+            command(given, TrialStep::Confirm { force: given.flag("force") })
         })
         .only(&[option("force", Kind::Flag, "Also if something that worked before does not work now")])
         .examples(&["gatewayd trial confirm"]),
-        routed_any("revert", Trial(Revert), |given| command(given, Step::Revert))
+        routed_any("revert", Trial(Revert), |given| command(given, TrialStep::Revert))
             .examples(&["gatewayd trial revert"]),
         ask("status", Trial(Status), Layout::Text(status_text)).examples(&["gatewayd trial status"]),
     ],
 );
 
-/// `trial apply`, `trial confirm` or `trial revert`.
-#[derive(Debug)]
-pub(crate) struct TrialCommand {
-    config: Option<PathBuf>,
-    pub json: bool,
-    step: Step,
-}
-
-#[derive(Debug)]
-enum Step {
-    Apply(Apply),
-    Confirm { force: bool },
-    Revert,
-}
-
-#[derive(Debug)]
-struct Apply {
-    path: Option<PathBuf>,
-    removed: Vec<String>,
-    confirms: bool,
-    only_checks: bool,
-    /// Those of the route that starts a trial.
-    parameters: Parameters,
-}
-
-fn command(given: Given<'_>, step: Step) -> AnyCommand {
+fn command(given: Given<'_>, step: TrialStep) -> AnyCommand {
     AnyCommand::Trial(TrialCommand { config: given.config(), json: given.flag("json"), step })
 }
 
 fn read_apply(given: Given<'_>) -> AnyCommand {
-    let apply = Apply {
+    let apply = TrialApply {
         path: given.text("PATH").map(PathBuf::from),
         removed: given.words("remove"),
         confirms: given.flag("confirm"),
         only_checks: given.flag("check"),
         parameters: given.parameters(),
     };
-    if apply.path.is_none() && apply.removed.is_empty() {
-        return Command::misuse("name the candidate, as in `gatewayd trial apply new.toml`").into();
-    }
-    command(given, Step::Apply(apply))
+    command(given, TrialStep::Apply(apply))
 }
 
 impl TrialCommand {
@@ -99,7 +71,7 @@ impl TrialCommand {
             self.run(target, io)
         });
         match self.step {
-            Step::Revert => job,
+            TrialStep::Revert => job,
             _ => job.no_url("this verb writes the gateway's files: run it on that machine, without --url"),
         }
     }
@@ -107,9 +79,9 @@ impl TrialCommand {
     fn run(&self, target: &Target, io: &mut Io<'_>) -> io::Result<Exit> {
         let mut session = Session::new(target, self.config.as_deref(), io.err);
         let done = match &self.step {
-            Step::Apply(apply) => session.apply(apply),
-            Step::Confirm { force } => session.confirm(*force),
-            Step::Revert => session.revert(),
+            TrialStep::Apply(apply) => session.apply(apply),
+            TrialStep::Confirm { force } => session.confirm(*force),
+            TrialStep::Revert => session.revert(),
         };
         let (result, exit) = session.finish(done);
 
@@ -148,23 +120,11 @@ fn status_text(answer: &[u8]) -> serde_json::Result<String> {
 fn details(status: &ConfigurationStatus) -> String {
     let mut rows = vec![("settings", status.hash.clone())];
     if let Some(trial) = &status.trial {
-        rows.extend([("trial", summary(trial)), ("changed", trial.changed.join(", "))]);
+        rows.extend([("trial", trial_summary(trial)), ("changed", trial.changed.join(", "))]);
         rows.extend(State::of(trial).is_under_way().then(|| ("deferred", trial.deferred.join(", "))));
         rows.extend(trial.waiting_for.iter().map(|fault| ("waiting", fault.clone())));
         rows.extend(trial.warnings.iter().map(|warning| ("warning", warning.clone())));
     }
     rows.retain(|(_, text)| !text.is_empty());
     rows.iter().map(|(name, text)| format!("{name:<12} {}\n", printable(text))).collect::<Vec<_>>().concat()
-}
-
-/// A trial in one line.
-pub(crate) fn summary(trial: &TrialStatus) -> String {
-    let TrialStatus { hash, state, .. } = trial;
-    match (trial.reverts_in_s, &trial.reason) {
-        (Some(left_s), _) => {
-            format!("{hash} {state}, reverts in {}", about_time(left_s.saturating_mul(1000)))
-        }
-        (None, Some(reason)) => format!("{hash} {state}: {reason}"),
-        (None, None) => format!("{hash} {state}"),
-    }
 }

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use tokio::signal::unix::{SignalKind, signal};
 
-use super::Apply;
+use crate::command::TrialApply;
 use crate::printer::unreadable_answer;
 use crate::target::Target;
+use gatewayd_daemon::stop_signals::ignore_hangup;
 use gatewayd_documents::{ReloadRefused, TrialResult, TrialStatus};
 use gatewayd_gateway::trial::{Change, Manifest, Staging, State};
 use gatewayd_host::client::{pause, refusal};
@@ -67,7 +67,7 @@ impl<'a> Session<'a> {
         (TrialResult { error: Some(why), ..self.result }, exit)
     }
 
-    pub fn apply(&mut self, apply: &Apply) -> Result<(), Failure> {
+    pub fn apply(&mut self, apply: &TrialApply) -> Result<(), Failure> {
         ignore_hangup()?;
         let candidate = self.candidate(apply)?;
         let Some(id) = self.start_or_join(apply, &candidate)? else { return Ok(()) };
@@ -144,7 +144,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    fn candidate(&self, apply: &Apply) -> Result<Vec<Change>, Failure> {
+    fn candidate(&self, apply: &TrialApply) -> Result<Vec<Change>, Failure> {
         let read = apply.path.as_deref().map(|path| read_candidate(path, self.config));
         let mut candidate = read.transpose()?.unwrap_or_default();
         for name in &apply.removed {
@@ -157,15 +157,15 @@ impl<'a> Session<'a> {
             candidate.push(Change { name: name.clone(), content: None });
         }
         if candidate.is_empty() {
-            return Err(Failure::new(
-                "the candidate's folder is empty; put gateway.toml or gateway.d/NAME.toml there",
-            ));
+            let why =
+                "the candidate is empty; name a file, or a folder with gateway.toml or gateway.d/NAME.toml";
+            return Err(Failure(why.to_owned(), Exit::Usage));
         }
         Ok(candidate)
     }
 
     /// Returns the id of the candidate's trial; `None` if it needs none.
-    fn start_or_join(&mut self, apply: &Apply, candidate: &[Change]) -> Result<Option<String>, Failure> {
+    fn start_or_join(&mut self, apply: &TrialApply, candidate: &[Change]) -> Result<Option<String>, Failure> {
         let _lock = lock(&self.staging)?;
         self.finish_installation()?;
 
@@ -292,11 +292,4 @@ impl<'a> Session<'a> {
             }
         }
     }
-}
-
-/// Lets the command outlive its SSH session. The handler stays when its runtime is gone.
-fn ignore_hangup() -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-    let _context = runtime.enter();
-    signal(SignalKind::hangup()).map(drop)
 }

@@ -58,7 +58,10 @@ pub(super) async fn answer(
         RuleOperation::List => ok(&super::scope::rules(core, caller)),
         RuleOperation::Alarms => {
             let gateway = core.gateway();
-            return Ok(alarms(call, caller, |filter, selection| gateway.rules().alarms(filter, selection)));
+            let mut response =
+                alarms(call, caller, |filter, selection| gateway.rules().alarms(filter, selection));
+            super::sites::note_alarms_elsewhere(&gateway, caller, &mut response);
+            return Ok(response);
         }
         RuleOperation::History => return history(core, call, caller),
         RuleOperation::Mutes => ok(&core.gateway().rules().mutes(caller.allowed.as_ref())),

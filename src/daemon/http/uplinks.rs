@@ -182,7 +182,7 @@ async fn start_replay(
     if !core.gateway().uplinks().config(uplink).is_some_and(|config| config.enabled) {
         return Err(ApiError::Conflict(format!("{uplink} is not enabled")));
     }
-    let start = core.gateway_mut().prepare_replay(uplink, replay, scope);
+    let start = gatewayd_gateway::prepare_replay(&mut core.gateway_mut(), uplink, replay, scope);
     let status = order(state, uplink, start.map_err(ApiError::Conflict)?).await?;
     Ok(with_gaps(whole(ok(&scope::uplink(core, caller, status))), &gaps))
 }

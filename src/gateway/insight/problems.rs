@@ -26,7 +26,21 @@ impl View<'_> {
     /// All problems, the critical ones first.
     #[must_use]
     pub fn problems(&self, now: Now) -> Vec<Problem> {
-        let mut problems = self.bounded(self.causes(now));
+        self.dated(now, self.bounded(self.causes(now)))
+    }
+
+    /// The problems for the log and `health.publish`. Every watched site is named, since each is an incident of its own.
+    pub(crate) fn problems_to_announce(&self, now: Now) -> Vec<Problem> {
+        let is_of_site = |problem: &Problem| {
+            self.services.sites.is_enabled() && problem.subject == ProblemKind::SiteDark.subject()
+        };
+        let (of_sites, others): (Vec<_>, _) = self.causes(now).into_iter().partition(is_of_site);
+        let mut problems = self.bounded(others);
+        problems.extend(of_sites);
+        self.dated(now, problems)
+    }
+
+    fn dated(&self, now: Now, mut problems: Vec<Problem>) -> Vec<Problem> {
         for problem in &mut problems {
             problem.since_ms = self.insight.health.since(now, problem).unwrap_or(now.wall).0;
         }
@@ -64,6 +78,7 @@ impl View<'_> {
             problems.push(ProblemKind::NoRoom.of_gateway(what.to_owned(), MAKE_ROOM));
         }
         problems.extend(warnings_of_services);
+        problems.extend(self.report_problems());
         if now.wall_trusted {
             problems.extend(self.certificate_problems(now));
         } else {
@@ -186,10 +201,13 @@ impl View<'_> {
 
 /// The problem that stands for `count` of the kind of `first`, which are not named.
 fn further(first: &Problem, count: usize) -> Problem {
+    let is_of_site = first.subject == ProblemKind::SiteDark.subject();
+    let advice =
+        if is_of_site { "gatewayd site ls lists them" } else { "they are named when the others have ended" };
     Problem {
         about: "*".to_owned(),
         what: format!("{count} more of this kind, such as: {}", first.what),
-        advice: "they are named when the others have ended".to_owned(),
+        advice: advice.to_owned(),
         remedies: Vec::new(),
         ..first.clone()
     }

@@ -154,6 +154,22 @@ fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
     problems
 }
 
+/// Returns the order that starts a replay with this scope.
+///
+/// # Errors
+/// Why the replay would send nothing.
+pub fn prepare_replay(
+    gateway: &mut Gateway,
+    uplink: &str,
+    replay: Replay,
+    scope: ReplayScope,
+) -> Result<Order, String> {
+    let order = prepare(&mut gateway.services.uplinks, uplink, replay, scope)?;
+    // A replayed reading is identified by its offset, which power cuts can change until it is flushed.
+    gateway.services.readings.want_flush();
+    Ok(order)
+}
+
 impl Gateway {
     /// The uplinks, for reading.
     #[must_use]
@@ -169,23 +185,6 @@ impl Gateway {
             self.send_reports(now);
         }
         result
-    }
-
-    /// Returns the order that starts a replay with this scope.
-    ///
-    /// # Errors
-    /// Why the replay would send nothing.
-    #[doc(hidden)]
-    pub fn prepare_replay(
-        &mut self,
-        uplink: &str,
-        replay: Replay,
-        scope: ReplayScope,
-    ) -> Result<Order, String> {
-        let order = prepare(&mut self.services.uplinks, uplink, replay, scope)?;
-        // A replayed reading is identified by its offset, which power cuts can change until it is flushed.
-        self.services.readings.want_flush();
-        Ok(order)
     }
 
     /// The next thing that uplinks ask of the driver.

@@ -12,15 +12,17 @@ use crate::encoding::chunk::Row;
 use crate::storage::registry::SeriesId;
 
 /// The nanoseconds of a millisecond are cut into a range for each path. The first is left to imports, which mostly have 0.
-const PATHS: u32 = 250;
-const FRACTIONS_PER_PATH: u32 = 1_000_000 / PATHS;
+const PATHS: u32 = 1_000_000 / FRACTIONS_PER_PATH;
+/// A prime, so that the offsets of readings that arrived whole seconds apart do not share a fraction.
+const FRACTIONS_PER_PATH: u32 = 3989;
 /// So many copies are remembered at least. The equal readings of one millisecond arrive close together.
 const GENERATION_COPIES: usize = 2048;
 
 /// The nanoseconds with which a replayed reading is stored. `path_hash` is the same for all replays of one collection.
 #[must_use]
-pub const fn replayed_fraction_ns(path_hash: u32, serial: u32) -> u32 {
-    (1 + path_hash % (PATHS - 1)) * FRACTIONS_PER_PATH + serial % FRACTIONS_PER_PATH
+pub fn replayed_fraction_ns(path_hash: u32, serial: u64) -> u32 {
+    let place = u32::try_from(serial % u64::from(FRACTIONS_PER_PATH)).unwrap_or(0);
+    (1 + path_hash % (PATHS - 1)) * FRACTIONS_PER_PATH + place
 }
 
 /// The path of a reading. `None` is the live one.

@@ -20,7 +20,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_config::uplink::{Body, Uplink};
 use gatewayd_config::{FieldNames, SiteConfig};
-use gatewayd_ingest::{Collector, Points, Route, Taken, import};
+use gatewayd_ingest::{Collector, Points, Route, Routing, Taken, import};
 use gatewayd_series::{LinePoint, LineStyle, LineWriter, MEASUREMENT_TAG, Reading};
 
 use super::parcel::Item;

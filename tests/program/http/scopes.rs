@@ -22,12 +22,13 @@ const SECRETS: [&str; 5] = ["kraken", "narwhal", "7731.25", "Walrus", "4366 199a
 const SOUTH_READING: &str = r#"{"value":7731.25,"narwhal":1}"#;
 
 const ACL: &str = "user boss\ntopic #\nqueue *\n\
-                   user otto\ntopic sensors/north/#\ntopic influx/d/#\ntopic deny influx/d/pay\n\
+                   user otto\ntopic sensors/north/#\ntopic gateway/north/#\ntopic influx/d/#\ntopic deny influx/d/pay\n\
                    queue mixed\nqueue deny vault\nqueue deny amq.uplink.*\n";
 
 /// The rules `misspelt` and `fieldless` get problems that quote the south.
 const SITE: &str = "admins = ['boss']\noperators = ['otto']
 [ingest.readings]\ntime = 'ts'
+[sites]\nenabled = true
 [rule.warm]\ntopics = ['sensors/+/+']\nraise = 'value > 10'
 [rule.copy]\nwhere = 'value > 10'
 [rule.misspelt]\ntopics = ['sensors/south/Kraken']\nraise = 'value > 10'
@@ -85,6 +86,11 @@ fn site() -> Daemon {
     }
     // A rule keeps no state for so long a topic, and names it in a fault.
     publish(&daemon, &format!("{SOUTH}{}", "x".repeat(1100)), SOUTH_READING);
+    for id in ["north", "south"] {
+        let alarms = json!([{ "text": if id == "south" { SOUTH } else { NORTH } }]);
+        let report = json!({ "id": id, "run": "1", "sequence": 1, "interval_s": 3600, "alarms": alarms, "lost_messages": 1, "lost_unacknowledged": 1 });
+        publish(&daemon, &format!("gateway/{id}/status"), &report.to_string());
+    }
     publish(&daemon, "unstored/kraken", "1");
     publish(&daemon, NORTH, r#"{"value":20}"#);
     publish(&daemon, "sensors/north/spare", r#"{"value":20}"#);
@@ -122,10 +128,11 @@ fn candidates(name: &str) -> &'static [&'static str] {
         "queue" => &["vault", "mixed", "amq.uplink.cloud", "cloud.unroutable"],
         "rule" => &["warm", "copy", "_limits"],
         "uplink" | "to" => &["cloud"],
+        "site" => &["north", "south"],
         "poll" => &["meter"],
         "display" => &["lobby"],
         "for" | "from" => &["1h"],
-        "client" | "user" | "receipts" => &["nobody"],
+        "client" | "user" | "receipts" | "id" => &["nobody"],
         other => panic!("the walk needs values for `{other}`"),
     }
 }
@@ -244,6 +251,7 @@ fn south(daemon: &Daemon) -> Value {
         "copies": get("topics?topic=copy/sensors/south/%23"),
         "points": get("/query?db=d&q=SELECT+*+FROM+pay"),
         "queue": get("queues/vault/messages?limit=100").as_array().unwrap().len(),
+        "site": get("sites/south")["site"]["lost_unacknowledged"],
         "parked": get("uplinks")[0]["parked"],
     })
 }

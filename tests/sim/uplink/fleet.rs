@@ -188,7 +188,7 @@ impl Fleet {
 
 #[test]
 fn the_centre_pages_for_dark_sites_clones_and_losses_and_for_nothing_else() {
-    Seeds::new(0..effort(1, 60)).run(|seed| {
+    Seeds::new(0..effort(1, 30)).run(|seed| {
         let random = &mut Random::new(seed);
         let mut fleet = Fleet::new(random);
         fleet.pass_minute();

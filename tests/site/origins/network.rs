@@ -4,7 +4,7 @@ use gatewayd_base::message::Assurance;
 use gatewayd_base::time::moment;
 use gatewayd_base::time::zone;
 use gatewayd_config::ListenerProtocol;
-use gatewayd_gateway::DirectPublish;
+use gatewayd_gateway::{DirectPublish, prepare_replay};
 use gatewayd_ingest::overview;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::seeds::is_traced;
@@ -158,7 +158,7 @@ impl Network {
         let scope =
             ReplayScope { only_carried: !words.contains(&"--all"), by_arrival: words.contains(&"--arrived") };
 
-        let order = self.gateways[at].gateway.prepare_replay("up", replay, scope)?;
+        let order = prepare_replay(&mut self.gateways[at].gateway, "up", replay, scope)?;
         self.order(at, "up", order);
         self.pass(1000);
         Ok(())

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, QueueIndex};
+use gatewayd_broker::{Broker, QueueIndex, is_write_due};
 
 /// When a batch is full, the remaining readings are written after this pause.
 const FULL_BATCH_PAUSE: Duration = Duration::from_millis(20);
@@ -72,7 +72,7 @@ impl UnsyncedReadings {
     /// Adds readings to the batch that is about to be written, if there is one.
     pub fn join_batch(&mut self, now: Now, broker: &mut Broker) {
         self.waiting.retain(|index, waiting| {
-            if self.expecting_flush.contains(index) || !broker.is_write_due(now) {
+            if self.expecting_flush.contains(index) || !is_write_due(broker, now) {
                 return true;
             }
             // Those that do not fit keep their deadline.
