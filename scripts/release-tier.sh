@@ -26,7 +26,7 @@ run_part() {
         go) step pytest -m release -k go_amqp ;;
         # The long loops are for this version's own tests.
         previous) TEST_EFFORT=quick step previous_tests ;;
-        wear) step cargo_test --test program -- --ignored ;;
+        wear) step cargo_test --test program --test sim -- --ignored ;;
         mistakes) step tests/mistakes ;;
         simulations)
             step cargo_test --profile sim --test sim -- "${long_tests[@]/#/--skip=}"
@@ -67,7 +67,7 @@ describe_part() {
             variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEED|(CRASH|FAR|IMPORT|REDIS|SITE|TRICKLE|UPLINK)_.*'
             ;;
         wear)
-            sources+=(bench tests/{program,support})
+            sources+=(bench tests/{program,sim,support})
             variables='GATEWAYD_PROGRAM|UPDATE_GOLDEN|(WEAR|TRICKLE)_.*'
             ;;
         mistakes)
