@@ -79,6 +79,7 @@ pub use backlog::peek::Peeked;
 pub use calls::collections::{is_write_due, reading_keys};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::faults::FlashFaults;
+pub use calls::group_commit::SharedSyncs;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
@@ -284,6 +285,7 @@ impl Broker {
         self.route_dead_letters(now);
         self.follow_clock(now);
         self.save_time_with_batch(now);
+        self.ledger.group_commit.note_close(now.mono);
         self.write_batch()
     }
 

@@ -88,7 +88,7 @@ impl Broker {
         held.is_never_acknowledged.set(is_transient && !interface.confirms_transient_messages());
         held.is_refusal_a_loss.set(source.is_refusal_a_loss);
         let bound = if interface == Interface::Health { RetainedBound::Waived } else { RetainedBound::Holds };
-        let routed = self.take_in(now, held, envelope, bound);
+        let routed = self.take_in(now, Some(&source), held, envelope, bound);
         if self.is_tracing() {
             self.insight.traces.name_publisher(
                 now,
@@ -104,6 +104,7 @@ impl Broker {
     pub(super) fn take_in(
         &mut self,
         now: Now,
+        source: Option<&Source<'_>>,
         held: Rc<Held>,
         envelope: Envelope<'_>,
         bound: RetainedBound,
@@ -134,7 +135,7 @@ impl Broker {
             self.ledger.demand_commit();
             Gate::Batch(self.ledger.open_batch())
         } else {
-            self.gate(now, &held, elision, retained_batch, envelope.waiter)
+            self.gate(now, source, &held, elision, retained_batch, envelope.waiter)
         };
         if queues == 0
             && envelope.exchange == ExchangeIndex::SHARED
@@ -308,6 +309,7 @@ impl Broker {
     fn gate(
         &mut self,
         now: Now,
+        source: Option<&Source<'_>>,
         held: &Rc<Held>,
         elision: Elision,
         retained_batch: Option<BatchNumber>,
@@ -317,7 +319,7 @@ impl Broker {
             return Gate::Open;
         }
         if let Some(batch) = retained_batch {
-            self.ledger.request_commit(now.mono, Urgency::Now);
+            self.request_sync(now.mono, source, waiter);
             return Gate::Batch(batch);
         }
         if elision != Elision::NoDurableTaker && held.is_acknowledged() {
@@ -328,12 +330,12 @@ impl Broker {
             Elision::NoDurableTaker => return Gate::Open,
             // A taker dropped it on the way here, so no acknowledgement can open the gate. A dead letter
             // leaves no receipt, and the batch may hold nothing else.
-            _ if held.dropped.get() => self.ledger.demand_commit(),
+            _ if held.dropped.get() => self.request_sync(now.mono, source, waiter),
             Elision::Likely => {
                 let by = now.mono + self.policy.elision_window;
                 self.ledger.request_commit(now.mono, Urgency::By(by));
             }
-            Elision::Unlikely => self.ledger.request_commit(now.mono, Urgency::Now),
+            Elision::Unlikely => self.request_sync(now.mono, source, waiter),
         }
         if held.is_settled() {
             // A bound dropped the message during this publish: the loss and its receipt are in the open

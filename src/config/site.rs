@@ -104,6 +104,8 @@ later_sections! {
     bridge_reporting as "bridge": ByName<Reporting>;
     /// Messages whose age is not known.
     ages as "limits": Ages;
+    /// How publishers share a sync.
+    group_commit as "storage": super::GroupCommit;
     /// How often stored data is verified.
     scrub as "storage": super::Scrub;
     /// How each route decodes binary payloads.

@@ -49,13 +49,18 @@ fn every_family_of_metrics_is_served_and_no_other() {
     assert!(made.expect("openssl is installed").status.success());
     daemon.configure(&format!(
         "[rule.warm]\nraise = 'value > 1'\npublish = 'alarms/{{topic}}'\n[uplink.off]\nenabled = false\nurl = 'amqp://localhost'\n[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n\
-         [bus.plant]\nurl = 'tcp://{}'\n[poll.meter]\nbus = 'plant'\nunits = [1]\nfields.volts = {{ input = 0 }}\n",
+         [sites]\nenabled = true\n[bus.plant]\nurl = 'tcp://{}'\n[poll.meter]\nbus = 'plant'\nunits = [1]\nfields.volts = {{ input = 0 }}\n",
         free_address(),
         free_address()
     ));
     daemon.start_listening();
     let _client = subscribe(&daemon, &["-i", "c", "-c", "-q", "1", "-t", "a"]);
     // So that every family has a sample.
+    publish(
+        &daemon,
+        "topic=gateway/north/status",
+        r#"{"id":"north","run":"1","sequence":1,"interval_s":300}"#,
+    );
     mosquitto::publish(&daemon, &["-t", "b", "-m", "x"]);
     let text = get(&daemon, "/metrics?per=queue").body;
     let all: BTreeSet<&str> = FAMILIES.iter().map(|family| family.0).collect();
