@@ -1,7 +1,5 @@
 //! Answers the routes of the list of sites. A caller has the sites to whose reports it could subscribe.
 
-use std::cell::Cell;
-
 use super::caller::Caller;
 use super::error::ApiError;
 use super::response::{HttpResponse, ok};
@@ -58,8 +56,7 @@ fn page(mut list: SiteList, call: &Call) -> Response {
         list.sites.compact_sort_by(|one, other| (urgency(one), &one.id).cmp(&(urgency(other), &other.id)));
     }
 
-    // The rows are moved, since a copy of a thousand would raise the peak of memory.
-    let page = selection.page(Cell::from_mut(&mut list.sites[..]).as_slice_of_cells(), Cell::take);
+    let page = selection.page(&list.sites, Site::clone);
     list.sites = page.rows;
     Response { total: Some(page.total), ..ok(&list) }
 }
