@@ -87,13 +87,13 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
 
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.
 const PARTIAL_USES: [(&str, &str, &[&str]); 14] = [
-    ("src/host/", "gatewayd_gateway::", &["ProblemKind", "check_topology"]),
+    ("src/host/", "gatewayd_gateway::", &["ProblemKind", "check_topology", "trial"]),
     ("src/host/", "gatewayd_modbus::", &["warnings"]),
     ("src/cli/", "gatewayd_broker::", &["Recovered"]),
     (
         "src/cli/",
         "gatewayd_gateway::",
-        &["LogState", "ProblemKind", "check_series_transaction", "check_topology"],
+        &["LogState", "ProblemKind", "check_series_transaction", "check_topology", "trial"],
     ),
     ("src/broker/", "gatewayd_store::", &["batch", "chunk", "disk", "Salvaged", "stored_bytes"]),
     ("src/gateway/", "gatewayd_store::", STORE_PARTS_OF_GATEWAY),
