@@ -80,7 +80,7 @@ pub use services::readings::collections::{
     LogState, check_series_transaction, collection_rules, default_limits, reconcile_series,
     reconcile_series_age, series_options,
 };
-pub use services::readings::{Readings, SeriesBatch, SeriesRequest};
+pub use services::readings::{Readings, ReadingsAudience, SeriesBatch, SeriesRequest};
 pub use services::rules::RuleService;
 pub use services::sites::Sites;
 pub use services::sites::own_report::OwnReports;
@@ -102,7 +102,7 @@ use gatewayd_base::ids::{BatchNumber, ConnectionId};
 use gatewayd_base::limits;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::{Mono, Now, earliest};
-use gatewayd_broker::{Broker, Client, Event, FlashFaults, RecoverySummary};
+use gatewayd_broker::{Broker, Client, Event, FlashFaults, RecoverySummary, SharedSyncs};
 use gatewayd_config::Overlap;
 use gatewayd_protocols::amqp::ReservePool;
 use gatewayd_protocols::endpoint::Cause;
@@ -587,6 +587,9 @@ impl Gateway {
     /// A connection's client has been let in. The caller drains the broker's events.
     fn note_joined(&mut self, now: Now, id: ConnectionId) {
         self.insight.counters.joined += 1;
+        if let Some(Endpoint { peer, .. }) = self.connections.get(id) {
+            self.broker.note_login(now.mono, id, peer.rsplit_once(':').map_or(peer, |(host, _)| host));
+        }
         self.outputs.push_back(GatewayOutput::Joined { connection: id });
         let (services, context) = &mut self.lend_to_services(now);
         services.rules.note_joined(context, id);
