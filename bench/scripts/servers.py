@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 import os
 import socket
 import subprocess
@@ -14,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 SERVERS = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "gatewayd"
+PATIENCE_S = 300
 
 
 @dataclass
@@ -24,6 +26,7 @@ class Server:
     command: Callable[[Path, int, int], list[str]]
     data: str
     has_influxql: bool = True
+    has_http: bool = True
 
 
 class Running:
@@ -31,6 +34,7 @@ class Running:
 
     def __init__(self, server: Server, folder: Path) -> None:
         self.ports = free_ports()
+        self.has_http = server.has_http
         with open(folder / "log", "w") as log:
             self.process = subprocess.Popen(server.command(folder, *self.ports), stdout=log, stderr=log)
         self.http = http.client.HTTPConnection("127.0.0.1", self.ports[0], timeout=600)
@@ -38,7 +42,10 @@ class Running:
     def wait_until_ready(self) -> None:
         for _ in range(600):
             with contextlib.suppress(OSError):
-                self.request("GET", "/ping")
+                if self.has_http:
+                    self.request("GET", "/ping")
+                else:
+                    socket.create_connection(("127.0.0.1", self.ports[1])).close()
                 return
             self.http.close()
             time.sleep(0.1)
@@ -57,8 +64,14 @@ class Running:
         return time.clock_gettime(~self.process.pid << 3 | 2)
 
     def peak_mib(self) -> float:
-        status = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
-        return next(int(line.split()[1]) for line in status if line.startswith("VmHWM:")) / 1024
+        return kernel_figure(Path(f"/proc/{self.process.pid}/status"), "VmHWM") / 1024
+
+    def wake_ups(self) -> int:
+        threads = Path(f"/proc/{self.process.pid}/task").iterdir()
+        return sum(kernel_figure(thread / "status", "voluntary_ctxt_switches") for thread in threads)
+
+    def written_bytes(self) -> int:
+        return kernel_figure(Path(f"/proc/{self.process.pid}/io"), "write_bytes")
 
     def stop(self) -> float:
         """Ends it cleanly, and returns the CPU seconds of its whole life."""
@@ -67,6 +80,10 @@ class Running:
         _, status, usage = os.wait4(self.process.pid, 0)
         self.process.returncode = status
         return usage.ru_utime + usage.ru_stime
+
+
+def kernel_figure(file: Path, name: str) -> int:
+    return next(int(line.split()[1]) for line in file.read_text().splitlines() if line.startswith(f"{name}:"))
 
 
 @contextlib.contextmanager
@@ -84,6 +101,35 @@ def running(server: Server) -> Iterator[tuple[Running, Path]]:
 def free_ports() -> tuple[int, int]:
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
         return one.getsockname()[1], other.getsockname()[1]
+
+
+def wait_for(what: str, count: int, found: Callable[[], int]) -> None:
+    end = time.monotonic() + PATIENCE_S
+    while found() < count:
+        if time.monotonic() > end:
+            sys.exit(f"{found()} of {count} readings were {what}")
+        time.sleep(0.25)
+
+
+def wait_for_counters(gateway: Running, count: int, counters: dict[str, tuple[str, str]]) -> None:
+    """`counters` has, for each thing that must happen to a reading, the list of the API and the field that counts it."""
+    for what, (name, field) in counters.items():
+
+        def found(name: str = name, field: str = field) -> int:
+            return sum(one[field] for one in json.loads(gateway.request("GET", f"/api/v1/{name}")))
+
+        wait_for(what, count, found)
+
+
+def gatewayd(program: str, settings: str = "", amqp_port: int = 0, has_flash_budget: bool = False) -> Server:
+    def command(folder: Path, http_port: int, mqtt_port: int) -> list[str]:
+        ports = {"http": http_port, "mqtt": mqtt_port, "amqp": amqp_port or free_ports()[0]}
+        listeners = "".join(f'[listener.{name}]\nbind = "127.0.0.1:{port}"\n' for name, port in ports.items())
+        storage = f'[storage]\npath = "{folder}/state"\n' + ("" if has_flash_budget else 'bytes_per_day_budget = ""\n')
+        (folder / "gateway.toml").write_text(listeners + storage + settings)
+        return [program, "run", "--config", str(folder / "gateway.toml")]
+
+    return Server(program, command, "state")
 
 
 def victoria_metrics() -> Server:

@@ -156,7 +156,7 @@ impl Broker {
         let is_never_acknowledged = message.assurance == Assurance::AtMostOnce && !is_amqp;
         let held = Held::new(message, &self.memory);
         held.is_never_acknowledged.set(is_never_acknowledged);
-        self.take_in(now, held, envelope, crate::publish::RetainedBound::Holds)
+        self.take_in(now, None, held, envelope, crate::publish::RetainedBound::Holds)
     }
 
     /// Routes an exactly-once publish of a session, unless its identifier says that it was routed before.

@@ -166,7 +166,8 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         .build()
         .map_err(RunError::System)?;
     let local = LocalSet::new();
-    let ran = local.block_on(&runtime, async {
+    // The future of `block_on` is polled at every wake-up of the thread, but a task only when it has work.
+    let life = local.spawn_local(async move {
         if let Some(name) = unsaved_name {
             spawn_local(name.save_when_possible());
         }
@@ -190,6 +191,8 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         listeners.close();
         served.map(drop)
     });
+    let ran =
+        local.block_on(&runtime, life).unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
     runtime.shutdown_background();
     crate::log::report_broken_invariant();
     ran

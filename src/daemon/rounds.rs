@@ -27,13 +27,14 @@ use super::loss_log::LossLog;
 use super::modbus::BusDriver;
 use super::process::AbortOnPanic;
 use super::socket::clients::ClientSockets;
+use super::stores::handover::Handover;
 use super::stores::rules::run_rules;
 use super::stores::store_thread::Load;
 use super::stores::streams::PageTasks;
 use super::uplink::Dialer;
 use gatewayd_base::ids::ConnectionId;
-use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::BacklogRequest;
+use gatewayd_base::time::{Mono, Now, earliest};
+use gatewayd_broker::{BacklogRequest, SharedSyncs};
 use gatewayd_gateway::{GatewayOutput, Maintenance, MaintenanceRequest, Outputs};
 
 /// The deadline by which the gateway says that it has work to do at once.
@@ -47,6 +48,7 @@ pub(super) struct Rounds {
     dialer: Rc<Dialer>,
     followers: Rc<Followers>,
     page_tasks: PageTasks,
+    handover: Handover,
     bus_driver: BusDriver,
     loss_log: Rc<LossLog>,
     reviews: RoundReviews,
@@ -68,6 +70,7 @@ impl Rounds {
             dialer,
             followers,
             page_tasks,
+            handover: Handover::default(),
             bus_driver: BusDriver::default(),
             loss_log: Rc::default(),
             reviews: RoundReviews::default(),
@@ -101,8 +104,12 @@ impl Rounds {
             if cfg!(target_env = "musl") {
                 purges.after_round(core.now().mono);
             }
-            let next =
-                next.into_iter().chain(purges.deadline()).chain(core.gateway().maintenance_deadline()).min();
+            let next = earliest(&[
+                next,
+                purges.deadline(),
+                self.handover.deadline(),
+                core.gateway().maintenance_deadline(),
+            ]);
             if next != armed
                 && let Some(at) = next
             {
@@ -139,8 +146,11 @@ impl Rounds {
         let now = core.now();
         self.reviews.check(core, now);
         run_rules(core, now);
-        // After a single read no other client waits while the core thread itself waits for the flash.
-        let load = if self.sockets.take_read_count() == 1 { Load::Light } else { Load::Busy };
+        // After a single read, or when the timer of a group commit has ended, no other client waits while the core
+        // thread itself waits for the flash.
+        let reads = self.sockets.take_read_count();
+        let has_waited = reads == 0 && core.gateway().broker().group_commit_deadline().is_some();
+        let load = if reads == 1 || has_waited { Load::Light } else { Load::Busy };
         let batch = core.gateway_mut().close_batch(now);
         let persisted = batch.and_then(|batch| core.store().append(batch, load));
         if let Some(persisted) = persisted {
@@ -151,10 +161,7 @@ impl Rounds {
         while let Some(request) = self.next_backlog_request(now) {
             core.store().backlog(request);
         }
-        let readings = core.gateway_mut().series_batch(now);
-        if !readings.is_empty() {
-            core.series().request(readings);
-        }
+        self.handover.round(core, now);
         while let Some(request) = self.next_maintenance(now) {
             match request {
                 MaintenanceRequest::Store(request) => core.store().maintain(request),

@@ -48,6 +48,8 @@ fn text(plan: &Plan, policy: &Policy) -> String {
     let inflight_max = plan.inflight_max;
     let expiry_s = policy.session_expiry_max.map_or(0, |expiry| expiry.as_secs());
     let elision_ms = policy.elision_window.as_millis();
+    // With the longest window, these few clients count as a busy site.
+    let commit_ms = [0, 100, 1000][usize::from(inflight_max % 3)];
     let budget = policy.flash_bytes_per_day.map_or_else(String::new, |bytes| format!("{bytes}B"));
     let mut text = format!(
         "[limits]
@@ -62,6 +64,7 @@ fn text(plan: &Plan, policy: &Policy) -> String {
         [storage]
         reserve_free = '0B'
         elision_window = '{elision_ms}ms'
+        commit_window = '{commit_ms}ms'
         bytes_per_day_budget = '{budget}'
         [ingest.{COLLECTION}]
         topics = ['{ROUTE}']\n"

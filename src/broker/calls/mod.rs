@@ -6,6 +6,7 @@ mod backlog;
 pub(crate) mod collections;
 pub(crate) mod consumers;
 pub(crate) mod faults;
+pub(crate) mod group_commit;
 mod insight;
 mod inventory;
 pub(crate) mod memos;

@@ -19,7 +19,7 @@ impl Ledger {
 
     /// True when the open batch has only settled messages, so that closing it writes nothing.
     pub fn is_batch_elided(&self) -> bool {
-        let has_only_messages = !self.pending.is_empty() && self.dirty.is_empty() && !self.urgent;
+        let has_only_messages = !self.pending.is_empty() && self.dirty.is_empty() && !self.is_awaited();
         has_only_messages && self.pending.iter().all(|held| held.is_settled()) && !self.has_settled_rows()
     }
 

@@ -1,6 +1,6 @@
 //! The ledger: which rows must reach flash in which batch, and which rows there are no longer needed.
 //!
-//! It collects the changes of a round, decides when a batch closes (gates, elision, the flash budget),
+//! It collects the changes of a round, decides when a batch closes (gates, elision, group commit, the flash budget),
 //! encodes the batch and deletes dead rows. It knows rows and takers, but neither routing nor the disk.
 //! `rows` defines the bodies of rows.
 
@@ -10,6 +10,7 @@ mod elision;
 mod encoding;
 pub(crate) mod excerpt;
 pub(crate) mod gate;
+pub(crate) mod group_commit;
 pub(crate) mod held;
 mod key_set;
 pub(crate) mod ration;
@@ -36,6 +37,7 @@ use super::mutation::{Mutation, is_injected};
 use super::terms::queue::QueueIndex;
 use budget::FlashBudget;
 use gate::Gate;
+use group_commit::GroupCommit;
 use held::{Held, Stage, Taker, TakerSet};
 use key_set::KeySet;
 use ration::Ration;
@@ -149,6 +151,7 @@ pub(crate) struct Ledger {
     dirty: BTreeSet<RecordKey>,
 
     urgent: bool,
+    pub group_commit: GroupCommit,
     elide_until: Option<Mono>,
     lazy_until: Option<Mono>,
     /// When settlements that are too few to be worth a batch get one all the same.
@@ -218,6 +221,7 @@ impl Ledger {
             window: Vec::new(),
             dirty: BTreeSet::new(),
             urgent: false,
+            group_commit: GroupCommit::new(seed),
             elide_until: None,
             lazy_until: None,
             settle_until: None,
@@ -470,7 +474,7 @@ impl Ledger {
 
     /// When the open batch closes, if nothing else happens.
     pub fn deadline(&self) -> Option<Mono> {
-        let may_close = self.in_flight.is_none() && !self.is_paused && (self.has_work() || self.urgent);
+        let may_close = self.in_flight.is_none() && !self.is_paused && (self.is_awaited() || self.has_work());
         if !may_close {
             return None;
         }
@@ -478,9 +482,14 @@ impl Ledger {
         let by = if self.urgent || self.is_congested() {
             Some(Mono::ZERO)
         } else {
-            earliest(&[self.elide_until, self.lazy_until, self.settle_until])
+            earliest(&[self.group_commit.deadline(), self.elide_until, self.lazy_until, self.settle_until])
         };
         by.map(|at| at.max(self.budget.next_commit_at()))
+    }
+
+    /// True when a reply needs the open batch, even if nothing is left in it.
+    fn is_awaited(&self) -> bool {
+        self.urgent || self.group_commit.deadline().is_some()
     }
 
     /// True when the store is idle and the open batch is due.
@@ -501,7 +510,7 @@ impl Ledger {
 
     /// Encodes the open batch and opens the next. `None` when everything in it was settled in the meantime.
     pub fn close(&mut self, view: &impl LedgerView) -> Option<Batch> {
-        let awaited = std::mem::take(&mut self.urgent);
+        let awaited = std::mem::take(&mut self.urgent) | self.group_commit.end_wait();
         let asked_until = self.elide_until.take().into_iter().chain(self.lazy_until.take()).min();
         let is_first = |at: &Mono| !awaited && asked_until.is_none_or(|asked| *at < asked);
         let small_settlement_at = self.settle_until.take().filter(is_first);
@@ -576,6 +585,7 @@ impl Ledger {
         self.in_flight_bytes = 0;
         self.in_flight_stored_bytes = 0;
         self.set_overhead(persisted.overhead_bytes);
+        self.group_commit.note_persisted(now.mono);
         self.budget.commit(now.mono, persisted.bytes_written);
     }
 
@@ -592,6 +602,7 @@ impl Ledger {
         self.has_deferred_joins = old.has_deferred_joins;
         self.commits = old.commits;
         self.elided = old.elided;
+        self.group_commit = old.group_commit;
         self.spread = true;
         self.dead = salvaged;
         self.commits_since_checkpoint = CHECKPOINT_COMMITS;

@@ -4,6 +4,7 @@ pub(super) mod backup;
 pub(super) mod collections;
 pub(super) mod errors;
 pub(super) mod follower;
+pub(crate) mod handover;
 mod query_memory;
 pub(crate) mod query_thread;
 pub(super) mod removals;

@@ -1,7 +1,13 @@
 //! The thread of the series worker. It carries the gateway's requests and the worker's answers, gives queries
 //! their snapshots, and feeds followers. A query runs on a thread of its own and asks this one only for snapshots.
 
-use std::sync::mpsc;
+#![expect(
+    clippy::disallowed_types,
+    reason = "the threads of queries share the collected requests with the core"
+)]
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -44,7 +50,7 @@ enum Request {
     Prospect(Box<Taken>, bool, oneshot::Sender<Result<ImportedReadings, RequestError>>),
     Stream(Box<StreamRead>),
     ExactStream(Box<Query>, StreamStart, oneshot::Sender<Result<ExactPage, QueryError>>),
-    Series(SeriesBatch),
+    Series(Vec<SeriesBatch>),
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
     Follow(Box<Query>, Follower),
     Reconfigure(SeriesSettings, oneshot::Sender<Vec<String>>),
@@ -78,6 +84,10 @@ pub(crate) enum SeriesStep {
 #[derive(Clone, Debug)]
 pub(crate) struct SeriesThread {
     requests: mpsc::Sender<Request>,
+    /// Requests of the gateway that were not worth a wake-up yet. They go ahead of any other request, which may come from
+    /// the thread of a query.
+    collected: Arc<Mutex<Vec<SeriesBatch>>>,
+    follower_count: Arc<AtomicUsize>,
     watch: BusyWatch,
 }
 
@@ -94,9 +104,16 @@ impl SeriesThread {
         let (requests, incoming) = mpsc::channel();
         let (incoming, watch) = Inbox::new(incoming);
         let (answers, outgoing) = to_core::channel(16);
-        let server = SeriesServer { worker, followers: Vec::new(), readers: Vec::new(), answers };
+        let follower_count = Arc::default();
+        let server = SeriesServer {
+            worker,
+            followers: Vec::new(),
+            follower_count: Arc::clone(&follower_count),
+            readers: Vec::new(),
+            answers,
+        };
         thread::Builder::new().name("series".into()).spawn(move || server.serve(&incoming, clock))?;
-        Ok((Self { requests, watch }, outgoing))
+        Ok((Self { requests, collected: Arc::default(), follower_count, watch }, outgoing))
     }
 
     /// How long the thread has been at its present request. It is zero while the thread waits for one.
@@ -104,9 +121,26 @@ impl SeriesThread {
         self.watch.busy_for()
     }
 
-    /// Passes the gateway's requests to the thread.
-    pub fn request(&self, requests: SeriesBatch) {
-        self.send(Request::Series(requests));
+    /// Keeps the gateway's requests until [`Self::send_collected`] or any other request. Returns how many are kept.
+    pub fn collect(&self, requests: SeriesBatch) -> usize {
+        let mut collected = self.collected();
+        if !requests.is_empty() {
+            collected.push(requests);
+        }
+        collected.iter().map(SeriesBatch::len).sum()
+    }
+
+    pub fn send_collected(&self) {
+        // The lock is held while sending, so that no request of another thread overtakes these.
+        let mut collected = self.collected();
+        if !collected.is_empty() {
+            drop(self.requests.send(Request::Series(std::mem::take(&mut collected))));
+        }
+    }
+
+    /// Whether somebody [follows](Self::follow) readings as they arrive.
+    pub fn has_followers(&self) -> bool {
+        self.follower_count.load(Ordering::Relaxed) > 0
     }
 
     /// Blocks until the thread has made a snapshot. Only a query's own thread may call it.
@@ -164,6 +198,7 @@ impl SeriesThread {
     /// Streams the readings that match `query` as they arrive, each as a line of JSON.
     pub fn follow(&self, query: Query) -> to_core::Receiver<Piece> {
         let (follower, outgoing) = Follower::channel();
+        self.follower_count.fetch_add(1, Ordering::Relaxed);
         self.send(Request::Follow(Box::new(query), follower));
         outgoing
     }
@@ -240,7 +275,12 @@ impl SeriesThread {
         self.send(Request::Close);
     }
 
+    fn collected(&self) -> MutexGuard<'_, Vec<SeriesBatch>> {
+        self.collected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn send(&self, request: Request) {
+        self.send_collected();
         // The thread lives until it is closed; if it died, the process is about to end.
         drop(self.requests.send(request));
     }
@@ -258,6 +298,8 @@ struct StreamRead {
 struct SeriesServer {
     worker: SeriesWorker,
     followers: Vec<(Box<Query>, Follower)>,
+    /// The length of `followers`, and those that are on their way here.
+    follower_count: Arc<AtomicUsize>,
     /// Stream readers that have caught up and wait for new readings.
     readers: Vec<StreamRead>,
     answers: to_core::Sender<SeriesAnswer>,
@@ -275,7 +317,12 @@ impl SeriesServer {
             };
             match request {
                 Ok(Request::Close) => break,
-                Ok(request) => self.handle(request),
+                Ok(request) => {
+                    let followers =
+                        self.followers.len() + usize::from(matches!(request, Request::Follow(..)));
+                    self.handle(request);
+                    self.follower_count.fetch_sub(followers - self.followers.len(), Ordering::Relaxed);
+                }
                 Err(mpsc::RecvTimeoutError::Timeout) => self.worker.handle_timeout(),
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
             }
@@ -310,7 +357,7 @@ impl SeriesServer {
         }
         match request {
             Request::Series(requests) => {
-                for request in requests.into_requests() {
+                for request in requests.into_iter().flat_map(SeriesBatch::into_requests) {
                     let may_write = request.0.may_write();
                     self.worker.handle(request, &mut |reading| send_to(&mut self.followers, reading));
                     if may_write {

@@ -28,6 +28,10 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// anyway.
 const CLOSING_BYTES_MAX: usize = 4096;
 
+/// After moving this many bytes, the task lets the runtime look at the other sockets. Doing so for each single message
+/// would cost two more system calls.
+const YIELD_BYTES: usize = 4096;
+
 /// The handle by which a round wakes the task of a connection or closes it.
 pub(super) struct Connection {
     signals: Rc<Signals>,
@@ -97,24 +101,32 @@ impl ConnectionTask {
     }
 
     async fn carry(&self, stream: &mut Stream) -> io::Error {
+        let mut moved_bytes = 0;
         loop {
             let exchange = poll_fn(|cx| {
                 let read = self.poll_read(cx, stream)?;
                 let written = self.poll_write(cx, stream)?;
-                if read.is_ready() || written.is_ready() { Poll::Ready(Ok(())) } else { Poll::Pending }
+                match (read, written) {
+                    (Poll::Ready(read), Poll::Ready(written)) => Poll::Ready(Ok(read + written)),
+                    (Poll::Pending, moved) | (moved, Poll::Pending) => moved.map(Ok),
+                }
             });
             tokio::select! {
                 biased;
                 () = self.signals.wake.notified() => {}
                 moved = exchange => match moved {
-                    Ok(()) => yield_now().await,
+                    Ok(count) => moved_bytes += count.max(1),
                     Err(error) => return error,
                 },
+            }
+            if moved_bytes >= YIELD_BYTES {
+                moved_bytes = 0;
+                yield_now().await;
             }
         }
     }
 
-    fn poll_read(&self, cx: &mut Context<'_>, stream: &mut Stream) -> Poll<io::Result<()>> {
+    fn poll_read(&self, cx: &mut Context<'_>, stream: &mut Stream) -> Poll<io::Result<usize>> {
         let gateway = self.core.gateway();
         self.signals.is_held_back.set(!gateway.uplinks().wants_read(gateway.broker(), self.dial));
         drop(gateway);
@@ -128,10 +140,10 @@ impl ConnectionTask {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
         self.report(DialEvent::Received(buffer.filled()));
-        Poll::Ready(Ok(()))
+        Poll::Ready(Ok(buffer.filled().len()))
     }
 
-    fn poll_write(&self, cx: &mut Context<'_>, stream: &mut Stream) -> Poll<io::Result<()>> {
+    fn poll_write(&self, cx: &mut Context<'_>, stream: &mut Stream) -> Poll<io::Result<usize>> {
         let gateway = self.core.gateway();
         let Some(output) = gateway.uplinks().output(self.dial).filter(|output| !output.is_empty()) else {
             // TLS may hold the rest of a record.
@@ -141,7 +153,7 @@ impl ConnectionTask {
         let count = ready!(poll_write_some(cx, stream, output))?;
         drop(gateway);
         self.report(DialEvent::Sent(count));
-        Poll::Ready(Ok(()))
+        Poll::Ready(Ok(count))
     }
 }
 

@@ -104,6 +104,12 @@ pub struct Streams {
     work: u64,
 }
 
+/// Whether a client reads a stream. Followers do not count.
+#[must_use]
+pub fn has_consumers(streams: &Streams) -> bool {
+    !streams.by_queue.is_empty()
+}
+
 /// Whether a name is that of a collection or a declared stream. A queue of the same name comes first.
 #[must_use]
 pub fn exists(broker: &Broker, name: &str) -> bool {

@@ -7,6 +7,7 @@ mod bounds;
 mod budget;
 mod elision;
 mod flash_failure;
+mod group_commit;
 mod pressure;
 mod rewrite;
 mod table;

@@ -87,6 +87,20 @@ impl SeriesBatch {
         self.entries.is_empty()
     }
 
+    #[must_use]
+    pub const fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Whether all requests are [`SeriesRequest::Take`].
+    #[must_use]
+    pub fn has_only_messages(&self) -> bool {
+        self.entries.iter().all(|entry| match entry {
+            Entry::Copied { .. } => true,
+            Entry::Whole(request, _) => matches!(**request, SeriesRequest::Take(_)),
+        })
+    }
+
     /// The requests, with what their messages declare. Each is made when it is asked for.
     pub fn into_requests(self) -> impl Iterator<Item = (SeriesRequest, Declared)> {
         let Self { entries, collections, topics, payloads } = self;

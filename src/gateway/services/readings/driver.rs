@@ -4,10 +4,33 @@ use std::time::Duration;
 
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::LossReason;
+use gatewayd_protocols::stream::has_consumers;
 use gatewayd_series::{Cause, ReadingsLost, Removal};
 
 use super::SeriesBatch;
 use crate::Gateway;
+
+/// Who waits for new readings to reach the series store.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReadingsAudience {
+    Nobody,
+    Rules,
+    /// Consumers of streams, and perhaps rules too.
+    Clients,
+}
+
+impl ReadingsAudience {
+    #[must_use]
+    pub fn of(gateway: &Gateway) -> Self {
+        if gateway.streams.is_empty() {
+            Self::Nobody
+        } else if has_consumers(&gateway.streams) {
+            Self::Clients
+        } else {
+            Self::Rules
+        }
+    }
+}
 
 impl Gateway {
     /// The requests to the series store. The driver calls this after every round.

@@ -26,6 +26,7 @@ use gatewayd_series::{EstimatedBy, FlushTo};
 
 pub use self::batch::SeriesBatch;
 use self::batch::{Arrival, Lent};
+pub use self::driver::ReadingsAudience;
 use self::unsynced::UnsyncedReadings;
 use super::{Service, ServiceContext, ServiceEvent, Setup};
 use crate::problem::{CHECK_DISK, ProblemKind};
