@@ -60,6 +60,7 @@ describe_part() {
         crates | advisories) sources+=(deny.toml) ;;
         peers | activemq | clients | go)
             sources+=(bench examples tests/{interop,peers,program,protocol,support})
+            [[ $1 != clients ]] || pages=(docs/guides/{many-gateways,forward-to-rabbitmq}.md)
             variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEED|UPDATE_GOLDEN|UPLINK_.*'
             ;;
         previous)

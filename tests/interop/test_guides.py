@@ -183,9 +183,8 @@ def leave_ports_to_the_servers():
     """
 
 
-def set_up_rabbitmq():
-    """The server is prepared while other guides go on. Its commands run with the `/usr` of Debian 13 that scripts/setup unpacks."""
-    install, declare, *_ = commands("forward-to-rabbitmq")
+def provide_rabbitmq():
+    """Its commands run with the `/usr` of Debian 13 that scripts/setup unpacks."""
     usr = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "gatewayd/trixie/usr")
     for name in ["rabbitmq-server", "rabbitmqctl"]:
         stand_in(name, f"""HOME=/var/lib/rabbitmq RABBITMQ_LOG_BASE=/run exec unshare -m sh -c \\
@@ -193,6 +192,12 @@ def set_up_rabbitmq():
         """)
     Path("etc/rabbitmq").mkdir()
     Path("etc/rabbitmq/rabbitmq.conf").write_text("listeners.tcp = none\n")
+
+
+def set_up_rabbitmq():
+    """The server is prepared while other guides go on."""
+    install, declare, *_ = commands("forward-to-rabbitmq")
+    provide_rabbitmq()
     return f"""
         mkdir /var/lib/rabbitmq
         ({install}{declare}) &

@@ -1,0 +1,26 @@
+# Change these here, or for one run with -e, as in: ansible-playbook change.yml -e trial_settle=2m
+# `batch_size`, the number of sites that change at a time after the first, can only be set with -e.
+
+# A change is confirmed when everything has worked for trial_settle, and reverts if that has not happened within trial_timeout.
+trial_settle: 10s
+trial_timeout: 5m
+
+# What change.yml installs at each site, by path below /etc.
+site_files:
+  gateway.d/50-fleet.toml: "{{ lookup('file', 'site.toml', rstrip=false) }}"
+  gateway/rabbit.pem: "{{ lookup('file', 'rabbit.pem', rstrip=false) }}"
+  gateway/central.password: "{{ lookup('file', 'passwords/' ~ inventory_hostname ~ user_suffix) }}"
+
+# The ".1" of `user = "{id}.1"` in site.toml.
+user_suffix: >-
+  {{ lookup('file', 'site.toml') | regex_findall('(?m)^user *= *"[{]id[}]([.][0-9]+)"') | first }}
+
+# Where update.yml finds bundles and packages.
+updates: "{{ playbook_dir }}/updates"
+# After an update these uplinks must work, and so must all that worked before it.
+required_uplinks: [central]
+update_wait_s: 120
+
+# A board's writable partition, and the devices of its two slots.
+board_data: /data
+board_slots: /dev/gateway

@@ -1,0 +1,47 @@
+# Rolls out the board bundles and Debian packages in `updates`: one site first, and no further site after a failure.
+- name: Update the software
+  hosts: sites
+  serial: [1, "{{ batch_size | default(1) }}"]
+  vars:
+    working_states: [running, idle, throttled]
+  tasks:
+    - ansible.builtin.import_tasks: tasks/stop-after-failure.yml
+
+    # A gateway that an earlier update has left stopped must still be able to get the next one.
+    - name: Note which uplinks work
+      ansible.builtin.command: gatewayd uplink ls --json
+      register: before
+      changed_when: false
+      failed_when: false
+      check_mode: false
+
+    - name: Find out what kind of machine this is
+      ansible.builtin.shell: |
+        if command -v gateway-where >/dev/null; then
+            echo board && uname -m
+        else
+            echo package && dpkg --print-architecture
+        fi
+      register: machine
+      changed_when: false
+      check_mode: false
+
+    - name: Install the update
+      ansible.builtin.include_tasks: tasks/{{ machine.stdout_lines[0] }}.yml
+      vars:
+        architecture: "{{ machine.stdout_lines[1] }}"
+
+    # This runs even if nothing was installed, so that a second run stops at the same broken site.
+    - name: Wait for a healthy gateway with working uplinks
+      ansible.builtin.shell: gatewayd status --check --ignore-losses >&2 && gatewayd uplink ls --json
+      register: after
+      changed_when: false
+      check_mode: false
+      vars:
+        listed_before: "{{ before.stdout | from_json if before.rc == 0 else [] }}"
+        wanted: "{{ required_uplinks + listed_before | selectattr('state', 'in', working_states) | map(attribute='name') }}"
+      until:
+        - after.rc == 0
+        - wanted is subset(after.stdout | from_json | selectattr('state', 'in', working_states) | map(attribute='name'))
+      delay: 2
+      retries: "{{ update_wait_s | int // 2 }}"
