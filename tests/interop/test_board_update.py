@@ -113,6 +113,21 @@ def test_an_update_must_bring_back_the_tunnel_only_if_it_was_up(gateway, update)
     assert not update.lacks()
 
 
+def test_an_update_is_not_blamed_for_an_uplink_that_was_disabled(gateway, update):
+    centre = gateway.sibling("centre").start()
+    boot(gateway.set("uplink.cloud", url=f"amqp://{centre.address('amqp')}", source=["sensors/#"]))
+    update.install()
+    boot(gateway.set("uplink.cloud", enabled=False))
+    assert not update.lacks() and "not checked" not in update.said
+
+
+def test_the_verdict_says_that_a_silent_gateway_left_no_list_of_uplinks(gateway, update):
+    gateway.write()
+    update.install()
+    gateway.start()
+    assert not update.lacks() and "not checked" in update.said
+
+
 def test_an_image_that_records_no_uplinks_can_be_updated(gateway, update):
     """The list is from the update before, a downgrade to that image."""
     update.put("data/rauc/uplinks-before", "cloud")

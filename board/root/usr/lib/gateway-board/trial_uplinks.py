@@ -3,6 +3,7 @@
 usage: trial_uplinks.py working          print the names of those that work now, one a line
        trial_uplinks.py missing FILE     print "the uplink NAME" for each name in FILE that does not work
 
+`working` fails if the gateway does not answer, since an empty list would pass for a check.
 `missing` ends with status 3 while the gateway rehearses a migration, during which no uplink runs.
 """
 
@@ -48,8 +49,8 @@ def print_working(uplinks: dict[str, Uplink]) -> None:
 def print_missing(uplinks: dict[str, Uplink], wanted: list[str]) -> None:
     for name in wanted:
         uplink = uplinks.get(name)
-        # Only an operator pauses an uplink, so the update is not to blame.
-        if uplink and (works(uplink) or uplink["state"] == "paused"):
+        # Only an operator pauses or disables an uplink, so the update is not to blame.
+        if uplink and (works(uplink) or uplink["state"] in ("paused", "disabled")):
             continue
         print(f"the uplink {name}")
         if uplink and (uplink.get("next_try_in_ms") or 0) > BACKOFF_MAX_MS:
@@ -61,10 +62,10 @@ def main(action: str, file: str = "") -> int:
     uplinks = {one["name"]: one for one in json.loads(listed.stdout)} if listed.returncode == 0 else {}
     if action == "working":
         print_working(uplinks)
-    elif listed.returncode != 0 and "rehearsing a migration" in listed.stdout + listed.stderr:
+        return listed.returncode
+    if listed.returncode != 0 and "rehearsing a migration" in listed.stdout + listed.stderr:
         return REHEARSING
-    else:
-        print_missing(uplinks, Path(file).read_text().splitlines())
+    print_missing(uplinks, Path(file).read_text().splitlines())
     return 0
 
 
