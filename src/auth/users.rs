@@ -72,6 +72,12 @@ impl Users {
         self.hashes.keys().map(String::as_str).filter(differs)
     }
 
+    /// Removes the users whom `other` lacks.
+    #[doc(hidden)]
+    pub fn retain_known_to(&mut self, other: &Self) {
+        self.hashes.retain(|name, _| other.hashes.contains_key(name));
+    }
+
     /// The names from `start` on, in order.
     pub fn names_from<'a>(&'a self, start: Bound<&str>) -> impl Iterator<Item = &'a str> + use<'a> {
         self.hashes.range::<str, _>((start, Bound::Unbounded)).map(|(name, _)| name.as_str())

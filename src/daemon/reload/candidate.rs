@@ -9,7 +9,7 @@ use std::rc::Rc;
 use super::trial::Refusal;
 use crate::spawn::spawn_blocking;
 use crate::uplink::PreparedUplinks;
-use gatewayd_gateway::trial::StagedSource;
+use gatewayd_gateway::trial::{Plan, StagedSource};
 use gatewayd_host::named_files::{named_by, normal};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, needs_restart};
 use gatewayd_host::trial_files::{SystemFiles, staging_of};
@@ -86,6 +86,39 @@ impl Candidate {
             errors.push(format!("{}: {why}", target.display()));
         }
         errors
+    }
+
+    /// What a trial that works does not prove, although it may cut devices off or delete data.
+    pub fn risks(&self, running: &LoadedSettings, plan: &Plan) -> Vec<String> {
+        let (running, wanted) = (&running.config, &self.settings.config);
+        let mut risks = Vec::new();
+        for old in running.all_uplinks().filter(|old| old.enabled) {
+            if !wanted.all_uplinks().any(|new| new.enabled && new.name == old.name) {
+                risks.push(format!("the candidate removes or disables uplink {}", old.name));
+            }
+        }
+
+        // Open connections outlast their listener, and anonymous clients have no name to wait for.
+        for old in running.enabled_listeners() {
+            let change = match wanted.enabled_listeners().find(|new| new.bind == old.bind) {
+                None => "closes or moves",
+                Some(new) if old.allow_anonymous && !new.allow_anonymous => "refuses anonymous clients on",
+                Some(new) if old.tls.is_some() != new.tls.is_some() => "switches TLS on or off for",
+                Some(_) => continue,
+            };
+            risks.push(format!(
+                "the candidate {change} listener {} ({}); check that its clients can still connect",
+                old.name, old.bind
+            ));
+        }
+
+        if !plan.deferred.is_empty() {
+            let sections = plan.deferred.join(", ");
+            risks.push(format!(
+                "changes in {sections} are checked but not tried, and take effect at the confirmation"
+            ));
+        }
+        risks
     }
 }
 

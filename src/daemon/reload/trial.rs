@@ -25,6 +25,9 @@ pub(super) const UNDER_WAY: &str =
 const UNLOADED_EDITS: &str = "the installed files have changes that were never loaded: they are tried too, and a \
                               restart would load them even after a revert";
 
+const EDITS_DURING_TRIAL: &str =
+    "other files were edited during the trial, and those edits are not in force; run `gatewayd reload`";
+
 /// Why a step of a trial was not taken.
 pub(crate) enum Refusal {
     Conflict(String),
@@ -45,6 +48,21 @@ pub(super) struct Trial {
     plan: Plan,
     /// The uplinks to go back to, with the secrets that they had.
     old_uplinks: Rc<PreparedUplinks>,
+}
+
+impl Trial {
+    fn interim_settings(&self, running: &LoadedSettings) -> LoadedSettings {
+        let (config, acl) = (self.plan.interim.clone(), running.acl.clone());
+        let mut settings = LoadedSettings { config, acl, ..self.candidate.settings.clone() };
+
+        // New users wait for their access rules. Under the old ones, MQTT 3.1.1 would acknowledge and drop their messages.
+        if self.plan.defers_acl
+            && let (Some(users), Some(known)) = (&mut settings.users, &running.users)
+        {
+            users.retain_known_to(known);
+        }
+        settings
+    }
 }
 
 /// At a start, tells the core which settings it has, and whether they are those of an interrupted trial.
@@ -81,23 +99,20 @@ impl Reloader {
         if candidate.saved.take().is_none_or(|saved| !changed(&running, &saved).is_empty()) {
             warnings.push(UNLOADED_EDITS.to_owned());
         }
-        for old in running.config.all_uplinks().filter(|old| old.enabled) {
-            if !candidate.settings.config.all_uplinks().any(|new| new.enabled && new.name == old.name) {
-                warnings.push(format!("the candidate removes or disables uplink {}", old.name));
-            }
-        }
         let mut sections = changed(&running, &candidate.settings);
         if sections.is_empty() && !candidate.changes_files() {
             return Ok(self.result(false, "unchanged", warnings));
-        }
-        if only_checks {
-            return Ok(self.result(true, "checked", warnings));
         }
 
         let old_uplinks = self.parts.dialer.in_force();
         let plan = Plan::new(&self.core.gateway(), &old_uplinks.config, &candidate.uplinks.config, &|path| {
             candidate.staged_copy(path).is_some()
         });
+        warnings.extend(candidate.risks(&running, &plan));
+        if only_checks {
+            return Ok(self.result(true, "checked", warnings));
+        }
+
         if sections.is_empty() {
             // Only the plan sees that an uplink's certificate has changed in its file.
             sections.extend(plan.probed.iter().map(|uplink| uplink.path()));
@@ -169,9 +184,7 @@ impl Reloader {
     }
 
     async fn apply_interim(&self, trial: &Trial, staged: &PreparedUplinks) -> Result<(), String> {
-        let acl = self.current.borrow().acl.clone();
-        let settings =
-            LoadedSettings { config: trial.plan.interim.clone(), acl, ..trial.candidate.settings.clone() };
+        let settings = trial.interim_settings(&self.current.borrow());
         let listeners = self.parts.listeners.prepare(&settings).await.map_err(|error| error.to_string())?;
         let uplinks = trial.old_uplinks.during_trial(&trial.plan, staged);
         self.put_in_force(&settings, Some(listeners), Rc::new(uplinks)).await;
@@ -202,7 +215,23 @@ impl Reloader {
     /// It takes the settings that were tried and not the files, which somebody may have edited meanwhile.
     async fn adopt_candidate(&self, Trial { candidate, .. }: &Trial) -> Vec<String> {
         let listeners = self.listeners_at_any_rate(&candidate.settings).await;
-        self.adopt(candidate.settings.clone(), listeners, Rc::clone(&candidate.uplinks)).await.warnings
+        let lost_so_far = || self.core.gateway().broker().counters().lost;
+        let lost_before = lost_so_far();
+        let adopted = self.adopt(candidate.settings.clone(), listeners, Rc::clone(&candidate.uplinks)).await;
+        let mut warnings = adopted.warnings;
+
+        // Tighter limits of queues and spools apply only now.
+        let lost = lost_so_far() - lost_before;
+        if lost > 0 {
+            warnings.push(format!("messages dropped at the confirmation: {lost}; see `gatewayd losses ls`"));
+        }
+
+        let source = self.source.clone();
+        let saved = spawn_blocking(move || source.read().ok()).await.ok().flatten();
+        if saved.is_none_or(|saved| !changed(&candidate.settings, &saved).is_empty()) {
+            warnings.push(EDITS_DURING_TRIAL.to_owned());
+        }
+        warnings
     }
 
     async fn record_confirmation(&self, warnings: &[String]) {

@@ -204,7 +204,8 @@ impl TrialControl for Gateway {
             let has_good_url = test.steps.iter().filter(|step| !step.ok).count() < uplink.urls.len();
             if has_good_url {
                 warnings.push(format!("uplink {} fails at one of its URLs: {error}", uplink.name));
-            } else if baseline.was_down(&uplink.name) {
+            } else if baseline.was_down(&uplink.name) && plan.unchanged_links.contains(&uplink.name) {
+                // An outage excuses no new address or login: a wrong one would outlast it.
                 warnings.push(format!("uplink {} did not work before and still fails: {error}", uplink.name));
             } else {
                 return Err(format!("uplink {}: {error}", uplink.name));

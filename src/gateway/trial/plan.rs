@@ -19,10 +19,13 @@ pub struct Plan {
     pub interim: SiteConfig,
     /// The new and changed uplinks, as the candidate has them.
     pub probed: Vec<UplinkSettings>,
+    /// Those of `probed` that connect and send as before, so that a failed probe need not be the candidate's fault.
+    pub unchanged_links: Vec<String>,
     /// The uplinks that connect with the candidate's credentials during the trial.
     pub reconnected: Vec<String>,
     /// The sections and uplinks in which `interim` is not the candidate.
     pub deferred: Vec<String>,
+    pub defers_acl: bool,
 }
 
 impl Plan {
@@ -51,13 +54,17 @@ impl Plan {
 
         let uplinks_of = |config: &SiteConfig| config.uplink_settings(&gateway.policy.id).collect::<Vec<_>>();
         let (old_uplinks, new_uplinks) = (uplinks_of(running), uplinks_of(candidate));
-        let (mut probed, mut reconnected) = (Vec::new(), Vec::new());
+        let (mut probed, mut unchanged_links, mut reconnected) = (Vec::new(), Vec::new(), Vec::new());
         for new in new_uplinks.iter().filter(|new| new.enabled) {
             let old = old_uplinks.iter().find(|old| old.path() == new.path());
-            if old == Some(new) && !has_other_certificates(new, running, candidate, is_staged) {
+            let has_same_certificates = !has_other_certificates(new, running, candidate, is_staged);
+            if old == Some(new) && has_same_certificates {
                 continue;
             }
             probed.push(new.clone());
+            if has_same_certificates && old.is_some_and(|old| has_same_link(old, new)) {
+                unchanged_links.push(new.name.clone());
+            }
             if has_same_labels && old.is_some_and(|old| old.enabled && has_same_far_end(old, new)) {
                 take_link_settings(&mut interim, candidate, &new.name);
                 reconnected.push(new.name.clone());
@@ -66,10 +73,9 @@ impl Plan {
 
         let mut deferred = differences(&interim, candidate, &uplinks_of(&interim), &new_uplinks);
         let acl_file = &candidate.auth.acl_file;
-        if *acl_file != running.auth.acl_file || acl_file.as_deref().is_some_and(is_staged) {
-            deferred.push("auth.acl_file".to_owned());
-        }
-        Self { interim, probed, reconnected, deferred }
+        let defers_acl = *acl_file != running.auth.acl_file || acl_file.as_deref().is_some_and(is_staged);
+        deferred.extend(defers_acl.then(|| "auth.acl_file".to_owned()));
+        Self { interim, probed, unchanged_links, reconnected, deferred, defers_acl }
     }
 }
 
@@ -125,14 +131,13 @@ fn has_same_far_end(old: &UplinkSettings, new: &UplinkSettings) -> bool {
         && new.webhook.to == old.webhook.to
 }
 
-/// Takes over how an uplink connects and sends. What enters its spool and stays there, and its remote session, wait.
-fn take_link_settings(interim: &mut SiteConfig, candidate: &SiteConfig, name: &str) {
-    let new = candidate.all_uplinks().find(|uplink| uplink.name == name);
-    let Some((uplink, new)) = interim.all_uplinks_mut().find(|uplink| uplink.name == name).zip(new) else {
-        return;
-    };
-    let old = std::mem::take(uplink);
-    *uplink = Uplink {
+fn has_same_link(old: &UplinkSettings, new: &UplinkSettings) -> bool {
+    with_link_of(old.base.clone(), new) == old.base && new.webhook == old.webhook
+}
+
+/// Connects and sends as `new` does. What enters the spool and stays there, and the remote session, are as in `old`.
+fn with_link_of(old: Uplink, new: &Uplink) -> Uplink {
+    Uplink {
         sources: old.sources,
         topics: old.topics,
         downlink: old.downlink,
@@ -144,7 +149,16 @@ fn take_link_settings(interim: &mut SiteConfig, candidate: &SiteConfig, name: &s
         client_id: old.client_id,
         clean_session: old.clean_session,
         ..new.clone()
+    }
+}
+
+/// Takes over how an uplink connects and sends.
+fn take_link_settings(interim: &mut SiteConfig, candidate: &SiteConfig, name: &str) {
+    let new = candidate.all_uplinks().find(|uplink| uplink.name == name);
+    let Some((uplink, new)) = interim.all_uplinks_mut().find(|uplink| uplink.name == name).zip(new) else {
+        return;
     };
+    *uplink = with_link_of(std::mem::take(uplink), new);
 
     if new.protocol.is_mqtt() {
         interim.bridge_batching.of_mut(name).clone_from(candidate.bridge_batching.of(name));

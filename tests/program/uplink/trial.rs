@@ -11,6 +11,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::daemon::{self, Daemon};
+use crate::support::mqtt;
 use crate::support::uplink::wait_until;
 use crate::support::verbs::{done, printed, run};
 
@@ -101,6 +102,49 @@ fn a_user_who_is_locked_out_holds_up_the_confirmation() {
     let answer =
         trial(&far, &format!("apply {folder} --confirm --settle 0s --timeout 1s"), (1, "reverted", false));
     assert_eq!(answer["error"], "not confirmed within 1s: user first has not logged in again");
+}
+
+#[test]
+fn a_new_user_waits_for_the_new_access_rules() {
+    let (far, site) = far_and_site();
+    let users = fs::read_to_string(far.folder().join("passwd")).unwrap().replace("second:", "third:");
+    write(&site, UPLINK, &uplink(&far, "third"));
+    let can_log_in = || run(&site, &["uplink", "test", "cloud", "--saved"]).0 == Some(0);
+
+    let acl = "pattern readwrite #\nuser third\ntopic write a\n";
+    let files = [("passwd", &*users), ("acl", acl), ("gateway.d/a.toml", "auth.failed_delay = '0s'")];
+    trial(&far, &format!("apply {} --settle 0s", candidate(&far, &files)), (0, "working", true));
+    assert!(!can_log_in());
+    assert!(!trial(&far, "confirm", (0, "confirmed", true))["warnings"].to_string().contains("edited"));
+    assert!(can_log_in());
+}
+
+#[test]
+fn untried_changes_dropped_messages_and_unloaded_edits_are_warned_of() {
+    let (far, site) = far_and_site();
+    done(&site, &["uplink", "pause", "cloud"]);
+    for _ in 0..3 {
+        mqtt::publish(&site, "sensors/a", "1");
+    }
+    let table = uplink(&far, "first")
+        + "messages_max = 1\n[listener]\nmqtt.allow_anonymous = false\namqp.enabled = false\n\
+           [auth]\npassword_file = '../passwd'";
+    let users = fs::read_to_string(far.folder().join("passwd")).unwrap();
+    let apply = format!("apply {} --settle 0s", candidate(&site, &[(UPLINK, &table), ("passwd", &users)]));
+    let warns = |words: &str, result: &str, texts: &[&str]| {
+        let warnings = trial(&site, words, (0, result, true))["warnings"].to_string();
+        assert!(texts.iter().all(|text| warnings.contains(text)), "{warnings}");
+    };
+
+    let risks = [
+        "uplink.cloud are checked but not tried",
+        "anonymous clients on listener mqtt",
+        "moves listener amqp",
+    ];
+    warns(&format!("{apply} --check"), "checked", &risks);
+    warns(&apply, "working", &risks);
+    write(&site, "password", "edited");
+    warns("confirm", "confirmed", &["dropped at the confirmation: 2;", "edited during the trial"]);
 }
 
 #[test]

@@ -348,12 +348,14 @@ fn a_link_that_passes_its_probe_and_then_fails_is_reverted_with_its_messages() {
 }
 
 #[test]
-fn a_failed_probe_rejects_unless_the_uplink_was_down_or_has_another_url() {
+fn a_failed_probe_rejects_unless_the_same_link_was_down_or_has_another_url() {
     let failed = [UplinkTest { error: Some("refused".into()), steps: vec![UplinkTestStep::default()] }];
     for (is_online, candidate, passes) in [
         (true, "uplink.cloud.url = 'amqp://b.test'", false),
         (true, "uplink.cloud.url = ['amqp://cloud.test', 'amqp://b.test']", true),
-        (false, "uplink.cloud.url = 'amqp://b.test'", true),
+        (false, "uplink.cloud.url = 'amqp://b.test'", false),
+        (false, &format!("{AMQP}routing_key = 'other'"), false),
+        (false, &format!("{AMQP}messages_max = 2000000"), true),
         (false, "uplink.new.url = 'amqp://b.test'", false),
     ] {
         let mut site = if is_online { Site::online(AMQP, "") } else { Site::offline(AMQP, "") };
