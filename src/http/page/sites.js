@@ -52,7 +52,8 @@ const siteTable = new PagedTable("site-list", "Site", [order], [
   { label: "last contact", member: "last_contact_ms", kind: "word", format: time => `${age(time)} ago` },
   { label: "problems", member: "problems_open", kind: "text", format: (open, site) => summary(open, "problem", site.first_problem) },
   { label: "alarms", member: "alarms_open", kind: "text", format: (open, site) => summary(open, "alarm", site.first_alarm) },
-  countColumn("spool", "spool_messages"),
+  // A site that has sent only loss receipts has no interval, and its spool is unknown.
+  { label: "spool", member: "spool_messages", kind: "number", format: (waiting, site) => (site.interval_s > 0 ? count(waiting) : NONE) },
   { label: "lost", member: "lost_messages", kind: "number", format: losses },
   { label: "version", member: "version", kind: "word", format: version => shortened(version, 16) || NONE },
   { label: "config", member: "config_hash", kind: "word", format: configuration },
@@ -74,7 +75,7 @@ export async function showSites({ sites: counts }) {
   update(byId("site-states"), counts ? stateButtons(counts) : []);
   if (!counts) return siteTable.show([], "This gateway lists no sites. The key sites.enabled makes it a central gateway.");
 
-  const whenEmpty = chosenState ? "No site is in this state." : 'No site has reported yet. Set report = "5m" in the uplink of each site.';
+  const whenEmpty = counts.total > 0 ? "No site that you may see matches." : 'No site has reported yet. Set report = "5m" in the uplink of each site.';
   await siteTable.load(["sites"], { order: order.value, ...(chosenState ? { state: chosenState } : null) }, whenEmpty);
 
   // This is where somebody looks for a site that is missing.
@@ -151,9 +152,11 @@ function showFigures(site, report) {
     ] : []),
   ]);
   messageFigures.show([
-    figure("in the spool", "spool_messages", count),
-    figure("their size", "spool_bytes", bytes),
-    figure("spool fill", "spool_fill", fill => fillBar(fill * 100)),
+    ...(reported ? [
+      reported("in the spool", "spool_messages", count),
+      reported("their size", "spool_bytes", bytes),
+      reported("spool fill", "spool_fill", fill => fillBar(fill * 100)),
+    ] : []),
     figure("lost", "lost_messages", count),
     figure("lost, not acknowledged", "lost_unacknowledged", lost => losses(lost, site)),
     figure("received by", "via", uplink => (uplink === null ? "a listener" : `uplink ${uplink}`)),
