@@ -19,10 +19,12 @@ use super::stores::store_answers;
 use super::stores::store_thread::{Load, StoreThread};
 use super::uplink::Dialer;
 use crate::spawn::spawn_local;
-use gatewayd_broker::BacklogWaits;
+use gatewayd_broker::{BacklogWaits, SharedSyncs};
 use gatewayd_gateway::Started;
 use gatewayd_host::clock::Clock;
 
+/// How long a stop keeps connections open for the acknowledgements of a group commit.
+const ACKNOWLEDGEMENTS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a clean stop waits for the last readings to be stored.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stop waits for dead letters. The messages of those that are left stay in their queues.
@@ -73,6 +75,13 @@ impl Tasks {
     /// Ends every connection, has the last batch written, and closes both stores.
     pub async fn stop(self) {
         let core = &self.core;
+        // Messages that wait to share a sync are stored below. Without their acknowledgements, the publishers would
+        // send them again after the restart.
+        if core.gateway().broker().group_commit_deadline().is_some() {
+            drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, write_open_batch(core)).await);
+            self.rounds.run_one();
+        }
+
         core.gateway_mut().shut_down(core.now());
         self.rounds.run_one();
         core.guard().audit.flush().await;
@@ -97,19 +106,24 @@ impl Tasks {
 
 /// Closes batches and waits for them, until nothing waits for the store.
 async fn write_remaining_batches(core: &Core) {
+    while write_open_batch(core).await {}
+}
+
+/// Closes the open batch and waits until it is on flash. Returns false if there was nothing to write.
+async fn write_open_batch(core: &Core) -> bool {
     while !core.gateway().is_store_idle() {
         sleep(POLL_INTERVAL).await;
     }
-    loop {
-        let batch = core.gateway_mut().close_batch_now();
-        let Some(batch) = batch else { break };
-        let number = batch.number;
-        let appended = core.store().append(batch, Load::Busy);
-        debug_assert!(appended.is_none(), "only under light load is a batch appended at once");
-        while core.gateway().persisted_batch() < number {
-            sleep(POLL_INTERVAL).await;
-        }
+    let batch = core.gateway_mut().close_batch_now();
+    let Some(batch) = batch else { return false };
+
+    let number = batch.number;
+    let appended = core.store().append(batch, Load::Busy);
+    debug_assert!(appended.is_none(), "only under light load is a batch appended at once");
+    while core.gateway().persisted_batch() < number {
+        sleep(POLL_INTERVAL).await;
     }
+    true
 }
 
 /// Waits while the rounds read rejected messages from the backlog, and make dead letters of them.

@@ -11,6 +11,9 @@ use gatewayd_base::time::Mono;
 
 /// A publisher sends back to back if its next message comes within this time after an acknowledgement.
 const BACK_TO_BACK: Duration = Duration::from_millis(100);
+/// A sensor may send this many topics at once and still wait. A publisher that sends more is probably filling its
+/// in-flight window, which usually has 10 or 20 messages, and can then send nothing until the sync.
+const BURST_MESSAGES_MAX: u8 = 8;
 /// A stalled flash says nothing about how long the next sync takes.
 const SYNC_TIME_MAX: Duration = Duration::from_secs(1);
 /// The gateway is busy if this many occasional messages have come within [`BUSY_WINDOWS`] windows. From that rate on,
@@ -30,7 +33,7 @@ pub(crate) struct PublisherKey(pub u64);
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     until: Mono,
-    /// The occasional messages that share it.
+    /// The occasional messages that share it. A burst counts as one.
     messages: u64,
 }
 
@@ -40,6 +43,8 @@ pub(crate) struct GroupCommit {
     /// The longest wait. Zero turns waiting off.
     pub window: Duration,
     wait: Option<Wait>,
+    /// How many messages each publisher has in that wait.
+    bursts: Map<PublisherKey, u8>,
 
     /// For each recent publisher, the time until which its next message counts as back to back.
     active_until: Map<PublisherKey, Mono>,
@@ -60,6 +65,7 @@ impl GroupCommit {
         Self {
             window: Duration::ZERO,
             wait: None,
+            bursts: hash_map::map(seed),
             active_until: hash_map::map(seed),
             prune_at: PRUNE_AT_MIN,
             closed_at: Mono::ZERO,
@@ -90,10 +96,18 @@ impl GroupCommit {
             return false;
         }
 
+        if let Some(messages) = publisher.and_then(|publisher| self.bursts.get_mut(&publisher)) {
+            *messages = messages.saturating_add(1);
+            return *messages <= BURST_MESSAGES_MAX;
+        }
+
         let is_back_to_back = publisher.is_some_and(|publisher| self.is_active(now, publisher));
         let deadline = if is_back_to_back { None } else { self.add_occasional(now) };
         if let Some(publisher) = publisher {
             self.mark_active(now, publisher, deadline.unwrap_or(now));
+            if deadline.is_some() {
+                self.bursts.insert(publisher, 1);
+            }
         }
         deadline.is_some()
     }
@@ -126,7 +140,8 @@ impl GroupCommit {
     }
 
     /// Returns whether the closing batch had a wait, and so has replies that depend on it.
-    pub const fn end_wait(&mut self) -> bool {
+    pub fn end_wait(&mut self) -> bool {
+        self.bursts.clear();
         self.wait.take().is_some()
     }
 

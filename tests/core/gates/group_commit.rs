@@ -155,6 +155,33 @@ fn a_publisher_that_sends_back_to_back_waits_at_most_once() {
 }
 
 #[test]
+fn sensors_that_send_several_topics_at_once_share_syncs() {
+    let mut site = Site::new(0, None);
+    site.run(30, 2000);
+    site.run(0, 200);
+    let before = site.world.batches;
+    for sensor in 0..SENSORS {
+        for _ in 0..3 {
+            site.publish(&format!("s{sensor}"));
+        }
+        site.run(0, 30);
+    }
+    assert_eq!(site.world.batches - before, SENSORS / 4);
+}
+
+#[test]
+fn a_distant_publisher_that_fills_its_window_never_waits() {
+    let mut site = Site::new(0, None);
+    for _ in 0..10 {
+        site.run(30, 300);
+        for _ in 0..10 {
+            site.publish("bulk");
+        }
+        assert!(site.waiting.is_empty());
+    }
+}
+
+#[test]
 fn a_script_that_connects_for_each_message_waits_at_most_once() {
     let mut site = Site::new(0, None);
     site.run(30, 2000);

@@ -7,6 +7,7 @@ mod csv;
 mod files;
 mod formats;
 mod gaps;
+mod group_commit;
 
 mod imports;
 mod ingest;
