@@ -80,6 +80,7 @@ pub use calls::collections::{is_write_due, reading_keys};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::faults::FlashFaults;
 pub use calls::group_commit::SharedSyncs;
+pub use calls::site_inbox::SiteInbox;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};

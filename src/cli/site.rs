@@ -73,7 +73,8 @@ fn list_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<Strin
     if !enabled {
         text += "status reports are not collected: set enabled = true under [sites]\n";
     } else if sites.is_empty() {
-        text += "no sites; a site reports when its uplink or bridge has a key such as report = \"5m\"\n";
+        text +=
+            "no site matches; a site reports when its uplink or bridge has a key such as report = \"5m\"\n";
     }
     if let Some(last) = last_ignored {
         let counts = ignored.iter().filter(|(_, count)| **count > 0);

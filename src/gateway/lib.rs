@@ -82,9 +82,9 @@ pub use services::readings::collections::{
 };
 pub use services::readings::{Readings, ReadingsAudience, SeriesBatch, SeriesRequest};
 pub use services::rules::RuleService;
-pub use services::sites::Sites;
 pub use services::sites::own_report::OwnReports;
 pub use services::sites::report::{REPORT_BYTES_MAX, parse_loss_receipt, parse_report};
+pub use services::sites::{SiteCommands, SiteQueries, Sites};
 pub use services::uplinks::prepare_replay;
 pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
 pub use services::{ServiceContext, ServiceEvent, Services};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::{Mono, earliest};
 use gatewayd_base::units::show_duration;
-use gatewayd_broker::SpoolLane;
+use gatewayd_broker::{SiteInbox, SpoolLane};
 use gatewayd_config::uplink::{Drain, Protocol, Uplink, is_mail};
 
 use super::alarms::Alarms;

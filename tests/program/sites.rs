@@ -34,6 +34,7 @@ fn a_site_is_listed_with_its_alarm_until_it_is_forgotten() {
     assert_eq!(site["topic"], "north/gateway/north/status");
     assert_eq!(site["config_hash"], get(&north, "/api/v1/status").json()["configuration"]["hash"]);
     assert!(get(&centre, "/metrics").body.contains("gatewayd_site_alarms{site=\"north\"} 1\n"));
+    assert!(!done(&centre, &["topic", "unstored"]).contains("north/gateway"), "a report is no reading");
 
     drop(north);
     done(&centre, &["site", "ack", "north"]);

@@ -12,6 +12,7 @@ mod inventory;
 pub(crate) mod memos;
 mod room;
 mod sessions;
+pub(crate) mod site_inbox;
 mod spools;
 mod streams;
 mod subscribers;

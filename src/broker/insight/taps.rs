@@ -31,8 +31,8 @@ pub(crate) struct Taps {
     next: u32,
     seen: VecDeque<Seen>,
     bytes: usize,
-    pub(super) site_inbox: Vec<SiteMessage>,
-    pub(super) is_site_inbox_open: bool,
+    pub site_inbox: Vec<SiteMessage>,
+    pub is_site_inbox_open: bool,
     /// A tap or the site inbox is open.
     is_watching: bool,
 }
@@ -89,7 +89,7 @@ impl Taps {
         }
     }
 
-    pub(super) fn set_site_inbox_open(&mut self, is_open: bool) {
+    pub fn set_site_inbox_open(&mut self, is_open: bool) {
         self.is_site_inbox_open = is_open;
         self.is_watching = is_open || !self.filters.is_empty();
     }

@@ -31,9 +31,7 @@ impl View<'_> {
 
     /// The problems for the log and `health.publish`. Every watched site is named, since each is an incident of its own.
     pub(crate) fn problems_to_announce(&self, now: Now) -> Vec<Problem> {
-        let is_of_site = |problem: &Problem| {
-            self.services.sites.is_enabled() && problem.subject == ProblemKind::SiteDark.subject()
-        };
+        let is_of_site = |problem: &Problem| problem.subject == ProblemKind::SiteDark.subject();
         let (of_sites, others): (Vec<_>, _) = self.causes(now).into_iter().partition(is_of_site);
         let mut problems = self.bounded(others);
         problems.extend(of_sites);

@@ -70,6 +70,12 @@ impl Survey {
         }
         let others = config.presence.publish.iter().chain(&config.health.publish);
         taken.extend(others.map(|template| filter_of(&template.to_string())));
+        if config.sites.enabled {
+            // What the list of sites takes is no reading.
+            for prefix in &config.sites.prefixes {
+                taken.extend(["status", "loss"].map(|end| filter_of(&format!("{prefix}gateway/+/{end}"))));
+            }
+        }
 
         let route_names = config.routes.iter().map(|route| route.name.clone()).collect();
         Self { route_names, taken, housekeeping_shapes: BTreeSet::new(), found: UnstoredTopics::default() }

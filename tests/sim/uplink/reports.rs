@@ -1,6 +1,7 @@
 //! Status reports: when a site sends them, and what a centre makes of them.
 
 use gatewayd_documents::SiteList;
+use gatewayd_gateway::{SiteCommands, SiteQueries};
 use gatewayd_test_support::driver::{Setup, World};
 use serde_json::{Value, json};
 
@@ -102,19 +103,24 @@ fn a_far_end_that_objects_to_reports_still_gets_every_reading() {
 }
 
 #[test]
-fn a_centre_without_settings_shows_what_a_bridge_has_dropped() {
+fn any_gateway_lists_what_a_bridge_has_dropped_but_only_a_centre_has_a_problem() {
     let mut north = Site::offline(MQTT5, &format!("messages_max = 10\n{NORTH}"));
     north.publish(0..30);
     north.go_online();
     let receipt = &north.cloud.stored[0];
 
-    let mut centre = Site::with("", Setup::default());
-    for _ in 0..2 {
-        centre.publish_to(&receipt.key, [format!("{:?}", receipt.body)]);
-        centre.pass(2);
-        centre.restart(World::cut_power);
+    for (config, expected) in
+        [("", None), ("[sites]\nenabled = true\n", Some("site north has dropped 20 messages"))]
+    {
+        let mut centre = Site::with(config, Setup::default());
+        for _ in 0..2 {
+            centre.publish_to(&receipt.key, [format!("{:?}", receipt.body)]);
+            centre.pass(2);
+            centre.restart(World::cut_power);
+        }
+        assert_eq!(list(&mut centre).sites[0].lost_unacknowledged, 20);
+        assert_eq!(problems(&mut centre, "site_loss"), expected.as_slice());
     }
-    assert_eq!(problems(&mut centre, "site_loss"), ["site north has dropped 20 messages"]);
 }
 
 #[test]

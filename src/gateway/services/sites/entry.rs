@@ -270,7 +270,8 @@ impl Entry {
             problems.push(ProblemKind::SiteCloned.about(id, what, advice));
         }
         if let lost @ 1.. = self.lost_unacknowledged() {
-            let what = format!("site {id} has dropped {lost} messages");
+            let noun = if lost == 1 { "message" } else { "messages" };
+            let what = format!("site {id} has dropped {lost} {noun}");
             let advice =
                 format!("see why with gatewayd losses ls at the site; then gatewayd site ack {id} here");
             problems

@@ -16,7 +16,7 @@ use gatewayd_base::message::swap_separators;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::{replace_controls, shortened};
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, SiteMessage, SiteTopic};
+use gatewayd_broker::{Broker, SiteInbox, SiteMessage, SiteTopic};
 use gatewayd_config::{SITE_PLACEHOLDER, SitesSettings};
 use gatewayd_documents::{Problem, Site, SiteDetails, SiteList};
 use gatewayd_uplink::Uplinks;
@@ -99,6 +99,11 @@ impl Service for Sites {
     }
 
     fn problems(&self, now: Now, _: &Broker) -> Vec<Problem> {
+        // Any client can publish a loss receipt, so only a gateway that was made a centre raises problems for one.
+        if !self.is_enabled() {
+            return Vec::new();
+        }
+
         let mut problems = Vec::new();
         self.listed().for_each(|entry| entry.add_problems(&mut problems));
         if self.turned_away_at.is_some_and(|at| now.mono < at + FULL_SHOWN_FOR) {
@@ -117,7 +122,7 @@ impl Service for Sites {
 }
 
 impl Sites {
-    pub(crate) const fn is_enabled(&self) -> bool {
+    const fn is_enabled(&self) -> bool {
         self.settings.enabled
     }
 
@@ -260,19 +265,24 @@ impl Sites {
     }
 }
 
-impl Services {
+/// An operator's changes to the list. It is a trait so that the frozen library does not gain them.
+pub trait SiteCommands {
     /// Removes a site, which its next report brings back. The caller commits.
-    #[doc(hidden)]
-    pub fn forget_site(&mut self, context: &mut ServiceContext<'_>, id: &str) -> Option<Site> {
+    fn forget_site(&mut self, context: &mut ServiceContext<'_>, id: &str) -> Option<Site>;
+
+    /// Acknowledges the losses that a site has reported so far. The caller commits.
+    fn acknowledge_site(&mut self, context: &mut ServiceContext<'_>, id: &str) -> Option<Site>;
+}
+
+impl SiteCommands for Services {
+    fn forget_site(&mut self, context: &mut ServiceContext<'_>, id: &str) -> Option<Site> {
         let entry = self.sites.entries.remove(id)?;
         context.broker.put_memo(context.now, entry.memo, None);
         self.sites.turned_away_at = None;
         Some(entry.document(context.now.mono, &self.uplinks))
     }
 
-    /// Acknowledges the losses that a site has reported so far. The caller commits.
-    #[doc(hidden)]
-    pub fn acknowledge_site(&mut self, context: &mut ServiceContext<'_>, id: &str) -> Option<Site> {
+    fn acknowledge_site(&mut self, context: &mut ServiceContext<'_>, id: &str) -> Option<Site> {
         let entry = self.sites.entries.get_mut(id)?;
         entry.acknowledge_losses();
         entry.save(context.now, context.broker);
@@ -280,11 +290,20 @@ impl Services {
     }
 }
 
-impl Gateway {
+/// Reads the list. It is a trait so that the frozen library does not gain these calls.
+pub trait SiteQueries {
     /// The sites whose reports a caller may read, with their silence at the last review of problems.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn site_list(&self, now: Now, may_read: MayRead<'_>) -> SiteList {
+    fn site_list(&self, now: Now, may_read: MayRead<'_>) -> SiteList;
+
+    /// One of those sites, with its last report.
+    fn site_details(&self, now: Now, id: &str, may_read: MayRead<'_>) -> Option<SiteDetails>;
+
+    /// The topic of a report or of a forwarded, retained message by which another gateway has an open alarm.
+    fn open_alarm_elsewhere(&self, may_read: MayRead<'_>) -> Option<&str>;
+}
+
+impl SiteQueries for Gateway {
+    fn site_list(&self, now: Now, may_read: MayRead<'_>) -> SiteList {
         let Services { sites, uplinks, .. } = &self.services;
         let visible = sites.listed().filter(|entry| may_read(&entry.topic));
         let count = |name: &str| (name.to_owned(), sites.ignored.get(name).copied().unwrap_or(0));
@@ -300,18 +319,12 @@ impl Gateway {
         }
     }
 
-    /// One of those sites, with its last report.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn site_details(&self, now: Now, id: &str, may_read: MayRead<'_>) -> Option<SiteDetails> {
+    fn site_details(&self, now: Now, id: &str, may_read: MayRead<'_>) -> Option<SiteDetails> {
         let entry = self.services.sites.listed().find(|entry| entry.id() == id && may_read(&entry.topic))?;
         Some(SiteDetails { site: entry.document(now.mono, &self.services.uplinks), report: entry.report() })
     }
 
-    /// The topic of a report or of a forwarded, retained message by which another gateway has an open alarm.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn open_alarm_elsewhere(&self, may_read: MayRead<'_>) -> Option<&str> {
+    fn open_alarm_elsewhere(&self, may_read: MayRead<'_>) -> Option<&str> {
         let reported =
             self.services.sites.listed().filter(|entry| entry.has_alarms()).map(|entry| &*entry.topic);
         let retained = self.broker.topics_from(Bound::Unbounded).filter_map(|topic| topic.retained);
