@@ -71,10 +71,15 @@ pub(crate) struct ReplyTo {
     pub is_mandatory: bool,
 }
 
+impl From<Message> for Batch {
+    fn from(Message { address: topic, body, assurance, properties, .. }: Message) -> Self {
+        Self { topic, body, assurance, properties, reply: ReplyTo::default() }
+    }
+}
+
 impl Batch {
     pub(crate) fn new(packed: Message, reply: ReplyTo) -> Box<Self> {
-        let Message { address: topic, body, assurance, properties, .. } = packed;
-        Box::new(Self { topic, body, assurance, properties, reply })
+        Box::new(Self { reply, ..packed.into() })
     }
 
     /// The memory that it holds while it waits.

@@ -246,7 +246,7 @@ impl Machine {
         let may_send =
             connection.blocked.is_none() && !is_leaving && !connection.is_receive_only && !self.saved.paused;
         self.take_events(context, false);
-        self.wake(self.receiver.retry_at);
+        self.wake(self.receiver.poll_timeout(context));
         if may_send && self.connector.ready().is_some() {
             self.send(context);
         }

@@ -3,11 +3,14 @@
 //! Each is published under the ACL as the user `uplink.NAME` or `bridge.NAME`, and acknowledged when its gate
 //! opens.
 
+mod batches;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use gatewayd_auth::{Identity, Rights};
 use gatewayd_base::interface::Interface;
+use gatewayd_base::limits::STEP_WORK;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::TopicName;
@@ -18,6 +21,7 @@ use super::UplinkContext;
 use super::connector::Connection;
 use super::discards::Rejected;
 use super::link::{Command, Token, Verdict};
+use batches::{Progress, is_batch};
 
 /// The number of commands that are remembered in order to recognise a repeat.
 const REMEMBERED_MAX: usize = 256;
@@ -40,6 +44,7 @@ pub(super) struct Receiver {
     waiting: VecDeque<Command>,
     waiting_bytes: usize,
     pub retry_at: Option<Mono>,
+    batch: Option<Progress>,
     /// Answers that have not been sent, the oldest first.
     owed: VecDeque<(Token, Handled)>,
     /// Fingerprints of commands that were published, with their gates.
@@ -71,6 +76,7 @@ struct Handled {
 pub(super) enum Rejection {
     /// The message's topic or size is not acceptable.
     Invalid,
+    MalformedBatch,
     /// No inbound topic matches it, or no queue took it at its second delivery either.
     Unwanted,
     Expired,
@@ -84,7 +90,7 @@ impl Rejection {
     /// The name in `status` and in the metrics.
     const fn name(self) -> &'static str {
         match self {
-            Self::Invalid => "invalid",
+            Self::Invalid | Self::MalformedBatch => "invalid",
             Self::Unwanted => "unwanted",
             Self::Expired => "expired",
             Self::UnknownAge => "unknown_age",
@@ -98,7 +104,12 @@ impl Rejection {
         match self {
             Self::Invalid => (
                 "too large or with an invalid topic",
-                "check limits.message_bytes_max, and send no key with a wildcard or a leading $, such as $batch",
+                "check limits.message_bytes_max, and send no key with a wildcard or a leading $; batches on $batch need \
+                 downlink.expire = \"\"",
+            ),
+            Self::MalformedBatch => (
+                "with a batch that is malformed or too large",
+                "set batch_topic = \"$batch/{id}/{name}\" at the sites, and check limits.message_bytes_max here",
             ),
             Self::Unwanted => (
                 "without a local subscriber",
@@ -123,60 +134,82 @@ impl Receiver {
     }
 
     pub fn owes(&self) -> bool {
-        !self.owed.is_empty()
+        !self.owed.is_empty() || self.batch.is_some() && self.retry_at.is_none()
     }
 
     pub fn take(&mut self, context: &mut UplinkContext<'_>, command: Command) {
         if never_expires(context.config) {
             self.waiting_bytes += command.message.charge();
             self.waiting.push_back(command);
-            self.publish_waiting(context);
+            // One read can bring hundreds of batches, so they are left to `answer`, which runs once in a round.
+            let batch_work = 0;
+            self.publish_waiting(context, batch_work);
         } else {
             let token = command.token;
             let handled = self.handle(context, command);
-            self.record(context, token, handled);
+            let handled = self.count(context, handled);
+            self.owed.push_back((token, handled));
         }
+    }
+
+    /// When the waiting messages can go on.
+    pub fn poll_timeout(&self, context: &UplinkContext<'_>) -> Option<Mono> {
+        self.retry_at.or_else(|| self.can_publish(context).then_some(context.now.mono))
+    }
+
+    /// A collection does not refuse readings: it drops them unless their source is held back.
+    fn can_publish(&self, context: &UplinkContext<'_>) -> bool {
+        !self.waiting.is_empty() && self.retry_at.is_none() && !context.broker.is_congested()
     }
 
     /// Publishes the messages that never expire, in order, as far as the local queues have room. The others stay
     /// unanswered: a broker counts each message that is given back, and drops it at its delivery limit.
-    fn publish_waiting(&mut self, context: &mut UplinkContext<'_>) {
-        let now = context.now;
-        self.retry_at.take_if(|at| *at <= now.mono);
-        // A collection does not refuse readings: it drops them unless their source is held back.
-        while !self.waiting.is_empty() && self.retry_at.is_none() && !context.broker.is_congested() {
+    /// Batches go on until they have used `batch_work`.
+    fn publish_waiting(&mut self, context: &mut UplinkContext<'_>, mut batch_work: u64) {
+        self.retry_at.take_if(|at| *at <= context.now.mono);
+        while self.can_publish(context) {
             let command = self.waiting[0].clone();
             let (token, bytes) = (command.token, command.message.charge());
-            let handled = self.handle(context, command);
-            match handled {
-                Err(Rejection::QueueFull) => {
-                    self.retry_at = Some(now.mono + RETRY_AFTER);
-                    return;
-                }
-                // Its own sender has limited its life.
-                Ok(_) | Err(Rejection::Expired) => {}
-                Err(_) => {
-                    context.broker.report_service_loss(
-                        now,
-                        &context.config.path(),
-                        LossReason::Unrouted,
-                        bytes as u64,
-                    );
-                }
+            let handled = if !is_batch(&command) {
+                self.publish_reading(context, command)
+            } else if batch_work > 0 {
+                self.advance_batch(context, command, &mut batch_work)
+            } else {
+                return;
+            };
+
+            if let Some(handled) = handled {
+                self.waiting.pop_front();
+                self.waiting_bytes -= bytes;
+                self.owed.push_back((token, handled));
             }
-            self.waiting.pop_front();
-            self.waiting_bytes -= bytes;
-            self.record(context, token, handled);
         }
     }
 
-    fn record(&mut self, context: &mut UplinkContext<'_>, token: Token, handled: Result<Handled, Rejection>) {
+    /// Publishes a message that never expires. `None` if it has to wait for room.
+    fn publish_reading(&mut self, context: &mut UplinkContext<'_>, command: Command) -> Option<Handled> {
+        let bytes = command.message.charge();
+        let handled = self.handle(context, command);
+        match handled {
+            Err(Rejection::QueueFull) => {
+                self.retry_at = Some(context.now.mono + RETRY_AFTER);
+                return None;
+            }
+            // Its own sender has limited its life.
+            Ok(_) | Err(Rejection::Expired) => {}
+            Err(_) => report_loss(context, bytes),
+        }
+        Some(self.count(context, handled))
+    }
+
+    /// Counts a result, and returns the answer for it.
+    fn count(&mut self, context: &mut UplinkContext<'_>, handled: Result<Handled, Rejection>) -> Handled {
         let handled = handled.unwrap_or_else(|rejection| {
             self.rejected.add(context, rejection);
             Handled { result: rejection.name(), verdict: Verdict::Reject, gate: Gate::Open }
         });
         *self.tally.entry(handled.result).or_default() += 1;
-        self.owed.push_back((token, handled));
+        handled
     }
 
     /// Acknowledges a message that the uplink itself has sent. Nothing is lost by dropping it.
@@ -186,7 +219,7 @@ impl Receiver {
 
     /// Sends the answers that are due, in order.
     pub fn answer(&mut self, context: &mut UplinkContext<'_>, connection: &mut Connection) {
-        self.publish_waiting(context);
+        self.publish_waiting(context, STEP_WORK);
         let persisted = context.broker.persisted_batch();
         while let Some((token, handled)) =
             self.owed.pop_front_if(|(_, handled)| handled.gate.is_due(persisted))
@@ -202,6 +235,7 @@ impl Receiver {
         self.waiting.clear();
         self.waiting_bytes = 0;
         self.retry_at = None;
+        self.batch = None;
     }
 
     fn handle(
@@ -281,6 +315,15 @@ impl Receiver {
         }
         Ok(Handled { result: "published", verdict: Verdict::Accept, gate })
     }
+}
+
+fn report_loss(context: &mut UplinkContext<'_>, bytes: usize) {
+    context.broker.report_service_loss(
+        context.now,
+        &context.config.path(),
+        LossReason::Unrouted,
+        bytes as u64,
+    );
 }
 
 /// Fails if a queue would refuse the message. One that can never fit must not hold up those behind it.

@@ -109,3 +109,76 @@ fn a_reading_that_nothing_takes_gets_a_receipt_that_outlasts_a_restart() {
     site.restart(World::cut_power);
     assert!(site.problem("loss").unwrap().contains("uplink.cloud"));
 }
+
+/// A batch with a line for each topic, whose payload is its position.
+fn batch_of(topics: &[&str]) -> String {
+    let line =
+        |(at, topic)| format!(r#"{{"id":"{at}","topic":"{topic}","time":1798154000123,"payload":{at}}}"#);
+    topics.iter().enumerate().map(line).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn a_batch_is_answered_after_its_last_line_and_loses_only_the_lines_that_nothing_takes() {
+    Seeds::new(0..effort(4, 40)).run(|seed| {
+        let mut random = Random::new(seed);
+        let config = format!(
+            "{AMQP}{READINGS}[queue.small]\nmessages_max = 3\noverflow = 'reject'\n\
+             bind = [{{ exchange = 'amq.topic', key = 'north.#' }}]\n"
+        );
+        let mut site = Site::with(&config, Setup::default());
+        site.world.send("viewer", "CONNECT client=viewer");
+        site.world.send("viewer", "SUBSCRIBE id=1 filter=north/# qos=0");
+        site.go_online();
+        site.world.lines();
+
+        let mut verdicts = Vec::new();
+        let mut wanted = 0;
+        for _ in 0..4 {
+            let mut topics = vec!["north/t"; 4];
+            topics.extend(
+                (0..random.below(20)).map(|_| if random.below(15) == 0 { "stray" } else { "north/t" }),
+            );
+            wanted += topics.iter().filter(|topic| **topic != "stray").count();
+            verdicts.push(if topics.contains(&"stray") { "reject" } else { "ack" });
+            site.session().deliver("$batch.north.up", &batch_of(&topics), None, None);
+        }
+        site.pass(5);
+        assert!(site.cloud.verdicts.is_empty());
+
+        site.reload(&config.replace("messages_max = 3", "messages_max = 300"));
+        site.pass(3);
+        assert_eq!(site.cloud.verdicts, verdicts);
+        assert_eq!(site.world.lines_of("viewer").len(), wanted);
+        assert_eq!(site.problem("loss").is_some(), verdicts.contains(&"reject"));
+    });
+}
+
+#[test]
+fn a_batch_of_several_turns_is_acknowledged_only_when_all_its_lines_are_on_flash() {
+    let queue = "[queue.kept]\nbind = [{ exchange = 'amq.topic', key = 'north.#' }]\n";
+    let mut site = Site::online(AMQP, &format!("{READINGS}{queue}"));
+    site.world.hold();
+    site.session().deliver("$batch.north.up", &batch_of(&["north/t"; 900]), None, None);
+    site.pass(1);
+    assert!(site.cloud.verdicts.is_empty());
+
+    site.world.release();
+    site.settle();
+    assert_eq!(site.cloud.verdicts, ["ack"]);
+    site.restart(World::cut_power);
+    let broker = site.world.gateway.broker();
+    assert_eq!(broker.status_of_queue(broker.named_queue("kept").unwrap()).unwrap().messages, 900);
+}
+
+#[test]
+fn a_malformed_batch_and_a_batch_of_commands_are_rejected() {
+    let commands = "source = []\ndownlink = { queue = 'q', topic_prefix = '' }";
+    for (keys, body, told) in [(READINGS, "{", "malformed"), (commands, &*batch_of(&["a"]), "invalid topic")]
+    {
+        let mut site = Site::online(AMQP, keys);
+        site.session().deliver("$batch.north.up", body, None, None);
+        site.pass(2);
+        assert_eq!(site.cloud.verdicts, ["reject"]);
+        assert!(site.problem("downlink_rejecting").unwrap().contains(told));
+    }
+}
