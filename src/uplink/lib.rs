@@ -481,7 +481,8 @@ impl Entry {
 
         // The connection outlasts a change of the keys that only shape what is sent.
         let (new, old) = (&config.webhook, &context.config.webhook);
-        if config.base != context.config.base || new.from != old.from || new.to != old.to {
+        let changes_link = new.from != old.from || new.to != old.to || new.accept_303 != old.accept_303;
+        if config.base != context.config.base || changes_link {
             machine.missed_recipients = None;
             machine.connector.last_ready = None;
             machine.close(context);
@@ -551,7 +552,10 @@ impl Shared {
         if is_mail(uplink) {
             return Box::new(SmtpLink::new(setup, webhook));
         }
-        let link = self.links.open(setup);
+        let mut link = self.links.open(setup);
+        if webhook.accept_303 {
+            link.accept_303();
+        }
         if url.is_websocket() { Box::new(WebSocketLink::new(link, url, seed)) } else { link }
     }
 
@@ -562,9 +566,15 @@ impl Shared {
         }
         let Self { gateway_id, labels, protocols, .. } = self;
         let first_gateway = protocols.first_gateway(message);
-        let gateway_id = first_gateway.as_ref().unwrap_or(gateway_id);
-        let subject =
-            shaping::Subject { webhook, message, arrival: protocols.arrival(message), gateway_id, labels };
+        let site = first_gateway.as_ref().unwrap_or(gateway_id);
+        let subject = shaping::Subject {
+            webhook,
+            message,
+            arrival: protocols.arrival(message),
+            gateway_id,
+            site,
+            labels,
+        };
         let body = webhook.json.as_ref().map_or_else(|| subject.mail(), |shape| subject.shaped(shape)).into();
         // The exchange holds the recipient of a postponed mail.
         let exchange = message.exchange.clone();

@@ -28,8 +28,9 @@ pub(super) struct Subject<'a> {
     pub webhook: &'a Webhook,
     pub message: &'a Message,
     pub arrival: Arrival,
-    /// The gateway that received the message first, which may be this one.
     pub gateway_id: &'a str,
+    /// The gateway that received the message first, which may be this one.
+    pub site: &'a str,
     pub labels: &'a BTreeMap<String, String>,
 }
 
@@ -91,8 +92,8 @@ impl Subject<'_> {
         match field {
             Field::Topic => topic.to_owned(),
             Field::Payload => payload().into_owned(),
-            Field::Gateway => self.gateway_id.to_owned(),
-            Field::Key => short_id(format!("{}/{topic}", self.gateway_id)),
+            Field::Gateway => self.site.to_owned(),
+            Field::Key => self.key(),
             Field::Label(name) => self.labels.get(name).cloned().unwrap_or_default(),
             Field::Member(path) => match self.member(path) {
                 Some(json) => serde_json::from_str(json).unwrap_or_else(|_| json.to_owned()),
@@ -100,6 +101,14 @@ impl Subject<'_> {
                 None => String::new(),
             },
         }
+    }
+
+    /// A topic that begins with its site tells sites apart by itself. It keeps the key that 0.5.0 gave it, so that an
+    /// incident from before an upgrade is still resolved.
+    fn key(&self) -> String {
+        let topic = &*self.message.address;
+        let names_site = topic.split('/').next() == Some(self.site);
+        short_id(format!("{}/{topic}", if names_site { self.gateway_id } else { self.site }))
     }
 
     fn json(&self, field: &Field) -> String {

@@ -103,6 +103,7 @@ const NOT_TUNED: [(&str, &[&str]); 9] = [
             "field_names",
             "json",
             "markup",
+            "accept_303",
             "from",
             "to",
             "subject",

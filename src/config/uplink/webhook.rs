@@ -11,7 +11,7 @@ use super::mail::{self, ADDRESS, Address};
 use super::shape::{Shape, ShapeForm, TEMPLATE};
 use super::{Body, Drain, Password, Protocol, Uplink, Url};
 use crate::findings::{Findings, join};
-use crate::form::{List, OrEmpty, Private, Time, Words};
+use crate::form::{Flag, List, OrEmpty, Private, Time, Words};
 use crate::ingest::ZONE;
 use crate::table::table;
 use crate::{Secret, SiteConfig};
@@ -39,6 +39,8 @@ table! {
         text: Option<Shape> = None, OrEmpty(Private(TEMPLATE), "the alarm's text, time and topic");
         /// Shortest pause after the far end has answered a message with an error.
         retry_delay: Duration = Duration::ZERO, Time(Duration::ZERO, HOUR);
+        /// HTTP status 303 confirms a message. Leave it off behind a login proxy, which may answer so too.
+        accept_303: bool = false, Flag;
     }
 }
 
@@ -109,6 +111,9 @@ pub(crate) fn check(config: &mut SiteConfig, findings: &mut Findings) {
         let key = |key: &str| format!("{}.{key}", join("uplink", name));
         let mut webhook = webhooks.of(name).clone();
         mail::check_message(uplink, &mut webhook, &mut Report { path: join("uplink", name), findings });
+        if webhook.accept_303 && (uplink.protocol != Protocol::Http || mail::is_mail(uplink)) {
+            findings.refuse(&key("accept_303"), "needs a URL with http:// or https://");
+        }
         if !webhook.is_shaped() {
             let of_shape =
                 [("markup", webhook.markup != Markup::None), ("time_zone", webhook.time_zone.is_some())];

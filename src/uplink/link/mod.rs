@@ -41,6 +41,9 @@ pub trait Link: fmt::Debug {
     /// Called before [`Link::open`] for a connection that only receives, and so needs no target.
     fn omit_sending(&mut self) {}
 
+    /// Called before [`Link::open`] if the HTTP status 303 confirms a message.
+    fn accept_303(&mut self) {}
+
     /// The transport is up: starts the handshake. [`LinkEvent::Ready`] ends it.
     fn open(&mut self, now: Now, wire: &mut Wire);
 

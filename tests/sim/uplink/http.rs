@@ -247,12 +247,18 @@ fn a_first_url_that_always_names_a_pause_is_left_and_never_asked_early() {
 }
 
 #[test]
-fn see_other_confirms_the_request_of_a_webhook_but_no_write_to_a_database() {
-    for (keys, confirmed) in [("", 2), ("body = 'line-protocol'", 0)] {
+fn see_other_confirms_only_with_accept_303_since_a_login_proxy_answers_so_too() {
+    for (keys, confirmed) in [("accept_303 = true", 2), ("", 0), ("body = 'line-protocol'", 0)] {
         let mut site = Site::online(HTTP, keys);
         site.cloud.response =
             Some("HTTP/1.1 303 See Other\r\nLocation: /done\r\nContent-Length: 0\r\n\r\n".into());
         site.publish([1, 2]);
+        site.pass(5);
+        assert_eq!(site.status().confirmed, confirmed);
+        assert_eq!(site.status().line.contains("accept_303"), confirmed == 0);
+
+        site.reload(HTTP);
+        site.publish([3]);
         site.pass(5);
         assert_eq!(site.status().confirmed, confirmed);
     }

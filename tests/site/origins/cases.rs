@@ -90,6 +90,15 @@ fn a_page_names_the_first_gateway_and_one_site_does_not_resolve_another() {
 }
 
 #[test]
+fn an_alarm_under_the_prefix_of_its_site_keeps_the_key_of_earlier_releases() {
+    let mut network = Network::new(&PAGER.replace("alarms/#", "+/alarms/#"));
+    let north = network.add("north", CENTRE, "amqp091", "routing_key = '{id}.{topic}'");
+    network.publish(north, "alarms/warm", r#"{"state":"ok"}"#);
+    network.pass(2000);
+    assert_eq!(network.pages(), ["north centre/north/alarms/warm ok"]);
+}
+
+#[test]
 fn a_dropped_alarm_is_restated_although_another_site_has_used_its_topic() {
     let mut network = Network::new(&format!("{PAGER}messages_max = 2"));
     let [north, south] = ["north", "south"].map(|id| network.add(id, CENTRE, "mqtt5", WARM));

@@ -2,7 +2,7 @@
 //!
 //! | status | outcome |
 //! |---|---|
-//! | 2xx | confirmed |
+//! | 2xx, and 303 with `accept_303` | confirmed |
 //! | 400, 409, 413, 415, 422, 431 | refused: the message is at fault |
 //! | 403 and 500 without `Retry-After` | unroutable: the message or the server is at fault |
 //! | 408, 429, other 5xx | throttled, for `Retry-After` |
@@ -46,6 +46,7 @@ pub struct HttpLink {
     start: Password,
     convert: Convert,
     is_probe: bool,
+    accepts_303: bool,
     state: State,
     /// The error response to a probe, while its body is arriving, and when the wait for that ends.
     unfinished: Option<(Token, Head, Mono)>,
@@ -69,6 +70,7 @@ impl HttpLink {
             start,
             convert,
             is_probe: setup.is_probe,
+            accepts_303: false,
             state: State::Idle,
             unfinished: None,
         }
@@ -142,9 +144,9 @@ impl HttpLink {
             self.unfinished = None;
         }
         match token {
-            // See Other points to the result of a request that was processed. No database answers a write so, but
-            // the login page of a proxy in front of it may.
-            Some(token) if head.status == 303 && self.uplink.body == config::Body::Payload => {
+            // See Other points to the result of a request, or to the login page of a proxy that has dropped it.
+            // Only the operator knows which.
+            Some(token) if head.status == 303 && self.accepts_303 => {
                 wire.tell(LinkEvent::Answered(token, Outcome::Confirmed));
             }
             Some(token) => answer(token, &head, wire)?,
@@ -168,6 +170,10 @@ impl HttpLink {
 }
 
 impl Link for HttpLink {
+    fn accept_303(&mut self) {
+        self.accepts_303 = true;
+    }
+
     /// HTTP has no handshake. A probe can try an empty write, but must not set off a webhook.
     fn open(&mut self, _: Now, wire: &mut Wire) {
         if self.is_probe && self.uplink.body == config::Body::LineProtocol {
@@ -224,7 +230,10 @@ fn become_ready(wire: &mut Wire) {
 }
 
 fn answer(token: Token, head: &Head, wire: &mut Wire) -> Result<(), Failure> {
-    let text = head.text.clone();
+    let mut text = head.text.clone();
+    if head.status == 303 {
+        text.push_str(" (if this means success and not a login page, set accept_303 = true)");
+    }
     let outcome = match head.status {
         200..300 => Outcome::Confirmed,
         400 | 409 | 413 | 415 | 422 | 431 => Outcome::Refused(text),
