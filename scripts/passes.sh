@@ -32,7 +32,7 @@ describe_build() { # target-TARGET|deb-ARCHITECTURE
             # shellcheck source=/dev/null
             target=$(. cross/targets.sh && target_of_architecture "${1#deb-}")
             sources+=(packaging/{build-deb,debian,third-party} LICENSE)
-            pages=(CHANGELOG.md) builds=("target-$target") tested=("dist/$target/gatewayd")
+            pages=(CHANGELOG.md docs/upgrade.md) builds=("target-$target") tested=("dist/$target/gatewayd")
             made=("dist/gatewayd_*_${1#deb-}.deb")
             ;;
     esac

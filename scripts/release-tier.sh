@@ -81,7 +81,7 @@ describe_part() {
             ;;
         fuzz) sources+=(tests/{fuzz,protocol,support}) variables='CARGO_PROFILE_FUZZ_.*' ;;
         programs)
-            sources+=(cross packaging LICENSE) pages=(CHANGELOG.md docs/reference/install.md)
+            sources+=(cross packaging LICENSE) pages=(CHANGELOG.md docs/upgrade.md docs/reference/install.md)
             made=(dist) variables=$build_variables
             ;;
         kills)
