@@ -1,8 +1,9 @@
 """Prints code-order.ld, which lays the functions that every gateway runs side by side (decision 62).
 
-usage: order_code.py PROGRAM      the static program for this machine, built with CARGO_PROFILE_DIST_STRIP=false
+usage: order_code.py PROGRAM      an optimized program for this machine, with its symbols
 
-The program runs under user-mode qemu, whose log names each function that it translates.
+The program runs under user-mode qemu, whose log names each function that it translates. `perf` then finds the few that
+run for each single reading, which come first.
 """
 
 import platform
@@ -12,7 +13,8 @@ import sys
 import tempfile
 import textwrap
 import time
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import paho.mqtt.client as mqtt
@@ -23,7 +25,13 @@ from daemon import Daemon
 READINGS = 60_000
 # Long enough for the periodic work of an idle gateway.
 IDLE_S = 15
+SINGLE_READINGS = 3000
+SENSORS = 50
+# A pattern joins the first section only if at least this share of the code that it matches runs for each reading.
+HOT_SHARE_MIN = 0.25
 
+# Rust has two ways to mangle a name.
+SYMBOL = r"(?:_R|_ZN)[\w$.]+"
 TYPE_ARGUMENTS = re.compile(r"(?<=[\w:])<[^<>]*>")
 QUALIFIED_TYPE = re.compile(r"(?<![\w:])<([^<>]*?)(?: as [^<>]*)?>")
 
@@ -36,9 +44,13 @@ def start_and_idle(program: str, emulator: str) -> None:
         time.sleep(IDLE_S)
 
 
+def rule_and_uplink(far_end: Daemon) -> str:
+    return f'[rule.hot]\nraise = "t > 90"\n[uplink.far]\nurl = "amqp://127.0.0.1:{far_end.amqp}"\n'
+
+
 def broker_store_and_forward(program: str, emulator: str) -> None:
     with Daemon(program) as far_end:
-        settings = f'[rule.hot]\nraise = "t > 90"\n[uplink.far]\nurl = "amqp://127.0.0.1:{far_end.amqp}"\n'
+        settings = rule_and_uplink(far_end)
         with Daemon(program, emulator, settings) as daemon:
             daemon.start()
             mqtt_goes_round_at_each_quality_of_service(daemon)
@@ -62,15 +74,33 @@ def functions_run(program: str, job: Callable[[str, str], None]) -> list[str]:
     with tempfile.TemporaryDirectory() as folder:
         job(program, f"qemu-{platform.machine()} -d in_asm -D {folder}/%d")
         logs = "".join(log.read_text(errors="replace") for log in Path(folder).iterdir())
-    symbols = set(re.findall(r"^IN: (_R\w+)", logs, re.MULTILINE))
+    symbols = set(re.findall(f"^IN: ({SYMBOL})", logs, re.MULTILINE))
     if not symbols:
-        sys.exit(f"{program} has no symbols: build it with CARGO_PROFILE_DIST_STRIP=false cross/build")
+        sys.exit(f"{program} has no symbols: cross/README.md says how to build it")
     return list(symbols)
+
+
+def functions_of_single_readings(program: str) -> set[str]:
+    """The symbols in which a profile finds the gateway while sensors report one at a time."""
+    with Daemon(program) as far_end, Daemon(program, extra=rule_and_uplink(far_end)) as daemon:
+        far_end.start()
+        daemon.start()
+        sensors = [Client(daemon, f"sensor{number}") for number in range(SENSORS)]
+        profile = daemon.folder / "profile"
+        with subprocess.Popen(["perf", "record", "-q", "-F", "20000", "-o", profile, "-p", str(daemon.process.pid)]) as perf:
+            for number in range(SINGLE_READINGS):
+                sensors[number % SENSORS].client.publish(f"sensors/{number % SENSORS}", f'{{"t":{number / 600:.2f}}}', 1)
+                time.sleep(0.02)
+            perf.terminate()
+        for sensor in sensors:
+            sensor.close()
+        samples = subprocess.check_output(["perf", "script", "-i", profile, "--no-demangle", "-F", "ip,sym"], text=True)
+    return {symbol for symbol, count in Counter(re.findall(SYMBOL, samples)).items() if count > 2}
 
 
 def path_of(name: str) -> list[str]:
     """`<a::B<C> as D>::e::{closure#0}` has the path a, B, e."""
-    name = re.sub(r"->|\[[0-9a-f]+\]", "", name)
+    name = re.sub(r"->|\[[0-9a-f]+\]|::h[0-9a-f]{16}.*", "", name)
     while (plainer := QUALIFIED_TYPE.sub(r"\1", TYPE_ARGUMENTS.sub("", name))) != name:
         name = plainer
     return re.findall(r"\w+", name.partition("{")[0])
@@ -78,27 +108,45 @@ def path_of(name: str) -> list[str]:
 
 def pattern_of(symbol: str, name: str) -> str:
     """Matches a function and its type or module, whatever the target, the hashes and the type arguments are."""
-    mangled = [f"{len(word)}{'_' * word.startswith('_')}{word}" for word in path_of(name)[-2:]]
+    words = path_of(name)[-2:]
+    # The older mangling puts no length before the type of a trait's method, or before a name with type arguments.
+    if words and (counted := f"{len(words[-1])}{words[-1]}") in symbol:
+        words[-1] = counted
     # A built-in type has no name in a symbol.
-    return "*".join(word for word in mangled if word in symbol)
+    return "*".join(word for word in words if word in symbol)
 
 
-def patterns_of(symbols: list[str]) -> set[str]:
-    names = subprocess.check_output(["c++filt", "--no-recurse-limit"], input="\n".join(symbols), text=True)
-    return set(filter(None, map(pattern_of, symbols, names.splitlines())))
+def patterns_of(symbols: Iterable[str]) -> dict[str, str]:
+    """The pattern of each symbol that has one."""
+    symbols = list(symbols)
+    names = subprocess.check_output(["c++filt", "--no-recurse-limit"], input="\n".join(symbols), text=True).splitlines()
+    return {symbol: pattern for symbol, name in zip(symbols, names, strict=True) if (pattern := pattern_of(symbol, name))}
+
+
+def narrow_patterns(program: str, hot: set[str]) -> set[str]:
+    """The patterns of the symbols, except those that would bring many other instances of a generic function along."""
+    listing = subprocess.check_output(["nm", "--print-size", program], text=True)
+    sizes = {symbol: int(size, 16) for size, symbol in re.findall(rf"\w+ (\w+) [tT] ({SYMBOL})", listing)}
+
+    def is_narrow(pattern: str) -> bool:
+        matched = list(filter(re.compile(pattern.replace("*", ".*")).search, sizes))
+        return sum(sizes[symbol] for symbol in matched if symbol in hot) >= HOT_SHARE_MIN * sum(sizes[symbol] for symbol in matched)
+
+    return set(filter(is_narrow, set(patterns_of(hot).values())))
 
 
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
-    lines = ["/* Written by order_code.py; README.md says when and how. */", "SECTIONS {"]
-    placed: set[str] = set()
+    program = sys.argv[1]
+    sections = {"single_readings": narrow_patterns(program, functions_of_single_readings(program))}
     for job in (start_and_idle, broker_store_and_forward):
-        patterns = patterns_of(functions_run(sys.argv[1], job)) - placed
-        placed |= patterns
-        sections = " ".join(f".text.*{pattern}*" for pattern in sorted(patterns))
-        listed = textwrap.indent(textwrap.fill(sections, 200), "    ")
-        lines += [f"  .text.{job.__name__} : {{ *(", listed, "  ) }"]
+        sections[job.__name__] = set(patterns_of(functions_run(program, job)).values()).difference(*sections.values())
+
+    lines = ["/* Written by order_code.py; README.md says when and how. */", "SECTIONS {"]
+    for name, patterns in sections.items():
+        listed = textwrap.fill(" ".join(f".text.*{pattern}*" for pattern in sorted(patterns)), 200)
+        lines += [f"  .text.{name} : {{ *(", textwrap.indent(listed, "    "), "  ) }"]
     print("\n".join([*lines, "} INSERT AFTER .text;"]))
 
 

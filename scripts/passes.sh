@@ -12,7 +12,7 @@
 #   variables   a regular expression for the environment variables that change what it does
 
 passes=.passes
-product_sources=(src '*Cargo.toml' Cargo.lock .cargo 'rust-toolchain*' config systemd)
+product_sources=(src build.rs '*Cargo.toml' Cargo.lock .cargo 'rust-toolchain*' config systemd)
 build_variables='CARGO_PROFILE_(DIST|RELEASE)_.*'
 # A run counts with these values or higher ones.
 declare -A full_length=([SEEDS]=5000 [CRASH_ROUNDS]=200 [BOARD_CUTS]=3)
