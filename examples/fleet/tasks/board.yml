@@ -62,7 +62,7 @@
     - name: Reboot, and wait until the board has kept the update or gone back
       ansible.builtin.reboot:
         reboot_command: /usr/bin/env systemctl reboot
-        test_command: "{{ slot_command }} | grep -E '^[AB]($|, because)'"
+        test_command: "{{ slot_command }} | grep -E '^[AB]($|, because|; the update)'"
         reboot_timeout: 1800
 
     - name: Check that the update has stayed
