@@ -34,6 +34,7 @@ fn links_with_lld() -> bool {
     lld.is_file() && !lld.is_symlink()
 }
 
+#[expect(clippy::disallowed_methods, reason = "Cargo passes its settings in the environment")]
 fn variable(name: &str) -> String {
     env::var(name).unwrap_or_default()
 }

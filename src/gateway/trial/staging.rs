@@ -131,7 +131,7 @@ impl Staging {
             if !is_plain(&change.name) {
                 let name = change.name.escape_debug();
                 return Err(io::Error::other(format!(
-                    "`{name}` is no relative path such as gateway.d/site.toml"
+                    "`{name}` is not a relative path such as gateway.d/site.toml"
                 )));
             }
             if files.read(&self.target(&change.name))? != change.content {
@@ -302,7 +302,7 @@ impl ConfigSource for StagedSource<'_> {
         let normal = (self.normalize)(folder);
         for (target, copy) in self.redirections.iter().filter(|(target, _)| parent(target) == normal) {
             entries.retain(|entry| entry.file_name() != target.file_name());
-            entries.extend(copy.as_ref().and(target.file_name()).map(|name| folder.join(name)));
+            entries.extend(copy.as_ref().and_then(|_| target.file_name()).map(|name| folder.join(name)));
         }
         Ok(entries)
     }

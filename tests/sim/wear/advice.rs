@@ -185,7 +185,7 @@ fn a_small_flash_budget_writes_no_more_than_the_default() {
 /// `WEAR_FULL_MIB` sets the size of `series.redb`.
 #[test]
 fn a_trickle_with_an_interval_costs_a_page_for_each_interval_and_a_flush_an_hour() {
-    let ballast_mib = seeds::number("WEAR_FULL_MIB").unwrap_or(effort(0, 64));
+    let ballast_mib = seeds::number("WEAR_FULL_MIB").unwrap_or_else(|| effort(0, 64));
     let hours = effort(1, 12);
     for (route_interval, megabytes_max) in [(None, 70), (Some(MINUTE), 14), (Some(5 * MINUTE), 10)] {
         let mut loaded = Scenario { ballast_mib, route_interval, ..TRICKLE }.start();
