@@ -81,6 +81,8 @@ fn publishers_wait_for_the_flush_that_makes_room() {
     assert!((1..20).contains(&early), "{early}");
     world.hold_series = false;
     world.settle();
+    // The last of them wait to share a sync.
+    world.pass(Duration::from_millis(100));
     assert_eq!((early + acknowledged(&mut world), stored(&world), in_receipts(&world)), (50, 50, 0));
 }
 
