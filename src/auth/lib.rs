@@ -88,7 +88,7 @@ impl fmt::Display for LineProblem {
             Self::NoColon => f.write_str("not a line of the form NAME:HASH"),
             Self::BadUserName => f.write_str("the user name is empty or holds a control character"),
             Self::DuplicateUser { name, first_line } => {
-                write!(f, "user {name} stands on line {first_line} already")
+                write!(f, "user {name} is on line {first_line} already")
             }
             Self::BadHash(reason) => write!(f, "not a password hash: {reason}"),
             // The file may be a password file or a key: only what looks like a misspelt keyword is repeated.

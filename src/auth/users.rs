@@ -153,7 +153,7 @@ mod tests {
                 "3:1: the user name is empty or holds a control character",
                 "5:6: not a password hash: it does not start with $6$, $7$ or $argon2id$; a password in clear text \
                  is refused",
-                "6:1: user ada stands on line 1 already",
+                "6:1: user ada is on line 1 already",
             ]
         );
         assert_eq!(

@@ -115,4 +115,4 @@ pub(super) const ZONE_OF_SPAN: Argument = option(
 );
 pub(super) const JSON: Argument = option("json", Kind::Flag, "Print JSON");
 pub(super) const COLLECTION: Argument = word("COLLECTION", "Name of the collection");
-pub(super) const WATCH: Argument = option("watch", Kind::Flag, "Show it again every two seconds");
+pub(super) const WATCH: Argument = option("watch", Kind::Flag, "Refresh every two seconds");

@@ -193,7 +193,7 @@ macro_rules! conversions {
                     }
                     $(Command::$named { $($field),* } => Self::$named { $($field),* },)*
                     $(Command::$wrapping(inner) => Self::$wrapping(inner),)*
-                    _ => Self::Usage("error: only the program gatewayd has this verb\n".to_owned()),
+                    _ => Self::Usage("error: only the program gatewayd has this subcommand\n".to_owned()),
                 }
             }
         }

@@ -24,8 +24,9 @@ use gatewayd_host::clock::Clock;
 use gatewayd_host::doctor::Examples;
 use gatewayd_host::terminal::{Exit, Io};
 
-const NEEDS_STOP: &str = "this verb needs a stopped gateway: run it on that machine, without --url";
-const NEEDS_KEYS: &str = "this verb needs the gateway's private keys: run it on that machine, without --url";
+const NEEDS_STOP: &str = "this subcommand needs a stopped gateway: run it on that machine, without --url";
+const NEEDS_KEYS: &str =
+    "this subcommand needs the gateway's private keys: run it on that machine, without --url";
 
 /// The job for a command line. Nothing runs yet.
 pub(crate) fn any_job(command: &AnyCommand) -> Job<'_> {
@@ -48,7 +49,7 @@ pub(crate) fn any_job(command: &AnyCommand) -> Job<'_> {
 pub(crate) fn job(command: &Command) -> Job<'_> {
     match command {
         Command::Run { config } => {
-            Job::daemon(config.as_deref()).no_url("--url needs a verb, such as status")
+            Job::daemon(config.as_deref()).no_url("--url needs a subcommand, such as status")
         }
 
         Command::Ask { config, request } if request.is_export => {

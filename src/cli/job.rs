@@ -74,7 +74,8 @@ impl<'c> Job<'c> {
     pub fn run_on(&self, target: &Target, io: &mut Io<'_>) -> io::Result<Exit> {
         match &self.work {
             Work::Gateway { run, .. } => run(target, io),
-            _ => writeln!(io.err, "this verb asks no gateway: leave --url out").map(|()| Exit::Usage),
+            _ => writeln!(io.err, "this subcommand does not contact a gateway: leave --url out")
+                .map(|()| Exit::Usage),
         }
     }
 

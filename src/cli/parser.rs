@@ -11,7 +11,7 @@ use crate::argument::{Argument, Kind};
 use crate::command::{AnyCommand, Command};
 use crate::remote::Remote;
 use crate::verb::{Action, Given, Verb};
-use crate::verbs::VERBS;
+use crate::verbs::{JOBS, VERBS};
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::zone;
 
@@ -20,7 +20,7 @@ use gatewayd_base::time::zone;
 pub fn read_command(args: impl IntoIterator<Item = OsString>) -> (Command, Option<Remote>) {
     match read_any_command(args) {
         (AnyCommand::Released(command), remote) => (*command, remote),
-        (_, remote) => (Command::misuse("only the program gatewayd has this verb"), remote),
+        (_, remote) => (Command::misuse("only the program gatewayd has this subcommand"), remote),
     }
 }
 
@@ -49,7 +49,7 @@ fn read_verb(verbs: &'static [Verb], before: &ArgMatches, args: &[OsString]) -> 
     };
     let Some(verb) = verbs.iter().find(|verb| verb.name == name).sure("the parser is made of this table")
     else {
-        return Command::misuse(&format!("unknown verb {name}")).into();
+        return Command::misuse(&format!("unknown subcommand {name}")).into();
     };
     let given = Given { verb, matches };
     if let Some((option, next)) = given.option_without_value(args) {
@@ -88,7 +88,24 @@ const EXIT_CODES: &str = "Exit codes: 0 ok, 1 failed, 2 usage, 3 daemon unreacha
 
 /// The parser of the command line.
 pub(super) fn command() -> clap::Command {
-    without_verbs().subcommands(VERBS.iter().map(subcommand))
+    let position =
+        |name| JOBS.iter().flat_map(|(_, names)| *names).take_while(|other| **other != name).count();
+    let subcommands = VERBS.iter().map(|verb| subcommand(verb).display_order(position(verb.name)));
+    without_verbs().help_template(help_template()).subcommands(subcommands)
+}
+
+/// The layout of the top-level help. Scripts read the list under `Commands:` as one subcommand a line up to the
+/// first empty line, so the groups stand above that list and are not headings inside it.
+fn help_template() -> String {
+    let width = JOBS.iter().map(|(job, _)| job.len()).max().unwrap_or_default();
+    let jobs: Vec<_> =
+        JOBS.iter().map(|(job, names)| format!("  {job:width$}  {}", names.join(", "))).collect();
+    format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\nCommands by job:\n{}\n\n\
+         New here? Try `gatewayd demo`. For options and examples, run `gatewayd help COMMAND`.\n\n\
+         {{all-args}}{{after-help}}",
+        jobs.join("\n")
+    )
 }
 
 fn without_verbs() -> clap::Command {
@@ -103,14 +120,19 @@ fn without_verbs() -> clap::Command {
         .value_name("URL")
         .action(ArgAction::Append)
         .value_delimiter(',')
-        .help("Run the verb against the gateway at https://HOST:PORT; repeat it for several");
+        .help("Run the subcommand against the gateway at https://HOST:PORT; repeat it for several");
     let remote = crate::remote::OPTIONS.iter().map(|option| argument("", option).requires("url"));
     clap::Command::new("gatewayd")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")
         .after_help(EXIT_CODES)
         .arg(config)
-        .args([url].into_iter().chain(remote).map(|arg| arg.help_heading("Other gateways (before the verb)")))
+        .args(
+            [url]
+                .into_iter()
+                .chain(remote)
+                .map(|arg| arg.help_heading("Other gateways (before the subcommand)")),
+        )
 }
 
 fn subcommand(verb: &Verb) -> clap::Command {

@@ -26,7 +26,7 @@ const DISPLAY_NAME: Argument = word("NAME", "Name of the display");
 
 pub(super) const TILE: Verb = group(
     "tile",
-    "List the series by name, with their main values",
+    "List tiles: each series with its display name and latest value",
     &[
         routed("ls", Plant(PlantOperation::Tiles), list_tiles)
             .only(&[
@@ -51,7 +51,7 @@ pub(super) const TILE: Verb = group(
 
 pub(super) const CAPTION: Verb = group(
     "caption",
-    "Give series names, groups, units and limits",
+    "Set display names, groups, units and alarm limits of series",
     &[
         ask("ls", Plant(Captions), Text(captions_text)).examples(&["gatewayd caption ls"]),
         ask("set", Plant(SetCaption), Text(set_text)).examples(&[
@@ -69,7 +69,7 @@ pub(super) const CAPTION: Verb = group(
 
 pub(super) const DISPLAY: Verb = group(
     "display",
-    "Make and revoke wall displays",
+    "Manage wall displays (read-only dashboards)",
     &[
         ask("ls", Plant(Displays), TextInZone(displays_text)).examples(&["gatewayd display ls"]),
         ask("add", Plant(AddDisplay), Text(key_text))

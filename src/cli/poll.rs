@@ -16,7 +16,7 @@ const UNIT_LINES_MAX: usize = 10;
 
 pub(super) const POLL: Verb = group(
     "poll",
-    "Look at Modbus polls, and try them on a device",
+    "List Modbus polls, and test them on a device",
     &[
         ask("ls", Poll(List), Layout::Text(list_text)).examples(&["gatewayd poll ls"]),
         ask("test", Poll(Test), Layout::Text(test_text))

@@ -20,7 +20,7 @@ const DECIMALS_DEFAULT: u8 = 2;
 pub(super) const RECORD: Verb = routed("record", Operation::MonthlyRecord, record)
     .with(&[
         word("TILE", "Name or id of the tile"),
-        option("format", Kind::Choice(&["json", "csv"]), "Form of the record [default: text]"),
+        option("format", Kind::Choice(&["json", "csv"]), "Output format [default: text]"),
     ])
     .examples(&[
         "gatewayd tile record 'Fish freezer'",

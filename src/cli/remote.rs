@@ -12,11 +12,11 @@ use gatewayd_host::terminal::{Exit, Io};
 /// The options for reaching another gateway. They stand before the verb, because some verbs have a `--user`
 /// of their own.
 pub(super) const OPTIONS: &[Argument] = &[
-    option("user", Kind::Text, "Log in there; the password is GATEWAYD_PASSWORD, or is asked for"),
+    option("user", Kind::Text, "User to log in as; the password comes from GATEWAYD_PASSWORD or a prompt"),
     option("password-from", Kind::Path, "Take the password from the first line of this file"),
     option("ca", Kind::Path, "Trust these CA certificates [default: the system's]"),
     option("cert", Kind::Path, "Log in with this client certificate"),
-    option("key", Kind::Path, "Its private key [default: in the certificate's file]"),
+    option("key", Kind::Path, "Private key of --cert [default: in the certificate's file]"),
     option("allow-plaintext", Kind::Flag, "Send passwords to another machine over http:// too"),
 ];
 

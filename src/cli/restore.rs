@@ -96,7 +96,7 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
 /// What to say if the gateway may not be called as the one that the backup is of.
 fn note_on_name(of_backup: Option<&str>, config: &Config) -> Option<String> {
     const EFFECT: &str =
-        "Logins at far ends, routing keys and client identifiers that have the name change with it";
+        "Logins at remote servers, routing keys and client identifiers that have the name change with it";
     let own = known_name(config);
     let Some(name) = of_backup else {
         return (config.gateway.id == GatewayId::Auto).then(|| {
@@ -200,7 +200,7 @@ pub(super) fn describe(contents: &Contents) -> String {
 fn failed(file: &str, error: &RestoreError, io: &mut Io<'_>) -> io::Result<Exit> {
     let advice = match error {
         RestoreError::Store(StoreError::Full(_)) => {
-            ": free some room, or raise gateway_bytes_max, backlog_bytes_max or series_bytes_max of [storage]"
+            ": free some disk space, or raise gateway_bytes_max, backlog_bytes_max or series_bytes_max of [storage]"
         }
         _ => "",
     };

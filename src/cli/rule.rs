@@ -36,7 +36,7 @@ const RULE_COLUMNS: &[&str] = &[
 
 pub(super) const RULE: Verb = group(
     "rule",
-    "List, test and replay the rules for alarms, changes and summaries",
+    "List, test and replay rules for alarms, changed values and summaries (rollups)",
     &[
         ask("ls", Rule(List), Columns(RULE_COLUMNS)).examples(&["gatewayd rule ls"]),
         ask("test", Rule(Test), TextInZone(run_text))

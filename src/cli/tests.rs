@@ -101,6 +101,24 @@ fn what_is_not_understood_is_a_usage_error() {
 }
 
 #[test]
+fn the_version_subcommand_prints_the_same_as_the_flag() {
+    assert_eq!(parsed("gatewayd version"), parsed("gatewayd --version"));
+}
+
+#[test]
+fn the_help_groups_every_subcommand_under_one_job_and_lists_them_in_that_order() {
+    let Invocation::Help(text) = parsed("gatewayd --help") else { panic!() };
+    let section =
+        |heading: &str| text.split_once(heading).unwrap().1.lines().take_while(|line| !line.is_empty());
+    let grouped =
+        section("Commands by job:\n").flat_map(|line| line.rsplit("  ").next().unwrap().split(", "));
+    let listed: Vec<_> = section("Commands:\n").map(|line| line.split_whitespace().next().unwrap()).collect();
+
+    assert_eq!(listed.len(), verbs::VERBS.len() + 1, "{text}");
+    assert_eq!(grouped.chain(["help"]).collect::<Vec<_>>(), listed);
+}
+
+#[test]
 fn help_and_version_are_no_errors() {
     assert_eq!(
         parsed("gatewayd --version"),

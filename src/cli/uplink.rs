@@ -14,7 +14,7 @@ pub(super) const UPLINKS: Layout = Layout::Text(text);
 
 pub(super) const UPLINK: Verb = group(
     "uplink",
-    "Look at uplinks and bridges, pause them, test them",
+    "List, pause and test uplinks and bridges to remote servers",
     &[
         ask("ls", Uplink(List), UPLINKS).examples(&["gatewayd uplink ls"]),
         ask("pause", Uplink(Pause), UPLINKS).with(&[NAME]).examples(&["gatewayd uplink pause cloud"]),

@@ -232,7 +232,7 @@ impl<'a> Given<'a> {
     /// in its path. `--json` overrides the layout.
     pub fn ask(self, parameters: Parameters, layout: Layout) -> Command {
         let Some(route) = self.verb.route().sure("a verb that asks names its route") else {
-            return Command::misuse("this verb asks no gateway");
+            return Command::misuse("this subcommand does not contact a gateway");
         };
         let mut places = self.verb.arguments();
         places.retain(|one| matches!(one.kind, Kind::Word) && one.parameter(route.parameters).is_none());

@@ -13,7 +13,23 @@ mod state;
 
 use crate::verb::Verb;
 
-/// All verbs, in the order of the help.
+/// The subcommands grouped by job, in the order of the help.
+pub(super) const JOBS: &[(&str, &[&str])] = &[
+    ("Get started", &["run", "demo", "setup", "import"]),
+    ("Configure", &["check-config", "reload", "trial"]),
+    ("Monitor and diagnose", &["status", "doctor", "trace", "losses", "support"]),
+    ("Read and manage data", &["query", "tail", "export", "delete", "collection"]),
+    ("Read devices", &["ingest", "poll", "profile"]),
+    ("Alarms and dashboards", &["alarm", "rule", "tile", "caption", "display"]),
+    ("Inspect the broker", &["client", "session", "subscription", "topic", "retained"]),
+    ("Queues and routing", &["queue", "exchange", "binding"]),
+    ("Forward to other sites", &["uplink", "replay", "site"]),
+    ("Control access", &["user", "cert", "acl", "denial", "ban"]),
+    ("Back up and repair", &["backup", "restore", "transfer", "storage"]),
+    ("About this program", &["version", "manual", "openapi", "completions"]),
+];
+
+/// All verbs. Each is also named once in [`JOBS`].
 pub(super) static VERBS: &[Verb] = &[
     gateway::RUN,
     gateway::DEMO,
@@ -63,4 +79,5 @@ pub(super) static VERBS: &[Verb] = &[
     gateway::MANUAL,
     gateway::OPENAPI,
     gateway::COMPLETIONS,
+    gateway::VERSION,
 ];

@@ -6,8 +6,8 @@ use super::table::table;
 table! {
     /// A later part of `[limits]`.
     pub struct Ages {
-        /// For a message with an expiry that has waited while the gateway was off, if no trusted clock tells for how
-        /// long.
+        /// What to do with a message that may have expired while the gateway was off, when no synchronised clock
+        /// tells how long that was.
         drops_unknown as "unknown_age": bool = false, Words(&[("deliver", false), ("drop", true)]);
     }
 }

@@ -24,21 +24,22 @@ pub(super) const ADVERTISEMENT: OrEmpty<Text<Prefix>> =
 
 keys! {
     for Layout {
-        /// A device profile, which brings `fields`. `gatewayd profile ls` lists them.
+        /// A device profile, which is a predefined set of `fields`. `gatewayd profile ls` lists them.
         profile: Option<String>, OrEmpty(NAME, "none");
         /// The values in a binary payload: `{ temp = { byte = 0, type = "i16", scale = 0.1 } }`.
         fields: Fields<Position>, FieldTable;
-        /// The field of a document that has the bytes. If empty, they are the whole payload.
+        /// Payload field that contains the binary data. If empty, the whole payload is decoded.
         bytes_from: Option<Path>, OrEmpty(FIELD, "none");
-        /// How the bytes are written.
+        /// Encoding of the binary data.
         encoding: Encoding, Words(&[("raw", Encoding::Raw), ("hex", Encoding::Hex), ("base64", Encoding::Base64)]);
-        /// A condition as for `--where`. Other payloads go to the next route, or are stored without `fields`.
+        /// Decodes only payloads that meet this condition, written as for `query --where`. Others go to the next
+        /// route, or are stored without `fields`.
         decode_if: Option<Parsed<Condition>>, OrEmpty(CONDITION, "none");
         /// The LoRaWAN ports that are decoded. If empty, all are.
         ports: Vec<u8>, PORTS;
         /// The bytes are a Bluetooth advertisement, and the fields follow this type and identifier in it.
         advertisement: Option<Prefix>, ADVERTISEMENT;
-        /// The lengths that are decoded. If empty, all are.
+        /// Decodes only payloads of these lengths. If empty, all are decoded.
         payload_bytes: Vec<u16>, PAYLOAD_BYTES;
     }
 }
@@ -47,11 +48,12 @@ keys! {
     for Position {
         /// Position of the first byte, from 0. With `tag`, 0 is the byte after that.
         byte: Option<u16>, Optional(Count(0, 65_535));
-        /// The bytes that precede the value, wherever it stands. `??` is a channel, which is added to the name.
+        /// Marker bytes that precede the value, at any position in the payload. `??` matches a channel number,
+        /// which is added to the field's name.
         tag: Option<Tag>, Optional(TAG);
         /// The byte after the tag is the length of the text.
         length_prefix: bool, Flag;
-        /// Its name in a reading, where several fields are forms of one value.
+        /// Stores the field under this name. Use it when several fields are different encodings of one value.
         store_as: Option<String>, Optional(FIELD_NAME);
     }
 }

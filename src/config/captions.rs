@@ -32,21 +32,21 @@ table! {
         topic: String = String::new(), Required(TOPIC, "the topic of the series, such as \"sensors/+room/temp\"");
         /// Only the series that have these tags.
         tags: BTreeMap<String, String> = BTreeMap::new(), Labels;
-        /// What people call the series. `{room}` stands for a named level or a tag.
+        /// Display name of the series. `{room}` stands for a named topic level or a tag.
         name: Option<String> = None, OrEmpty(NAME, "the topic");
         /// The group of their tiles, with the same placeholders.
         group: Option<String> = None, OrEmpty(NAME, "none");
         /// The field that their tiles show.
         main: Option<String> = None, OrEmpty(FIELD, "chosen by its name");
-        /// Leaves their tiles out.
+        /// Hides the tiles of these series.
         hidden: bool = false, Flag;
         /// The units of fields: `{ value = "°C" }`.
         units: BTreeMap<String, String> = BTreeMap::new(), ByField(UNIT);
-        /// The digits that are shown after the decimal sign: `{ value = 1 }`.
+        /// Number of decimal places to show: `{ value = 1 }`.
         decimals: BTreeMap<String, u8> = BTreeMap::new(), ByField(Count(0, DECIMALS_MAX as u64));
-        /// What people call fields: `{ t1 = "air" }`.
+        /// Display names of fields: `{ t1 = "air" }`.
         field_names: BTreeMap<String, String> = BTreeMap::new(), ByField(NAME);
-        /// The fields that are totals of a meter.
+        /// Fields that are cumulative meter readings, such as kWh.
         counters: Vec<String> = Vec::new(), List(FIELD);
         /// Gives fields a tile of their own, with this name: `{ t2 = "Meat freezer" }`.
         points: BTreeMap<String, String> = BTreeMap::new(), ByField(NAME);
@@ -62,14 +62,14 @@ table! {
         delay: BTreeMap<String, Duration> = BTreeMap::new(), ByField(Time(Duration::ZERO, LIMIT_TIME_MAX));
         /// The time without a value that raises an alarm: `{ temperature = "30m" }`.
         no_data: BTreeMap<String, Duration> = BTreeMap::new(), ByField(Time(NO_DATA_MIN, LIMIT_TIME_MAX));
-        /// Makes the limits those of this group's points. Such a caption has nothing but limits.
+        /// Applies the alarm limits to the tiles of this group. Such a caption can set only limits.
         in_group: Option<String> = None, OrEmpty(NAME, "any group");
         /// Offsets that are added to readings: `[{ field = "temperature", offset = -0.4, since = "2026-11-29T10:00:00Z" }]`.
         calibrations: Vec<DeclaredCalibration> = Vec::new(), List(Record);
         /// The sensors that this one has replaced: `[{ topic = "sensors/old", until = "2026-11-29T10:00:00Z" }]`.
         /// Each may also have `tags`, `since` and `by`.
         replaces: Vec<DeclaredSensor> = Vec::new(), List(Record);
-        /// When this sensor took its place.
+        /// When this sensor was installed.
         since: Option<i64> = None, OrEmpty(TIME, "the last replacement");
     }
 }
@@ -118,7 +118,7 @@ impl Form<Finite> for Decimal {
             _ => return written.wrong_type("a number without quotes, in the field's own unit"),
         };
         let number = digits.parse().ok().filter(|number: &f64| number.is_finite());
-        number.map(Finite).or_else(|| written.bad_value("is no finite number"))
+        number.map(Finite).or_else(|| written.bad_value("is not a finite number"))
     }
 
     fn show(&self, number: &Finite) -> Option<String> {

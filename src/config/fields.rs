@@ -82,11 +82,11 @@ keys! {
         order: Order, Words(Order::NAMES);
         /// One bit as true or false; 0 is the lowest.
         bit: Option<u8>, Optional(Count(0, 63));
-        /// So many bits as a number, from `bit` upwards.
+        /// Reads this many bits as a number, from `bit` upwards.
         bits: Option<u8>, Optional(Count(1, 64));
         /// Multiplies the value.
         scale: Number, Factor;
-        /// Is added after scaling.
+        /// Added to the value after scaling.
         offset: Number, Factor;
         /// Raw values that mean "no value": `-9999`, or in quotes hexadecimal digits such as `"ffff"`.
         missing: Vec<Sentinel>, List(PatternOrNumber);
@@ -94,19 +94,19 @@ keys! {
         unit: Option<String>, OrEmpty(UNIT, "none");
         /// Bytes of a `"text"` or `"hex"`. A register has two.
         length: Option<u8>, Optional(Count(1, TEXT_BYTES_MAX));
-        /// Where the words after the first are, if they lie apart.
+        /// Positions of the second and later 16-bit words, if they do not follow the first.
         words_at: Vec<u16>, List(Count(0, 65_535));
-        /// Where a signed word is, by whose power of ten the value is multiplied, as in SunSpec.
+        /// Position of a signed 16-bit scale factor, as in SunSpec. The value is multiplied by ten to that power.
         scale_factor_at: Option<u16>, Optional(Count(0, 65_535));
         /// Names that are stored in place of numbers: `{ 0 = "off", 1 = "heating" }`.
         states: BTreeMap<i64, String>, States;
         /// Computes the value from other fields: `"volts * amps"`.
         formula: Option<Parsed<Expression>>, OrEmpty(FORMULA, "none");
-        /// The field exists only while this holds for other fields: `"probe = 1"`.
+        /// Stores the field only while this condition on other fields is true: `"probe = 1"`.
         when: Option<Parsed<Condition>>, OrEmpty(CONDITION, "always");
-        /// With any other value than these, the table does not fit the device, and no field is stored.
+        /// Allowed values, to detect the wrong kind of device. With any other value, no field is stored.
         expect: Vec<Number>, List(Factor);
-        /// The field is read, and not stored.
+        /// Reads the field without storing it, for example as the input of a `formula`.
         hidden: bool, Flag;
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn warnings(config: &SiteConfig, warn: &mut dyn FnMut(&str, String)) 
     }
     let keep_alive = config.limits.keep_alive_max;
     let is_fraction = !keep_alive.is_zero() && keep_alive < SECOND;
-    report("limits", &[("keep_alive_max", is_fraction, "is no limit: MQTT counts whole seconds")]);
+    report("limits", &[("keep_alive_max", is_fraction, "is not a limit: MQTT counts whole seconds")]);
     let has_tilde = config.storage.path.iter().any(|part| part == "~");
     report("storage", &[("path", has_tilde, "names a folder called ~: write the home folder's path")]);
     super::shadowed_routes::warnings(config, warn);

@@ -18,7 +18,7 @@ table! {
         publish: Option<Template> = None, OrEmpty(TOPIC, "none");
         /// How long an uplink, a bus or a poll must be in trouble before its alarm is raised.
         raise_after: Duration = MINUTE, Time(Duration::ZERO, DAY);
-        /// How long it must work again before that alarm ends.
+        /// How long the uplink, bus or poll must work again before its alarm clears.
         clear_after: Duration = 5 * MINUTE, Time(Duration::ZERO, DAY);
     }
 }

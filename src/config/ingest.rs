@@ -96,25 +96,26 @@ keys! {
     for Route {
         /// Topic filters. A named `+` becomes a tag: `"sensors/+site/temp"`.
         filters as "topics": Vec<Filter>, Required(List(FILTER), "a list such as [\"sensors/#\"]");
-        /// Target collection; by default the route's name.
+        /// Collection that stores the readings; by default the route's name.
         collection: String, COLLECTION;
         /// Tag templates: `{ place = "{site}-{room}" }`. If empty, each name is a tag. `{_gateway}` is the first
         /// gateway of a forwarded message.
         tags: BTreeMap<String, String>, Labels;
         /// Payload fields that are tags too, to tell apart sensors that share a topic.
         tag_fields: Vec<Path>, List(FIELD);
-        /// An object field whose members become tags, in place of fields.
+        /// A JSON object in the payload whose fields are stored as tags instead of values.
         tags_from: Option<Path>, OrEmpty(FIELD, "none");
         /// Regular expression whose groups `(?P<name>...)` become tags.
         topic_regex: Option<Pattern>,
             OrEmpty(Text("a regular expression", parse_pattern, |pattern| pattern.as_str().to_owned()), "none");
-        /// Sync before each acknowledgement, or at an interval that a power cut may lose.
+        /// With `"ack"`, data is on flash before it is acknowledged. With an interval, it is synced that often, and
+        /// a power cut may lose the last interval.
         durability: Durability, DURABILITY;
         /// Payload format.
         format: PayloadFormat, FORMAT;
         /// CSV column names, if payloads have no header line.
         columns: Vec<String>, List(TEXT);
-        /// Decimal sign of numbers that come as text, where the payload leaves it in doubt.
+        /// Decimal separator for numbers that arrive as text and are ambiguous, such as `1,234`.
         decimal: Decimal, DECIMAL;
         /// Array field to split into readings; `"payload"` for a top-level array.
         each: Option<Path>, OrEmpty(FIELD, "none");
@@ -124,7 +125,7 @@ keys! {
         time_format: TimeFormat, WordOrPattern;
         /// Zone of timestamps without an offset: `"Europe/Berlin"`.
         time_zone: Zone, ZONE;
-        /// A reading with the topic, tags and time of an earlier one revises its fields.
+        /// A reading with the same topic, tags and timestamp as an earlier one updates that reading's fields.
         replace: bool, Flag;
     }
 }
@@ -147,12 +148,14 @@ impl Default for Collection {
 
 keys! {
     for Collection {
-        /// Maximum age. Without a route, the default is unlimited. Unset, a longer one that it had stays.
+        /// How long readings are kept. For a collection without an ingest route, the default is unlimited. Removing
+        /// this key never shortens the retention.
         retention: Option<Duration>, OrEmpty(Time(MINUTE, 36_525 * DAY), "unlimited");
-        /// Compressed size. Without a route, the default is all that the file gives. Unset, a larger one that it
-        /// had stays.
+        /// Maximum compressed size. By default, a collection without an ingest route is limited only by
+        /// `storage.series_bytes_max`. Removing this key never lowers the limit.
         bytes_max: u64, Size(64 * KIB, TIB);
-        /// Distinct series, which take about 1 KiB of memory each; further topics share one.
+        /// Maximum number of series (combinations of topic and tags). Each takes about 1 KiB of memory. Further
+        /// topics are stored in one shared, slower series.
         series_max: u32, Count(1, 1_000_000);
     }
 }
@@ -220,7 +223,7 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
             findings.refuse(&key("tags_from"), "only JSON and CBOR have objects");
         }
         if route.tags_from.as_ref().is_some_and(|path| path.single().is_none()) {
-            findings.refuse(&key("tags_from"), "must name a member of the reading itself, not a path");
+            findings.refuse(&key("tags_from"), "must name a field of the reading itself, not a path");
         }
         if route.format != PayloadFormat::Csv && !route.columns.is_empty() {
             findings.refuse(&key("columns"), "columns need format = \"csv\"");

@@ -14,7 +14,7 @@ use super::{ConfigSource, SiteConfig, schemas};
 table! {
     /// How an uplink writes line protocol.
     pub struct UplinkLines {
-        /// Fields of line protocol are named as an export names them, or as the gateway's InfluxQL does.
+        /// Field names in line protocol: those of `gatewayd export`, or those of the gateway's InfluxQL queries.
         field_names: FieldNames = FieldNames::Export,
             Words(&[("export", FieldNames::Export), ("influxql", FieldNames::InfluxQl)]);
     }

@@ -27,7 +27,7 @@ const BUILT_IN: [(ListenerKind, u16); 3] =
 table! {
     /// `[listener.NAME]`: one address that is served.
     pub struct Listener(name) {
-        /// Opens the listener.
+        /// Set it to false to turn the listener off.
         enabled: bool = true, Flag;
         /// Protocol; `ws` is MQTT over WebSocket, at any path.
         kind: ListenerKind = ListenerKind::Mqtt, Required(ReleasedKind, "\"mqtt\" or another kind");
@@ -37,15 +37,16 @@ table! {
         allow_anonymous: bool = false, Flag;
         /// Product name sent over AMQP 1.0. RabbitMQ's libraries need `"rabbitmq"`.
         announces_rabbitmq as "announce": bool = false, Words(&[("gatewayd", false), ("rabbitmq", true)]);
-        /// Its `[tls.NAME]` table.
+        /// Name of the `[tls.NAME]` table that has the certificates.
         tls: Option<String> = None, OrEmpty(NAME, "no TLS");
         /// Most data in one TLS record, for devices with small buffers that do not announce them.
         tls_record_bytes_max: u64 = TLS_RECORD_BYTES_MAX, Size(256, TLS_RECORD_BYTES_MAX);
-        /// Time for a TLS handshake, and then again for the login of MQTT, AMQP or Redis.
+        /// Timeout of the TLS handshake. The MQTT, AMQP or Redis login then gets the same time again.
         connect_timeout: Duration = Duration::from_secs(30), Time(Duration::from_secs(1), 10 * MINUTE);
         /// Asks for a client certificate.
         client_cert: ClientCert = ClientCert::None, Words(&CLIENT_CERTS);
-        /// Certificate field that replaces the login; `san` is the first DNS name, e-mail address or URI.
+        /// Field of the client certificate that becomes the user name, so that no password is needed. `san` is the
+        /// first DNS name, e-mail address or URI.
         username_from_cert: UsernameFromCert = UsernameFromCert::Cn, Words(&USERNAMES_FROM_CERT);
         /// Unix socket permissions.
         mode: u32 = 0o660, Text("octal digits such as \"0660\"", parse_mode, |mode| format!("{mode:04o}"));
@@ -61,13 +62,13 @@ table! {
     pub struct TlsFiles {
         /// Certificate chain; optional for uplinks.
         cert: PathBuf = PathBuf::new(), FilePath;
-        /// Its unencrypted private key (`chmod 640`).
+        /// Unencrypted private key of `cert` (`chmod 640`).
         key: PathBuf = PathBuf::new(), FilePath;
         /// CAs of client certificates, and self-signed device certificates.
         client_ca: Option<PathBuf> = None, OrEmpty(FilePath, "none");
-        /// Their revocation lists: several in PEM, or one in DER.
+        /// Revocation lists for client certificates: several in PEM, or one in DER.
         crl: Option<PathBuf> = None, OrEmpty(FilePath, "none");
-        /// CAs for uplinks and bridges.
+        /// CAs with which uplinks and bridges verify the remote server.
         ca: Option<PathBuf> = None, OrEmpty(FilePath, "system roots");
         /// A listener's lowest TLS version.
         version_min: TlsVersion = TlsVersion::V1_2, Words(&[("1.2", TlsVersion::V1_2), ("1.3", TlsVersion::V1_3)]);

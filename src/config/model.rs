@@ -34,10 +34,11 @@ sections! {
     pub struct Config {
         /// The gateway's identity.
         gateway as "gateway": Identity;
-        /// The listeners `mqtt` (127.0.0.1:1883), `amqp` (127.0.0.1:5672) and `http` (127.0.0.1:8380) are
-        /// predefined.
+        /// A listener is a port or Unix socket that accepts clients. The listeners `mqtt` (127.0.0.1:1883), `amqp`
+        /// (127.0.0.1:5672) and `http` (127.0.0.1:8380) are predefined.
         listeners as "listener": Vec<Listener>;
-        /// Paths of PEM files, reloaded when they change.
+        /// Certificates and keys, as paths of PEM files. A listener, uplink or bridge selects them with `tls =
+        /// "NAME"`. The files are reloaded when they change.
         tls as "tls": BTreeMap<String, TlsFiles>;
         /// Users and their rights.
         auth as "auth": Auth;
@@ -49,22 +50,25 @@ sections! {
         queues as "queue": QueueClasses;
         /// An AMQP exchange that is declared, as a durable one, at each start and reload.
         exchanges as "exchange": Vec<Exchange>;
-        /// State on flash.
+        /// Where messages and readings are stored, and how much disk space they may use.
         storage as "storage": Storage;
-        /// Routes store messages as readings. Adding one switches off the built-in route for `sensors/#`,
-        /// unless you write `[ingest.readings]`.
+        /// An ingest route stores the messages of some topics as readings (time series data). Adding one switches
+        /// off the built-in route for `sensors/#`. To keep that, add the line `[ingest.readings]`.
         routes as "ingest": Vec<Route>;
-        /// Collection limits. The oldest readings go first.
+        /// A collection is a named store of readings, like a database table. At its age or size limit, the oldest
+        /// readings are deleted.
         collections as "collection": BTreeMap<String, Collection>;
-        /// A rule reads a collection and publishes alarms, changes or summaries.
+        /// A rule evaluates the readings of a collection. It publishes alarms (`raise`, `silent`), changed values
+        /// (`deadband`) or summaries, also called rollups (`every`).
         rules as "rule": BTreeMap<String, Rule>;
         /// Publishes a message when a client connects or disconnects.
         presence as "presence": Presence;
-        /// Forwards messages to an AMQP broker or an HTTP server.
+        /// An uplink forwards messages to a remote AMQP broker, HTTP server or mail server. They wait in its spool
+        /// (an outbound buffer on flash) until the remote server confirms them.
         uplinks as "uplink": BTreeMap<String, Uplink>;
         /// Routing between local protocols.
         crossing as "bridge": Crossing;
-        /// A two-way uplink to an MQTT broker.
+        /// A bridge is a two-way uplink to a remote MQTT broker.
         bridges as "bridge": BTreeMap<String, Bridge>;
         /// Logging to standard error.
         log as "log": Log;
@@ -90,7 +94,8 @@ table! {
         /// Name in `status`, `$SYS/gateway/id` and metrics. `"auto"` derives it from the machine ID, not the
         /// host name; without a machine ID it is random and kept in the state folder.
         id: GatewayId = GatewayId::Auto, Text("\"auto\" or a name", GatewayId::parse, GatewayId::show);
-        /// Free-form site labels.
+        /// Labels that describe this site. Uplinks send them as headers, and `{site}` in a template stands for the
+        /// label `site`.
         labels: BTreeMap<String, String> = BTreeMap::from([("site".to_owned(), String::new())]), Labels;
         /// Adds the arrival time as `timestamp_in_ms` to AMQP 0-9-1 and MQTT 5 deliveries.
         timestamp_header: bool = false, Flag;
@@ -112,13 +117,13 @@ table! {
         lockout_failures: u32 = 10, Count(0, 1_000_000);
         /// Lockout duration.
         lockout_for: Duration = 5 * MINUTE, Time(SECOND, DAY);
-        /// Users with the admin role.
+        /// Users with the admin role, who can also manage users, reload and make backups.
         admins: Vec<String> = Vec::new(), List(TEXT);
-        /// Users with the operator role.
+        /// Users with the operator role, who can also acknowledge alarms, purge queues and disconnect clients.
         operators: Vec<String> = Vec::new(), List(TEXT);
-        /// Users with the viewer role.
+        /// Users with the viewer role, who can see the console, status and metrics.
         viewers: Vec<String> = Vec::new(), List(TEXT);
-        /// Role of other users.
+        /// Role of users who are in none of these lists.
         default_role: DefaultRole = DefaultRole::Viewer,
             Words(&[("viewer", DefaultRole::Viewer), ("none", DefaultRole::None)]);
         /// Whether local HTTP callers are admins while there are no users.
@@ -132,25 +137,27 @@ table! {
 table! {
     /// `[limits]`.
     pub struct Limits {
-        /// Payload size. More closes the MQTT connection or AMQP channel; HTTP answers 413.
+        /// Maximum payload size. A larger message closes the MQTT connection or AMQP channel; HTTP answers 413.
         message_bytes_max: u64 = 2 * MIB, MESSAGE_BYTES;
-        /// MQTT, AMQP and Redis connections.
+        /// Maximum number of MQTT, AMQP and Redis connections together.
         connections_max: u32 = 4096, Count(1, 1_000_000);
-        /// MQTT sessions; more are refused. Offline sessions never keep clean sessions out.
+        /// Maximum number of MQTT sessions. Offline sessions never prevent a client with a clean session from
+        /// connecting.
         sessions_max: u32 = 4096, Count(1, 1_000_000);
-        /// Named queues.
+        /// Maximum number of named queues.
         queues_max: u32 = 10_000, Count(1, 1_000_000);
         /// Lifetime of an offline session and its messages. `"0s"`: unlimited.
         session_expiry_max: Duration = 7 * DAY, EXPIRIES;
-        /// Unacknowledged deliveries per MQTT client.
+        /// Maximum number of unacknowledged deliveries per MQTT client.
         inflight_max: u16 = 20, Count(1, 65_535);
-        /// Imposed on MQTT 5 clients that ask for more, or none. `"0s"`: unlimited.
+        /// Longest keep-alive interval. An MQTT 5 client that asks for more, or for none, gets this one. `"0s"`:
+        /// unlimited.
         keep_alive_max: Duration = Duration::ZERO, Time(Duration::ZERO, 65_535 * SECOND);
-        /// Retained messages.
+        /// Maximum number of retained messages.
         retained_max: u32 = 10_000, Count(0, 10_000_000);
-        /// Their total size.
+        /// Maximum total size of retained messages.
         retained_bytes_max: u64 = 8 * MIB, Size(0, GIB);
-        /// Accounted memory for messages, queue entries and buffers.
+        /// Memory limit for messages, queue entries and buffers. It does not cover the whole process.
         memory_max: u64 = 128 * MIB, Size(MIB, 64 * GIB);
     }
 }
@@ -158,23 +165,25 @@ table! {
 table! {
     /// `[storage]`.
     pub struct Storage {
-        /// State folder. If unset: systemd's `StateDirectory`, else this for root, else
-        /// `$XDG_STATE_HOME/gatewayd`.
+        /// State folder, which has all stored data. If unset, it is systemd's `StateDirectory`. Without that, root
+        /// uses this default and other users `$XDG_STATE_HOME/gatewayd`.
         path: PathBuf = PathBuf::from(STATE_PATH), FilePath;
         // From the smallest size at which redb's file can grow, to where 32 bits no longer address its pages.
         /// Preallocated size of gateway.journal and gateway.redb (recent messages).
         gateway_bytes_max: u64 = 72 * MIB, Size(17 * MIB, 2 * GIB);
-        /// Cap of backlog.redb (long-waiting messages).
+        /// Maximum size of backlog.redb, the file for messages that wait a long time.
         backlog_bytes_max: u64 = 512 * MIB, Size(MIB, TIB);
-        /// Cap of series.redb (readings).
+        /// Maximum size of series.redb, the file for readings.
         series_bytes_max: u64 = GIB, Size(16 * MIB, TIB);
         /// Disk space to leave free.
         reserve_free: u64 = 64 * MIB, Size(0, TIB);
-        /// Write budget; beyond it, commits are spaced up to a second apart.
+        /// Daily write budget, which limits flash wear. When it is exceeded, commits are spaced up to a second
+        /// apart.
         bytes_per_day_budget: Option<u64> = Some(8 * GIB), OrEmpty(Size(MIB, TIB), "unlimited");
-        /// A message that all durable subscribers acknowledge this quickly is never written.
+        /// A message that all durable subscribers acknowledge within this time is never written, which saves flash
+        /// wear.
         elision_window: Duration = Duration::from_millis(10), Time(Duration::ZERO, SECOND);
-        /// Whether a start salvages a damaged file or fails.
+        /// What to do with a damaged file at startup: salvage what is readable, or refuse to start.
         on_corrupt: OnCorrupt = OnCorrupt::Quarantine,
             Words(&[("quarantine", OnCorrupt::Quarantine), ("stop", OnCorrupt::Stop)]);
     }
@@ -184,7 +193,7 @@ table! {
     /// `[log]`.
     #[derive(Copy)]
     pub struct Log {
-        /// Lowest severity.
+        /// Lowest severity that is logged.
         level: LogLevel = LogLevel::Info, Words(&LOG_LEVELS);
         /// `auto` is `journal` under systemd, else `text`.
         format: LogFormat = LogFormat::Auto, Words(&LOG_FORMATS);

@@ -19,14 +19,14 @@ const MESSAGES_MAX: u64 = 1_000_000_000;
 table! {
     /// Bounds of one queue, in memory and on flash alike.
     pub struct QueueBounds {
-        /// Queue length.
+        /// Maximum number of messages in the queue.
         messages_max: u64 = 100_000, Count(1, MESSAGES_MAX);
-        /// Queue size.
+        /// Maximum total size of the messages in the queue.
         bytes_max: u64 = 64 * MIB, Size(KIB, TIB);
-        /// Policy when full.
+        /// What happens at the limit: the oldest messages are dropped, or new ones are rejected.
         overflow: Overflow = Overflow::DropOldest,
             Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
-        /// Dead-letter exchange; `"amq.default"` is the default exchange. A queue's own argument comes first.
+        /// Dead-letter exchange; `"amq.default"` is the default exchange. A queue's own argument takes precedence.
         dead_letter: Option<String> = None, OrEmpty(TEXT, "none");
         /// Routing key of an AMQP queue's dead letters.
         dead_letter_key: Option<String> = None, OrEmpty(TEXT, "their own");

@@ -10,7 +10,8 @@ use super::table::table;
 table! {
     /// A later part of `[storage]`.
     pub struct Scrub {
-        /// All stored data is read and verified within this time, if the gateway runs for a sixth of it.
+        /// A background check reads and verifies all stored data within this time, provided that the gateway runs
+        /// for at least a sixth of it.
         interval as "scrub_interval": Option<Duration> = Some(30 * DAY), OrEmpty(Time(MINUTE, 365 * DAY), "never");
     }
 }

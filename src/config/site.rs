@@ -76,9 +76,10 @@ macro_rules! later_sections {
 later_sections! {
     /// Choices that the MQTT standard leaves to the broker.
     mqtt as "mqtt": super::Mqtt;
-    /// Names, groups and units of series, for the console, alarms and CSV.
+    /// A caption gives series a display name, a group, units and alarm limits. Alarms, CSV files and the console's
+    /// tiles (one box for each series, with its latest value) use them.
     captions as "caption": ByName<DeclaredCaption>;
-    /// Tells somebody of the gateway's problems.
+    /// Publishes the gateway's own problems, such as a failing uplink, as alarms.
     health as "health": Health;
     /// Collects the status reports of other gateways.
     sites as "sites": SitesSettings;
@@ -86,7 +87,8 @@ later_sections! {
     buses as "bus": ByName<Bus>;
     /// Reads registers of Modbus devices, and publishes one JSON object for each device.
     polls as "poll": ByName<Poll>;
-    /// The fields of one kind of device, which polls and routes use by name. It hides a built-in profile of that name.
+    /// A device profile lists the fields of one kind of device, for polls and ingest routes to use by name. It
+    /// overrides a built-in profile of the same name.
     profiles as "profile": ByName<Profile>;
     /// The bodies of webhooks.
     webhooks as "uplink": ByName<Webhook>;

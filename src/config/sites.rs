@@ -25,12 +25,12 @@ table! {
 table! {
     /// `[sites]`.
     pub struct SitesSettings {
-        /// Lists the gateways that send status reports, and watches them for silence.
+        /// Lists the gateways that send status reports, and raises a problem when one stops reporting.
         enabled: bool = false, Flag;
         /// What may stand before `gateway/ID/status` in a report's topic. `{site}` must be that ID.
         prefixes: Vec<String> = vec![String::new(), "{site}/".to_owned()],
             List(Text("a topic prefix", parse_prefix, String::clone));
-        /// Reports of further sites are ignored.
+        /// Maximum number of sites. Reports from further sites are ignored.
         sites_max: u32 = 1000, Count(1, 10_000);
     }
 }

@@ -12,9 +12,9 @@ use super::table::{Shape, table};
 table! {
     /// `[exchange.NAME]`.
     pub struct Exchange(name) {
-        /// How it routes.
+        /// Exchange type, which decides how messages are routed.
         kind as "type": &'static str = "topic", Words(&KINDS);
-        /// Deletes it when its last binding is removed.
+        /// Deletes the exchange when its last binding is removed.
         auto_delete: bool = false, Flag;
         /// Only other exchanges may publish to it.
         internal: bool = false, Flag;

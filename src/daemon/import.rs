@@ -22,7 +22,7 @@ pub const KINDS: [(&str, &str); 4] = [
     ("retained messages", "limits.retained_max, retained_bytes_max or message_bytes_max"),
     ("sessions", "limits.sessions_max"),
     ("subscriptions", "limits.memory_max"),
-    ("queued messages", "the bounds of [queue.session], or limits.message_bytes_max"),
+    ("queued messages", "the limits of [queue.session], or limits.message_bytes_max"),
 ];
 
 // Indexes into `KINDS` and into the counts of `Tally`.

@@ -71,7 +71,7 @@ fn run(
         tasks.core.request_round();
         match timeout(FLUSH_TIMEOUT, flush_received(&tasks.rounds, collection)).await {
             Ok(flushed) => doubts.extend(flushed.err().map(|why| why.to_string())),
-            Err(_) => doubts.push("those in the row log were not read in time".to_owned()),
+            Err(_) => doubts.push("those in the message store were not read in time".to_owned()),
         }
 
         // The real folder's list of bans must not be touched, so the server gets the socket's folder.

@@ -89,7 +89,7 @@ impl Tasks {
         write_remaining_batches(core).await;
         let flushed = timeout(FLUSH_TIMEOUT, collections::flush_all(&self.rounds)).await;
         if flushed.is_err() {
-            tracing::error!("the collections did not take the last readings; they stay in the row log");
+            tracing::error!("the collections did not take the last readings; they stay in the message store");
         }
         core.series().close();
         drop(self.series_closed.await);

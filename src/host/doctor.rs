@@ -293,7 +293,8 @@ fn disk(config: &Config, found: &mut Findings) {
                 found.push((Level::Ok, text));
             } else {
                 found.push_problem(
-                    ProblemKind::DiskLow.of_gateway(text, "make room, or lower storage.reserve_free"),
+                    ProblemKind::DiskLow
+                        .of_gateway(text, "free some disk space, or lower storage.reserve_free"),
                 );
             }
         }
@@ -316,7 +317,7 @@ fn modes(config: &Config, found: &mut Findings) {
         let Some(file) = file else { continue };
         match mode(file).map(|mode| mode & 0o777) {
             // The check of the disk or of the settings lists this.
-            None => found.push((Level::Problem, format!("{key}: {} cannot be looked at", file.display()))),
+            None => found.push((Level::Problem, format!("{key}: {} cannot be accessed", file.display()))),
             Some(mode) if mode & 0o007 == 0 => found.push((Level::Ok, format!("{key}: mode {mode:o}"))),
             Some(mode) => {
                 let what = format!("{key}: mode {mode:o}, everybody may use it");
@@ -372,7 +373,7 @@ fn write_rate(status: &Status, found: &mut Findings) {
     };
     if uptime_s < RATE_SINCE_S {
         let today = about_bytes(status.flash.bytes_today);
-        found.push((Level::Ok, format!("write rate: {today} today{of_budget}; too early to foretell a day")));
+        found.push((Level::Ok, format!("write rate: {today} today{of_budget}; too early to estimate a day")));
         return;
     }
     let a_day = u64::try_from(u128::from(written) * u128::from(DAY.as_secs()) / u128::from(uptime_s));
@@ -381,9 +382,9 @@ fn write_rate(status: &Status, found: &mut Findings) {
     let then = if within {
         ""
     } else {
-        ": commits will be spread; send less with QoS 1, or raise the budget if the flash can take it"
+        ": commits will be delayed; send less with QoS 1, or raise the budget if the flash can take it"
     };
-    let text = format!("write rate: {} a day as it goes now{of_budget}{then}", about_bytes(a_day));
+    let text = format!("write rate: {} a day (projected){of_budget}{then}", about_bytes(a_day));
     // It becomes a problem when the budget is spent.
     found.push((if within { Level::Ok } else { Level::Note }, text));
 }
@@ -394,7 +395,7 @@ fn routes(config: &Config, ask: &AskGateway<'_>, found: &mut Findings) {
         let overview = ask(&format!("/api/v1/collections/{}", encoded(&route.collection)));
         let Ok(overview) = overview else {
             let what = format!(
-                "route {}: the gateway has no collection {}: gatewayd reload takes over what the file says",
+                "route {}: the gateway has no collection {}: gatewayd reload applies the configuration",
                 route.name, route.collection
             );
             found.push((Level::Note, what));

@@ -7,7 +7,7 @@ const BANS: &str = "/api/v1/bans";
 const ADDRESS: Parameter =
     text("address", "An address, or a network such as 192.0.2.0/24; either this or a user name");
 const USER: Parameter = text("name", "A user name; either this or an address");
-const NOT_SAVED: (u16, &str) = (503, "The change holds until the next start, but could not be saved");
+const NOT_SAVED: (u16, &str) = (503, "The change applies until the next start, but could not be saved");
 
 pub(super) static ROUTES: &[Route] = &[
     Route { access: Access::Operator, ..json::<Vec<Ban>>(Operation::Bans, BANS, "bans", "List bans") },

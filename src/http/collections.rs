@@ -170,7 +170,7 @@ pub fn tag_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
         (!name.is_empty() && !value.is_empty()).then(|| (name.to_owned(), value.to_owned()))
     };
     let pairs = parts.iter().map(pair).collect::<Option<_>>();
-    pairs.ok_or_else(|| "is no list of tags with values, such as site=north,room=2".to_owned())
+    pairs.ok_or_else(|| "is not a list of tags with values, such as site=north,room=2".to_owned())
 }
 
 /// A list: its parts stand between commas.

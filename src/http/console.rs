@@ -10,7 +10,8 @@ use super::routes::{
 pub(super) const SEARCH: Parameter = text("search", "Only rows whose names contain all of these words");
 pub(super) const OFFSET: Parameter =
     text("offset", "Rows to skip").of(Kind::Integer { min: 0, max: u32::MAX as u64 });
-pub(super) const LIMIT: Parameter = text("limit", "Rows at most").of(Kind::Integer { min: 1, max: 1000 });
+pub(super) const LIMIT: Parameter =
+    text("limit", "Maximum number of rows").of(Kind::Integer { min: 1, max: 1000 });
 
 const ITERATIONS: Parameter =
     text("iterations", "PBKDF2 iterations: more make guessing and each login slower [default: 10000]")
@@ -25,7 +26,7 @@ const fn verb(operation: Operation, path: &'static str, name: &'static str, summ
             BAD_PARAMETER,
             NOT_FOUND,
             (413, "The body is too large"),
-            (422, "The verb failed; the body is its Report"),
+            (422, "The subcommand failed; the body is its Report"),
         ],
         ..json::<Report>(operation, path, name, summary)
     }
@@ -44,7 +45,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::QueueHistory,
             "/api/v1/queues/{queue}/history",
             "queueHistory",
-            "Show the last hour by minute",
+            "Show a queue's last hour by minute",
         )
     },
     Route {
@@ -74,7 +75,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::AcknowledgeLosses,
             "/api/v1/losses/ack",
             "acknowledgeLosses",
-            "Clear the loss alarm; receipts stay",
+            "Acknowledge message losses, which clears the alarm and keeps the records",
         )
     },
     Route {
@@ -98,7 +99,7 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         parameters: &[
-            text("show_effective", "Print every setting with the value that holds, as TOML").of(Kind::Flag)
+            text("show_effective", "Print every setting with its effective value, as TOML").of(Kind::Flag)
         ],
         ..verb(
             Operation::CheckConfig,

@@ -22,7 +22,7 @@ const QUERY: Route = Route {
     path: "/query",
     access: Access::User,
     name: "influxQuery",
-    summary: "InfluxDB 1.x: answer statements of InfluxQL",
+    summary: "InfluxDB 1.x: run InfluxQL statements",
     parameters: &[
         text("q", "The statements"),
         text("db", "A collection [default: gateway, which is all of them]"),
@@ -32,7 +32,7 @@ const QUERY: Route = Route {
     ],
     answer: Answer::Json(&Shape::Any),
     errors: &[
-        (400, "No InfluxQL"),
+        (400, "The query is not valid InfluxQL"),
         (403, "Only an admin deletes, and only with POST"),
         (413, "The form is too large"),
         (503, "Too many queries at once"),
@@ -63,7 +63,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/ping",
         access: Access::Public,
         name: "influxPing",
-        summary: "InfluxDB 1.x: say that the gateway runs",
+        summary: "InfluxDB 1.x: check that the gateway is running",
         parameters: &[text("verbose", "true: answer 200 with the version")],
         errors: &[(204, "It runs"), (400, "A parameter cannot be read")],
         ..QUERY
@@ -73,7 +73,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/health",
         access: Access::Public,
         name: "influxHealth",
-        summary: "InfluxDB 1.8: say whether queries and writes work",
+        summary: "InfluxDB 1.8: check that queries and writes work",
         parameters: &[],
         errors: &[
             (400, "A parameter cannot be read"),
@@ -103,9 +103,9 @@ pub(super) static ROUTES: &[Route] = &[
         method: "POST",
         path: "/api/v2/query",
         name: "influxFlux",
-        summary: "InfluxDB 2.x: say that Flux is not spoken",
+        summary: "InfluxDB 2.x: answer that Flux is not supported",
         parameters: &[],
-        errors: &[(400, "Only InfluxQL is spoken, at /query")],
+        errors: &[(400, "Only InfluxQL is supported, at /query")],
         ..QUERY
     },
 ];

@@ -30,8 +30,8 @@ pub enum InventoryOperation {
 /// The most rows of a page, which is also the default.
 pub const PAGE_ROWS_MAX: u16 = 1000;
 
-pub(super) const LIMIT: Parameter =
-    text("limit", "Rows at most [default: 1000]").of(Kind::Integer { min: 1, max: PAGE_ROWS_MAX as u64 });
+pub(super) const LIMIT: Parameter = text("limit", "Maximum number of rows [default: 1000]")
+    .of(Kind::Integer { min: 1, max: PAGE_ROWS_MAX as u64 });
 const FILTER: Parameter =
     text("topic", "A topic, or an MQTT filter such as 'sensors/#' [default: all topics]");
 const CLIENT: Parameter = text("client", "Only those of this client identifier");
@@ -140,7 +140,7 @@ pub(super) static ROUTES: &[Route] = &[
         InventoryOperation::UnstoredTopics,
         "/api/v1/unstored-topics",
         "unstoredTopics",
-        "Suggest routes for topics that arrive and are not stored",
+        "Suggest ingest routes for topics that arrive and are not stored",
     ),
     Route {
         access: Access::User,
@@ -222,6 +222,11 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         method: "POST",
         access: Access::User,
-        ..json::<documents::Logout>(Operation::Logout, "/api/v1/logout", "logout", "End the request's token")
+        ..json::<documents::Logout>(
+            Operation::Logout,
+            "/api/v1/logout",
+            "logout",
+            "Revoke the request's token",
+        )
     },
 ];

@@ -42,7 +42,7 @@ pub(super) static ROUTES: &[Route] = &[
         summary: "Show the oldest messages without consuming them",
         parameters: &[
             QUEUE_KIND,
-            text("limit", "Messages at most [default: 10]").of(Kind::Integer { min: 1, max: 1000 }),
+            text("limit", "Maximum number of messages [default: 10]").of(Kind::Integer { min: 1, max: 1000 }),
         ],
         answer: Answer::Json(Vec::<documents::QueuedMessage>::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND, (503, "The backlog cannot be read now, or there are too many queries")],
@@ -81,12 +81,12 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::Operator,
         name: "kickClient",
         summary: "Disconnect a client; its session stays",
-        parameters: &[text("by", "What a number means [default: both]").of(Kind::OneOf(&["identifier", "connection"]))],
+        parameters: &[text("by", "Whether a number is a client identifier or a connection number [default: both]").of(Kind::OneOf(&["identifier", "connection"]))],
         answer: Answer::Json(documents::Kicked::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND],
         ..PLAIN
     },
-    json::<Vec<documents::Loss>>(Operation::Losses, "/api/v1/losses", "losses", "List loss receipts"),
+    json::<Vec<documents::Loss>>(Operation::Losses, "/api/v1/losses", "losses", "List loss receipts (records of dropped messages)"),
     Route {
         access: Access::Operator,
         parameters: &[SINCE, UNTIL],
@@ -94,7 +94,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::Denials,
             "/api/v1/denials",
             "denials",
-            "List recent denials",
+            "List recently refused logins and actions",
         )
     },
     Route {
@@ -136,7 +136,7 @@ pub(super) static ROUTES: &[Route] = &[
             BAD_PARAMETER,
             (403, "The ACL does not allow it"),
             (413, "The payload is larger than limits.message_bytes_max"),
-            (503, "It is not kept: a queue that rejects is full, or the flash does not take it; try again"),
+            (503, "Not stored: a queue with overflow = reject is full, or the flash cannot be written; try again"),
         ],
     },
 ];

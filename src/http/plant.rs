@@ -45,14 +45,14 @@ const TAGS: Parameter = text("tags", "Only series with these tags: site=north,ro
 const TILE: Parameter = text("tile", "The series of this tile, by its name or id");
 const PATTERN: Parameter =
     text("topic", "The series of this topic, or of a filter such as sensors/+room/temp");
-const IN_GROUP: Parameter = text("in_group", "The points of this group, for their limits");
+const IN_GROUP: Parameter = text("in_group", "Select this group of tiles, to set its alarm limits");
 /// The parameters of `setCaption`, by what they change.
 const OF_SERIES: [&str; 4] = ["name", "group", "main", "tile_hidden"];
 const OF_FIELD: [&str; 7] = ["field_name", "unit", "decimals", "counter", "point", "states", "calibration"];
 const OF_LIMITS: [&str; 4] = ["low", "high", "delay", "no_data"];
 const CHOICE: &[Parameter] = &[
-    text("tiles", "Tiles by name or id, between commas; NAME:FIELD shows another field than the main one"),
-    text("groups", "Groups of which all tiles are shown, between commas"),
+    text("tiles", "Tiles by name or id, comma-separated; NAME:FIELD shows another field than the main one"),
+    text("groups", "Groups of which all tiles are shown, comma-separated"),
 ];
 const CAPTIONS: &str = "/api/v1/captions";
 const DISPLAY: &str = "/api/v1/displays/{display}";
@@ -78,13 +78,13 @@ pub(super) static ROUTES: &[Route] = &[
             text("collection", "Only those of this collection"),
             text("topic", "Topics, as an MQTT filter"),
             TAGS,
-            text("hidden", "Also the hidden ones").of(Kind::Flag),
+            text("hidden", "Include hidden tiles").of(Kind::Flag),
             text("order", "By group and name, alarms first, or by the newest reading [default: group]")
                 .of(Kind::OneOf(&["group", "attention", "oldest", "newest"])),
-            text("lines", "Whether each has its last day [default: true]").of(Kind::Flag),
+            text("lines", "Include each tile's values of the last day [default: true]").of(Kind::Flag),
             SEARCH,
             OFFSET,
-            text("limit", "Tiles at most [default: 60]").of(Kind::Integer { min: 1, max: 200 }),
+            text("limit", "Maximum number of tiles [default: 60]").of(Kind::Integer { min: 1, max: 200 }),
         ],
         errors: &[BAD_PARAMETER, UNREADABLE],
         ..get::<Tiles>(
@@ -101,8 +101,8 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         parameters: &[
-            text("since", "From this moment on: 7d (ago), 2026-11-29T10:00:00Z, or Unix time [default: 1d]"),
-            text("until", "Before this moment [default: now]"),
+            text("since", "Start time: 7d (ago), 2026-11-29T10:00:00Z, or Unix time [default: 1d]"),
+            text("until", "End time, exclusive [default: now]"),
         ],
         errors: &[BAD_PARAMETER, NOT_FOUND, AMBIGUOUS, UNREADABLE],
         ..get::<TileAlarms>(
@@ -116,7 +116,7 @@ pub(super) static ROUTES: &[Route] = &[
         PlantOperation::Conditions,
         "/api/v1/conditions",
         "ruleConditions",
-        "List what each rule looks for",
+        "List the conditions of each rule",
     ),
     Route {
         parameters: &[SEARCH, OFFSET, LIMIT],
@@ -135,15 +135,15 @@ pub(super) static ROUTES: &[Route] = &[
             PATTERN,
             TAGS,
             IN_GROUP,
-            text("name", "What people call the series; {room} stands for a named level or a tag"),
+            text("name", "Display name of the series; {room} stands for a named level or a tag"),
             text("group", "The group of their tiles"),
             text("main", "The field that their tiles show"),
-            text("tile_hidden", "Whether their tiles are left out: yes or no"),
-            text("field", "The field that the following are about [default: the main one]"),
-            text("field_name", "What people call the field"),
-            text("unit", "Its unit"),
-            text("decimals", "Its digits after the decimal sign: 0 to 9"),
-            text("counter", "Whether it is the total of a meter: yes or no"),
+            text("tile_hidden", "Hide the tiles: yes or no"),
+            text("field", "The field that the following options apply to [default: the main one]"),
+            text("field_name", "Display name of the field"),
+            text("unit", "Unit of the field, such as kWh"),
+            text("decimals", "Decimal places to show: 0 to 9"),
+            text("counter", "Whether the field is a cumulative meter reading: yes or no"),
             text("point", "Gives the field a tile of its own, with this name"),
             text("states", "Words for its values: true=closed,false=open"),
             text("low", "A value below this raises an alarm"),
@@ -166,7 +166,7 @@ pub(super) static ROUTES: &[Route] = &[
             PlantOperation::SetCaption,
             CAPTIONS,
             "setCaption",
-            "Give series a name, a group, units or limits; an empty value takes one back",
+            "Set a display name, group, units or alarm limits; an empty value removes the setting",
         )
     },
     Route {
@@ -174,20 +174,25 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::Operator,
         parameters: &[TILE, PATTERN, TAGS, IN_GROUP],
         errors: &[BAD_PARAMETER, NOT_FOUND, AMBIGUOUS, FLASH],
-        ..get::<CaptionsRemoved>(PlantOperation::RemoveCaption, CAPTIONS, "removeCaption", "Remove a caption")
+        ..get::<CaptionsRemoved>(
+            PlantOperation::RemoveCaption,
+            CAPTIONS,
+            "removeCaption",
+            "Remove a caption (display name, units and limits)",
+        )
     },
     get::<CaptionsExported>(
         PlantOperation::ExportCaptions,
         "/api/v1/captions/export",
         "exportCaptions",
-        "Write the captions and limits that operators have set as configuration",
+        "Export the display names and limits that operators have set, as TOML",
     ),
     Route {
         method: "POST",
         access: Access::Operator,
         parameters: &[
             text("with", "The new sensor, by its topic or by the name or id of its tile").required(),
-            text("at", "When it took the place: 2h (ago), 2026-11-29T10:00:00Z [default: now]"),
+            text("at", "When the sensor was replaced: 2h (ago), 2026-11-29T10:00:00Z [default: now]"),
         ],
         errors: &[
             BAD_PARAMETER,
@@ -225,7 +230,7 @@ pub(super) static ROUTES: &[Route] = &[
             PlantOperation::AddDisplay,
             DISPLAY,
             "addDisplay",
-            "Make a wall display, and show its address this once",
+            "Create a wall display and print its URL, which is shown only once",
         )
     },
     Route {
@@ -385,7 +390,7 @@ fn states(call: &Call) -> Result<BTreeMap<String, String>, String> {
         let parsed =
             pair.split_once('=').and_then(|(value, word)| parse_name(value).ok().zip(parse_name(word).ok()));
         let (value, word) =
-            parsed.ok_or_else(|| format!("states: `{}` is no pair such as false=open", excerpt(&pair)))?;
+            parsed.ok_or_else(|| format!("states: `{}` is not a pair such as false=open", excerpt(&pair)))?;
         states.insert(value, word);
     }
     Ok(states)

@@ -28,9 +28,9 @@ pub(super) static ROUTES: &[Route] = &[
             text("host", "The host of the device, on a bus with several [default: the first]"),
             text(
                 "profile",
-                "Read this profile in place of the poll's fields; a bus may then stand for the poll",
+                "Read this profile instead of the poll's fields; you can then name a bus instead of a poll",
             ),
-            text("profile_offset", "Is added to the addresses of that profile")
+            text("profile_offset", "Offset to add to the profile's addresses")
                 .of(Kind::Integer { min: 0, max: 65_535 }),
         ],
         errors: &[
@@ -43,7 +43,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::Poll(PollOperation::Test),
             "/api/v1/polls/{poll}/test",
             "testPoll",
-            "Read one unit, and show its registers in every byte order",
+            "Read one Modbus device, and show its registers in every byte order",
         )
     },
 ];

@@ -7,8 +7,8 @@ use super::routes::{
 };
 
 pub(super) const SINCE: Parameter =
-    text("since", "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, yesterday (UTC), or Unix time");
-pub(super) const UNTIL: Parameter = text("until", "Before this moment");
+    text("since", "Start time: 1h (ago), 2026-11-29T10:00:00Z, yesterday (UTC), or Unix time");
+pub(super) const UNTIL: Parameter = text("until", "End time, exclusive");
 const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter such as sensors/+/temp");
 const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
 const WHERE: Parameter = text(
@@ -17,7 +17,8 @@ const WHERE: Parameter = text(
 );
 const SEPARATOR: Parameter =
     text("separator", "Separator of CSV [default: ,]").of(Kind::OneOf(&[",", ";", "|", "tab"]));
-const DECIMAL: Parameter = text("decimal", "Decimal sign of CSV [default: .]").of(Kind::OneOf(&[".", ","]));
+const DECIMAL: Parameter =
+    text("decimal", "Decimal separator of CSV [default: .]").of(Kind::OneOf(&[".", ","]));
 const BOM: Parameter = text("bom", "Begin CSV with a byte order mark, for Excel").of(Kind::Flag);
 
 pub(super) static ROUTES: &[Route] = &[
@@ -55,11 +56,12 @@ pub(super) static ROUTES: &[Route] = &[
             text("every", "Aggregate for each window of this length: 1m, 1d, 1mo, 1y"),
             text(
                 "agg",
-                "Aggregates, between commas: count, avg, time_avg, sum, min, max, first, last, increase, rate, p1 to p99; avg(field) for another field",
+                "Aggregates, comma-separated: count, avg, time_avg, sum, min, max, first, last, increase, rate, \
+                 p1 to p99; avg(field) for another field",
             ),
-            text("by", "Aggregate by topic, tag or field, between commas"),
+            text("by", "Aggregate by topic, tag or field, comma-separated"),
             text("field", "Field that is aggregated [default: value, else payload]"),
-            text("newest", "Only so many of the newest readings, newest first"),
+            text("newest", "Only this many of the newest readings, newest first"),
             text(
                 "zone",
                 "Zone of windows and dates: Europe/Berlin, local [default: UTC; tables show local time]",
@@ -70,8 +72,8 @@ pub(super) static ROUTES: &[Route] = &[
             BOM,
             text("dates", "Write the times of CSV as dates that a spreadsheet reads").of(Kind::Flag),
             text("captions", "Give CSV the names and units of the series").of(Kind::Flag),
-            text("limit", "Results at most").of(Kind::Integer { min: 0, max: u32::MAX as u64 }),
-            text("format", "Form of the results [default: jsonl]").of(Kind::OneOf(&[
+            text("limit", "Maximum number of results").of(Kind::Integer { min: 0, max: u32::MAX as u64 }),
+            text("format", "Output format [default: jsonl]").of(Kind::OneOf(&[
                 "json",
                 "jsonl",
                 "csv",
@@ -89,7 +91,7 @@ pub(super) static ROUTES: &[Route] = &[
             text("field", "The field [default: the tile's main value]"),
             text("zone", "Zone of the days: Europe/Berlin [default: that of the gateway]"),
             text("gap", "A longer time without a value is a gap [default: 1h]"),
-            text("format", "Form of the record [default: json]").of(Kind::OneOf(&["json", "csv"])),
+            text("format", "Output format [default: json]").of(Kind::OneOf(&["json", "csv"])),
             SEPARATOR,
             DECIMAL,
             BOM,
@@ -140,7 +142,13 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::Admin,
         name: "deleteReadings",
         summary: "Delete readings by time, topic or tags",
-        parameters: &[SINCE, UNTIL, TOPIC, TAGS, text("all", "All of them").of(Kind::Flag)],
+        parameters: &[
+            SINCE,
+            UNTIL,
+            TOPIC,
+            TAGS,
+            text("all", "Delete all readings of the collection").of(Kind::Flag),
+        ],
         answer: Answer::Json(documents::Deleted::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..PLAIN
@@ -167,7 +175,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/api/v1/config/removals",
         access: Access::Admin,
         name: "previewRemovals",
-        summary: "Count the readings that other limits would remove",
+        summary: "Count the readings that a change of limits would delete",
         body: Some("JSON: series_bytes_max, and collections with retention_ms and bytes_max by name"),
         answer: Answer::Json(documents::Removals::SHAPE),
         errors: &[BAD_PARAMETER, FLASH],

@@ -149,7 +149,7 @@ fn check(parameter: &Parameter, value: &str) -> Result<(), String> {
         Kind::Duration { min_ms, max_ms } => match milliseconds(value) {
             Some(ms) if (min_ms..=max_ms).contains(&ms) => Ok(()),
             Some(_) => Err(format!("{name}: `{value}` is not within {min_ms}ms to {}s", max_ms / 1000)),
-            None => Err(format!("{name}: `{value}` is no duration, such as 500ms, 30s or 5m")),
+            None => Err(format!("{name}: `{value}` is not a duration, such as 500ms, 30s or 5m")),
         },
         Kind::OneOf(words) if words.contains(&value) => Ok(()),
         Kind::OneOf(words) => Err(format!("{name}: `{value}` is none of {}", words.join(", "))),

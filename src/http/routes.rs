@@ -183,13 +183,12 @@ pub(super) const fn text(name: &'static str, summary: &'static str) -> Parameter
 }
 
 pub(super) const QUEUE_KIND: Parameter =
-    text("kind", "Which, when a queue and a session have this name [default: the queue]")
+    text("kind", "Which one is meant, if a queue and a session have the same name [default: the queue]")
         .of(Kind::OneOf(&["queue", "stream", "session"]));
-pub(super) const NOT_FOUND: (u16, &str) = (404, "There is none of this name");
-pub(super) const BAD_PARAMETER: (u16, &str) =
-    (400, "A parameter is unknown, missing or no value of its kind");
+pub(super) const NOT_FOUND: (u16, &str) = (404, "Nothing has this name");
+pub(super) const BAD_PARAMETER: (u16, &str) = (400, "A parameter is unknown, missing or invalid");
 const NO_PARAMETERS: &[(u16, &str)] = &[BAD_PARAMETER];
-pub(super) const FLASH: (u16, &str) = (503, "The flash does not take it now; try again");
+pub(super) const FLASH: (u16, &str) = (503, "The flash cannot be written now; try again");
 
 /// The defaults that most rows have in common.
 pub(super) const PLAIN: Route = Route {

@@ -32,7 +32,7 @@ const BY: Parameter = text("by", "The name of the person [default: the user]");
 const NOTE: Parameter = text("note", "A note for the history, such as the cause or what was done");
 const NO_ALARMS: (u16, &str) = (409, "The rule has no alarms");
 const MUTE_MS_MAX: u64 = 366 * 86_400_000;
-const STATE: &str = "Only those in this state, such as raised or silent";
+const STATE: &str = "Only those in this state, such as raised or silent (no data)";
 
 /// A route by which an operator makes a rule do something.
 const fn control<D: Document>(
@@ -57,29 +57,30 @@ pub(super) static ROUTES: &[Route] = &[
     ),
     Route {
         parameters: &[
-            text("since", "From this moment on: 7d (ago), 2026-11-29T10:00:00Z, or Unix time [default: 1d]"),
-            text("until", "Before this moment [default: now]"),
-            text("limit", "Messages to list at most [default: 50]").of(Kind::Integer { min: 0, max: 10_000 }),
+            text("since", "Start time: 7d (ago), 2026-11-29T10:00:00Z, or Unix time [default: 1d]"),
+            text("until", "End time, exclusive [default: now]"),
+            text("limit", "Maximum number of messages to list [default: 50]")
+                .of(Kind::Integer { min: 0, max: 10_000 }),
         ],
         errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The configuration files have a mistake")],
         ..control::<RuleRun>(
             RuleOperation::Test,
             "/api/v1/rules/{rule}/test",
             "testRule",
-            "Show what stored readings would have caused, by the rule as the files have it now",
+            "Test a rule from the configuration files on stored readings, without publishing",
         )
     },
     Route {
         parameters: &[
-            text("from", "From this moment on: 7d (ago), 2026-11-29T10:00:00Z, or Unix time").required(),
-            text("to", "Before this moment [default: now]"),
+            text("from", "Start time: 7d (ago), 2026-11-29T10:00:00Z, or Unix time").required(),
+            text("to", "End time, exclusive [default: now]"),
         ],
         errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The rule is an alarm, or waits for the clock"), FLASH],
         ..control::<RuleRun>(
             RuleOperation::Replay,
             "/api/v1/rules/{rule}/replay",
             "replayRule",
-            "Publish what a rule makes of stored readings",
+            "Run a rule on stored readings and publish its output",
         )
     },
     Route {
@@ -118,7 +119,7 @@ pub(super) static ROUTES: &[Route] = &[
             RuleOperation::Mute,
             "/api/v1/rules/{rule}/mute",
             "muteAlarms",
-            "Publish no alarms of some devices for a time, as during maintenance",
+            "Mute the alarms of some devices for a time, as during maintenance",
         )
     },
     Route {

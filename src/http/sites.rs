@@ -22,7 +22,7 @@ pub(super) static ROUTES: &[Route] = &[
                 .of(Kind::OneOf(&["worst", "name"])),
             SEARCH,
             OFFSET,
-            text("limit", "Rows at most [default: all]").of(Kind::Integer { min: 1, max: 10_000 }),
+            text("limit", "Maximum number of rows [default: all]").of(Kind::Integer { min: 1, max: 10_000 }),
         ],
         ..json::<SiteList>(
             Operation::Site(SiteOperation::List),

@@ -45,7 +45,7 @@ pub(super) static ROUTES: &[Route] = &[
                 .of(Kind::Duration { min_ms: 1000, max_ms: 86_400_000 }),
             text("settle", "How long everything must work without a break [default: 10s]")
                 .of(Kind::Duration { min_ms: 0, max_ms: 86_400_000 }),
-            text("check", "Only check the candidate, and say whether it differs").of(Kind::Flag),
+            text("check", "Only check the new configuration, and say whether it differs").of(Kind::Flag),
         ],
         errors: &[
             BAD_PARAMETER,

@@ -50,11 +50,16 @@ pub(super) static ROUTES: &[Route] = &[
         Pause,
         "/api/v1/uplinks/{uplink}/pause",
         "pauseUplink",
-        "Disconnect and keep spooling, across restarts",
+        "Disconnect and buffer messages until resumed, even across restarts",
     ),
-    control::<UplinkStatus>(Resume, "/api/v1/uplinks/{uplink}/resume", "resumeUplink", "End a pause"),
+    control::<UplinkStatus>(
+        Resume,
+        "/api/v1/uplinks/{uplink}/resume",
+        "resumeUplink",
+        "Resume a paused uplink",
+    ),
     Route {
-        parameters: &[flag("parked", "Send the parked messages again too")],
+        parameters: &[flag("parked", "Also resend parked messages, which were set aside as undeliverable")],
         ..control::<UplinkStatus>(
             Flush,
             "/api/v1/uplinks/{uplink}/flush",
@@ -69,7 +74,7 @@ pub(super) static ROUTES: &[Route] = &[
             Move,
             "/api/v1/uplinks/{uplink}/move",
             "moveUplink",
-            "Hand the spool of a renamed or removed uplink to another",
+            "Move the spool (outbound buffer) of a renamed or removed uplink to another",
         )
     },
     Route {
@@ -78,13 +83,13 @@ pub(super) static ROUTES: &[Route] = &[
             Park,
             "/api/v1/uplinks/{uplink}/park",
             "parkUplinkMessage",
-            "Park the oldest waiting message",
+            "Park (set aside) the oldest waiting message, so that later ones can be sent",
         )
     },
     Route {
         parameters: &[
             flag("send", "Send a test alarm to each URL too"),
-            flag("saved", "Test the settings in the files, which a reload would put in force"),
+            flag("saved", "Test the settings in the files, which a reload would apply"),
         ],
         errors: &[
             BAD_PARAMETER,
@@ -102,12 +107,12 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         parameters: &[
             text("uplink", "The uplink or bridge that sends them").required(),
-            text("from", "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, or Unix time [default: all]"),
-            text("to", "Before this moment [default: now]"),
+            text("from", "Start time: 1h (ago), 2026-11-29T10:00:00Z, or Unix time [default: all]"),
+            text("to", "End time, exclusive [default: now]"),
             text("topic", "Topics, as an MQTT filter"),
             flag("arrived", "Select readings by their arrival at this gateway, not by their own time"),
             flag("all", "Also send the topics that the uplink does not forward"),
-            flag("cancel", "End the replay that runs; what it has spooled is still sent"),
+            flag("cancel", "Cancel the running replay; what it has already queued is still sent"),
         ],
         errors: &[
             BAD_PARAMETER,

@@ -13,11 +13,12 @@ pub(super) const TIME_TO_LIVE: Parameter =
 pub(super) const DELAY: Parameter = text("delay", "Keep it from consumers for this long [default: 0s]")
     .of(Kind::Duration { min_ms: 0, max_ms: 30 * DAY_MS });
 const LIMIT: Parameter =
-    text("limit", "Messages at most [default: 1]").of(Kind::Integer { min: 1, max: 100 });
+    text("limit", "Maximum number of messages [default: 1]").of(Kind::Integer { min: 1, max: 100 });
 const WAIT: Parameter = text("wait", "Wait this long for the first message [default: 0s]")
     .of(Kind::Duration { min_ms: 0, max_ms: 5 * MINUTE_MS });
-const LEASE: Parameter = text("lease", "An unsettled message goes back after this time [default: 30s]")
-    .of(Kind::Duration { min_ms: 100, max_ms: DAY_MS / 2 });
+const LEASE: Parameter =
+    text("lease", "An unacknowledged message is requeued after this time [default: 30s]")
+        .of(Kind::Duration { min_ms: 100, max_ms: DAY_MS / 2 });
 const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter");
 
 const CONFLICT: (u16, &str) = (409, "The queue is exclusive or has other settings, or there are too many");
@@ -36,7 +37,7 @@ const fn on_deliveries(
         access: Access::User,
         errors: &[
             BAD_PARAMETER,
-            (404, "A receipt is settled or its lease has ended; nothing has changed"),
+            (404, "A delivery is already settled or its lease has expired; nothing has changed"),
             FLASH,
         ],
         ..json::<Settled>(operation, path, name, summary)
@@ -50,10 +51,14 @@ pub(super) static ROUTES: &[Route] = &[
         parameters: &[
             TOPIC,
             TIME_TO_LIVE,
-            text("delivery_limit", "A message that is given back more often than this is dead")
-                .of(Kind::Integer { min: 0, max: 65_534 }),
+            text(
+                "delivery_limit",
+                "A message that is requeued more often than this is dead-lettered or discarded",
+            )
+            .of(Kind::Integer { min: 0, max: 65_534 }),
             text("dead_letter", "Queue for expired, rejected and dead messages; declared if missing"),
-            text("max_length", "Ready messages at most").of(Kind::Integer { min: 0, max: u32::MAX as u64 }),
+            text("max_length", "Maximum number of waiting messages")
+                .of(Kind::Integer { min: 0, max: u32::MAX as u64 }),
             text("overflow", "What the queue does at its limit").of(Kind::OneOf(&["drop_oldest", "reject"])),
         ],
         errors: &[BAD_PARAMETER, NOT_FOUND, CONFLICT, FLASH],

@@ -561,7 +561,7 @@ impl<'d> Decoder<'d> {
         let too_large = || {
             let why = format!(
                 "its readings would take more than 16 MiB or {GROWTH_MAX} times its size, so it is not split: \
-                 send fewer in one message, or fewer members beside the array"
+                 send fewer in one message, or fewer fields beside the array"
             );
             ("too_large", why)
         };

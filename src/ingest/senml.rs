@@ -112,7 +112,7 @@ impl<'t> Bases<'t> {
     fn read(&mut self, json: &'t str) -> Result<Record<'t>, String> {
         let mut record = Record::default();
         let mut mistake = None;
-        for (label, json) in members(json).ok_or("a record is no object")? {
+        for (label, json) in members(json).ok_or("a record is not an object")? {
             let position =
                 label.parse::<i8>().ok().and_then(|number| usize::try_from(i16::from(number) + 6).ok());
             let label = position.and_then(|at| CBOR_LABELS.get(at).copied()).unwrap_or(&label);

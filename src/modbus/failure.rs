@@ -137,9 +137,11 @@ impl Failure {
         let is_serial = matches!(bus.url, BusUrl::Rtu(_));
         match self {
             Self::BusDown if is_serial => {
-                "check that the adapter is plugged in, and run gatewayd doctor; the port is tried at each turn"
+                "check that the adapter is plugged in, and run gatewayd doctor; the port is tried in each poll cycle"
             }
-            Self::BusDown => "check the address, the port and the device's power; it is tried at each turn",
+            Self::BusDown => {
+                "check the address, the port and the device's power; it is tried in each poll cycle"
+            }
             Self::Timeout if is_serial => {
                 "check the unit's address and power, line, and whether A and B are swapped; a unit that answers only \
                  when it is alone needs a pause on the bus"
@@ -149,7 +151,7 @@ impl Failure {
                  needs a connect_delay or a pause on the bus"
             }
             Self::Timeout | Self::Damaged => {
-                "check line, the terminators, and that no two units share an address"
+                "check the bus's line setting, the terminators, and that no two units share an address"
             }
             Self::Disconnected => {
                 "check the unit's address, and whether another master holds the only connection"

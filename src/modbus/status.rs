@@ -116,7 +116,7 @@ fn troubles_of_poll(now: Mono, instances: &Instances<'_>) -> Vec<Trouble> {
         let (why, advice) = if skips.was_held_back {
             ("too much waits for the flash".to_owned(), "see gatewayd status; the poll goes on by itself")
         } else {
-            let why = format!("a turn takes longer than {}", show_duration(poll.config.every));
+            let why = format!("a poll cycle takes longer than {}", show_duration(poll.config.every));
             let retries_often = poll.failures[Failure::Timeout.index()] > poll.published / 4;
             let advice = if retries_often && silent.is_empty() && failing.is_empty() {
                 "many requests need a retry: give the bus a longer pause, lower its timeout, or raise every"
@@ -127,7 +127,7 @@ fn troubles_of_poll(now: Mono, instances: &Instances<'_>) -> Vec<Trouble> {
         };
         add(
             TroubleKind::PollSkipping,
-            format!("poll {name} has skipped {} turns: {why}", skips.turns),
+            format!("poll {name} has skipped {} cycles: {why}", skips.turns),
             advice.to_owned(),
         );
     }

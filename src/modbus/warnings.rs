@@ -130,7 +130,7 @@ fn line_load(config: &SiteConfig, warn: Warn<'_>) {
             warn(&["bus", name], format!("no [poll.NAME] has bus = \"{name}\", so it is not used"));
         } else if share > SHARE_MAX {
             let text = format!(
-                "frames and pauses alone need {:.0} % of its time, so polls will skip turns; raise every or the \
+                "frames and pauses alone need {:.0} % of its time, so polls will skip cycles; raise every or the \
                  line's speed, or read fewer fields",
                 100.0 * share
             );

@@ -98,7 +98,7 @@ impl MissingFields {
         let names = || if self.names.is_empty() { "bare values".to_owned() } else { self.names.join(", ") };
         if !self.was_found && self.unusable.is_enough() {
             return Some(format!(
-                "can judge none of {} readings, which have only {}",
+                "can evaluate none of {} readings, which have only {}",
                 self.unusable.readings,
                 names()
             ));

@@ -40,7 +40,7 @@ impl fmt::Display for StoreError {
                 f,
                 "{file} has format {found} and this gatewayd reads up to {known}: install the later version that wrote it"
             ),
-            Self::NoRoom => f.write_str("the row log is full"),
+            Self::NoRoom => f.write_str("the message store is full"),
             Self::OutOfOrder { expected, found } => {
                 write!(f, "batch {found} was appended where {expected} is next")
             }

@@ -96,9 +96,9 @@ pub const fn advice(step: Step, config: &Uplink) -> &'static str {
         }
         Step::Login if config.protocol.is_mqtt() => "check user, password, client_id and protocol",
         Step::Login => "check user, password and the virtual host in url",
-        Step::Target if config.protocol.is_mqtt() => "allow the inbound topics at the far end",
+        Step::Target if config.protocol.is_mqtt() => "allow the inbound topics at the remote broker",
         Step::Target => {
-            "create what is missing at the far end and check the user's rights; declare = true creates the exchange"
+            "create what is missing at the remote broker and check the user's rights; declare = true creates the exchange"
         }
         Step::Transfer => {
             "it reconnects by itself; if this is frequent, check the user's rights, the MTU and middleboxes"
@@ -265,9 +265,9 @@ impl Machine {
         let suspects = if is_mail(config) {
             step_advice(Step::Transfer, config)
         } else if config.protocol == Protocol::Http {
-            "check the rights of its login, and that the body is what the far end wants: the key json shapes it"
+            "check the rights of its login, and that the body is what the remote server wants: the key json shapes it"
         } else {
-            "check the far end's bindings, rights and limits"
+            "check the remote broker's bindings, rights and limits"
         };
         let advice = format!(
             "no message gets through, and all stay spooled; {suspects}, \
@@ -280,7 +280,7 @@ impl Machine {
     /// Reason and advice, if there is anything to say.
     fn explain(&self, now: Now, state: State, config: &Uplink, parked: u64) -> Option<(String, String)> {
         let name = &config.name;
-        let far_end = || "check the far end's disk, memory, queue bounds and quota".to_owned();
+        let far_end = || "check the remote server's disk, memory, queue limits and quota".to_owned();
         Some(match state {
             State::Down => {
                 let (step, why) = self.connector.failure.as_ref()?;
@@ -297,15 +297,15 @@ impl Machine {
             State::Throttled if config.protocol == Protocol::Http => (
                 self.sender.throttle.as_ref()?.reason.to_string(),
                 format!(
-                    "the far end is busy or limits the rate; set rate if this is frequent; \
-                     `gatewayd uplink flush {name}` tries at once"
+                    "the remote server is busy or limits the rate; set rate if this is frequent; `gatewayd uplink \
+                     flush {name}` tries at once"
                 ),
             ),
             State::Throttled => (self.sender.throttle.as_ref()?.reason.to_string(), far_end()),
             State::Paused => ("by the operator".to_owned(), format!("`gatewayd uplink resume {name}`")),
             State::Removed if self.saved.moves_to.is_some() => (
                 format!("its messages move to {}", self.saved.moves_to.as_ref()?),
-                "they move as fast as that uplink's spool has room".to_owned(),
+                "they move as fast as that uplink's spool has free space".to_owned(),
             ),
             State::Removed => (
                 format!(
@@ -320,7 +320,7 @@ impl Machine {
             ),
             _ if self.connector.inbound_refusal().is_some() => (
                 format!("not receiving: {}", self.connector.inbound_refusal()?),
-                "create the down-link's queue or allow the inbound topics at the far end; sending goes on"
+                "create the downlink's queue or allow the inbound topics at the remote broker; sending goes on"
                     .to_owned(),
             ),
             _ if self.missed_recipients.is_some() => (
@@ -339,9 +339,9 @@ impl Machine {
                     .map_or("messages are parked", Reason::as_str)
                     .to_owned(),
                 format!(
-                    "check the far end's rules and limits; `gatewayd queue peek {0}` shows parked messages, \
-                     `gatewayd uplink flush {name} --parked` sends them again, `gatewayd queue purge {0}` \
-                     removes them",
+                    "check the remote server's rules and limits; `gatewayd queue peek {0}` shows parked messages, \
+                     `gatewayd uplink flush {name} --parked` sends them again, `gatewayd queue purge {0}` removes \
+                     them",
                     config.parking_queue()
                 ),
             ),
@@ -350,7 +350,7 @@ impl Machine {
                 "break the forwarding loop, or give each gateway its own gateway.id".to_owned(),
             ),
             _ if self.receiver.retry_at.is_some() => (
-                "inbound messages wait for room in a local queue".to_owned(),
+                "inbound messages wait for space in a local queue".to_owned(),
                 "`gatewayd queue ls` shows which one is full".to_owned(),
             ),
             _ => self.discards(now.mono).next().map(|discards| (discards.reason, discards.advice))?,

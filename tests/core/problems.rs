@@ -42,7 +42,10 @@ fn a_rule_that_finds_its_field_in_no_reading_is_a_problem_until_it_does() {
         assert_eq!(warnings(&world), [""; 0]);
         publish(&mut world, "door", 1);
         world.reload(parse_config(&text).unwrap());
-        assert_eq!(warnings(&world), ["rule warm can judge none of 20 readings, which have only Temp, door"]);
+        assert_eq!(
+            warnings(&world),
+            ["rule warm can evaluate none of 20 readings, which have only Temp, door"]
+        );
         publish(&mut world, "temp", 1);
         publish(&mut world, "door", 30);
         assert_eq!(warnings(&world), [""; 0]);

@@ -13,6 +13,36 @@ const WIDTH: usize = 118;
 const SECRET_FORMS: &str = r#"text, { file = "PATH" }, { credential = "NAME" } or { env = "NAME" }"#;
 /// From this heading on, the page is written by hand.
 const VALUES_HEADING: &str = "\n## Times, sizes and filters\n";
+/// An example for each section. `tests/interop/test_manual.py` runs `check-config` on them.
+const EXAMPLES: &str = include_str!("config_examples.txt");
+
+const OPENING: &str = r#"# Configuration
+
+<!-- Generated from src/config and tests/program/config_examples.txt, except for the last section. -->
+
+This page lists every configuration key. gatewayd runs without a configuration file, so write only what you want to
+change. This `/etc/gateway.toml` stores the messages of two topic trees as readings, and keeps them for up to a year:
+
+```toml
+[ingest.readings]
+topics = ["sensors/#", "zigbee2mqtt/+"]
+
+[collection.readings]
+retention = "1y"
+```
+
+Check the file, then apply it to the running gateway:
+
+```sh
+sudo gatewayd check-config
+sudo gatewayd reload
+```
+"#;
+
+const NOTATION: &str = r#"In a header such as `[rule.NAME]`, you choose the name, and there can be several such tables.
+The brackets after a key's meaning give its allowed values, and what the empty string `""` means. Where a key *expands*
+a placeholder, gatewayd replaces it: `{id}` becomes the gateway's ID, and `{site}` the value of its label `site`.
+"#;
 
 /// `config/gateway.toml`: every key with its default, commented out.
 pub fn shipped_file() -> String {
@@ -55,7 +85,7 @@ fn template(section: &Schema) -> String {
 /// `docs/reference/configuration.md`.
 pub fn markdown() -> String {
     let mut out = format!(
-        "# Configuration\n\n<!-- Generated from src/config, except for the last section. -->\n\n{}\n",
+        "{OPENING}\n{}\n\n{NOTATION}",
         INTRODUCTION
             .join("\n\n")
             .replace("Sizes and durations", "[Sizes and durations](#times-sizes-and-filters)")
@@ -69,6 +99,7 @@ pub fn markdown() -> String {
             _ => String::new(),
         };
         out += &format!("\n## `{}`\n\n{}{shared}\n\n", section.header(), section.about);
+        out += &format!("```toml\n{}\n```\n\n", example(&section.header()));
         out += "| key | default | meaning (values) |\n|---|---|---|\n";
         for (name, key) in &keys {
             let absent = if key.form.required.is_some() { "required" } else { "" };
@@ -77,12 +108,18 @@ pub fn markdown() -> String {
                 &format!("| `{name}` | {default} | {}{} |\n", key.summary.replace('|', "\\|"), values(key));
         }
     }
-    out += &format!("\n## Secrets\n\nA secret is written as {SECRET_FORMS}.\n");
-    out += "\n## Fixed limits\n\n| of | limit |\n|---|---|\n";
+    out += &format!("\n## Secrets\n\nA password or token is written as {SECRET_FORMS}.\n");
+    out += "The last three read it from a file, a systemd credential or an environment variable.\n";
+    out += "\n## Fixed limits\n\n| what | limit |\n|---|---|\n";
     out.extend(fixed_limits().iter().map(|(what, limit)| format!("| {what} | {limit} |\n")));
     let page = std::fs::read_to_string("docs/reference/configuration.md").unwrap();
     let (_, written) = page.split_once(VALUES_HEADING).unwrap();
     out + VALUES_HEADING + written
+}
+
+fn example(header: &str) -> &'static str {
+    let found = EXAMPLES.split("\n## ").find_map(|part| part.strip_prefix(header));
+    found.unwrap_or_else(|| panic!("add an example of {header} to config_examples.txt")).trim()
 }
 
 /// Replaces the keys that a bridge shares with an uplink by a sentence.
@@ -123,7 +160,7 @@ fn values(key: &Entry) -> String {
 
 fn fixed_limits() -> Vec<(&'static str, String)> {
     let size = |bytes: usize| show_bytes(bytes as u64);
-    let window = format!("{}; up to 65535 while there is room", limits::PUBLISHER_WINDOW_SURE);
+    let window = format!("{}; up to 65535 while there is space", limits::PUBLISHER_WINDOW_SURE);
     vec![
         (
             "topic name or filter",
@@ -132,7 +169,7 @@ fn fixed_limits() -> Vec<(&'static str, String)> {
         ("topic that reaches AMQP queues", format!("{} bytes", limits::SHARED_ADDRESS_BYTES_MAX)),
         ("client identifier", size(limits::CLIENT_IDENTIFIER_BYTES_MAX)),
         ("subscriptions per session", limits::SUBSCRIPTIONS_PER_SESSION_MAX.to_string()),
-        ("their filters together", size(limits::FILTER_BYTES_PER_SESSION_MAX)),
+        ("total size of a session's topic filters", size(limits::FILTER_BYTES_PER_SESSION_MAX)),
         ("unacknowledged publishes per MQTT 5 client", limits::RECEIVE_MAXIMUM.to_string()),
         ("unreleased QoS 2 publishes per client", window),
         ("topic aliases per connection and direction", limits::TOPIC_ALIASES_MAX.to_string()),
@@ -140,8 +177,11 @@ fn fixed_limits() -> Vec<(&'static str, String)> {
         ("exchanges", "10000".to_owned()),
         ("bindings", "200000, and one per 1.5KiB of `memory_max`".to_owned()),
         ("arguments per declaration", size(limits::ARGUMENTS_BYTES_MAX)),
-        ("declarations, filters and wills together", "a quarter of the store and of `memory_max`".to_owned()),
-        ("the store", "three quarters of `gateway_bytes_max` after the 4MiB journal".to_owned()),
+        (
+            "declarations, filters and wills together",
+            "a quarter of the message store and of `memory_max`".to_owned(),
+        ),
+        ("the message store", "three quarters of `gateway_bytes_max` after the 4MiB journal".to_owned()),
         ("a configuration, password or ACL file", show_bytes(FILE_BYTES_MAX)),
     ]
 }

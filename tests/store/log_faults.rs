@@ -192,7 +192,7 @@ fn a_full_disk_refuses_cleanly_and_goes_on_once_there_is_room() {
         let disk = SimDisk::new(9);
         disk.set_capacity(700 << 10);
         let (mut store, recovery) = Store::open(disk.disk(), small()).unwrap();
-        assert!(recovery.notes.iter().any(|note| note.contains("room")), "{recovery:?}");
+        assert!(recovery.notes.iter().any(|note| note.contains("space")), "{recovery:?}");
         assert!(store.usage().file_bytes <= 700 << 10);
         let mut random = Random::new(seed);
         let mut model = Model::default();

@@ -88,7 +88,7 @@ fn a_second_process_is_told_who_has_the_folder() {
 fn a_file_system_that_is_nearly_full_is_left_its_reserve() {
     let folder = Folder::new("reserve");
     let (store, recovery) = open(&folder.0, StoreOptions { reserve_free: u64::MAX / 2, ..small() });
-    assert!(recovery.notes.iter().any(|note| note.contains("room")), "{recovery:?}");
+    assert!(recovery.notes.iter().any(|note| note.contains("space")), "{recovery:?}");
     assert!(store.usage().file_bytes < 1 << 20);
 }
 

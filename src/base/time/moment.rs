@@ -95,7 +95,7 @@ fn ago(text: &str, now_ms: i64) -> Result<Moment, String> {
         || !span.ends_with(char::is_alphabetic)
         || span.contains(':')
     {
-        return Err(format!("is no moment: {FORMS}"));
+        return Err(format!("is not a time: {FORMS}"));
     }
     let span_ms = duration_ms(span)?;
     if now_ms >= THIRTEEN_DIGITS_MS

@@ -31,7 +31,7 @@ pub fn named(name: &str) -> Result<TimeZone, String> {
     let found = is_name.then(|| from_file(name, &format!("/usr/share/zoneinfo/{name}"))).flatten();
     let found =
         found.or_else(|| built_in(name)).or_else(|| if is_rule { TimeZone::posix(name).ok() } else { None });
-    found.ok_or_else(|| "is no time zone such as Europe/Berlin, UTC or local".to_owned())
+    found.ok_or_else(|| "is not a time zone such as Europe/Berlin, UTC or local".to_owned())
 }
 
 /// The zone that the environment variable `TZ` names with this value; the system's if it is unset or names none.

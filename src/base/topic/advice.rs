@@ -23,7 +23,7 @@ pub fn parse_typed(text: &str) -> Result<TopicFilter<'_>, String> {
                 "has `#` before its last level, so it matches nothing: + stands for one level".to_owned()
             }
             _ if error == TopicError::Empty => "is empty: # is the filter for all topics".to_owned(),
-            _ => format!("is no filter: {}", error.detail()),
+            _ => format!("is not a filter: {}", error.detail()),
         }
     })
 }

@@ -126,7 +126,7 @@ impl<'a> Scenario<'a> {
         self.start_measuring(Duration::MAX)?;
         print(
             self.out,
-            "\nWith --for 30s the demo cuts the line, kills the gateway and counts what arrives.\n",
+            "\nWith --for 30s the demo cuts the WAN link, kills the gateway and counts what arrives.\n",
         )?;
         print(self.out, "Ctrl-C ends it and removes its files.\n")?;
         loop {

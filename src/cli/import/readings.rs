@@ -115,8 +115,9 @@ impl ReadingsImport {
         let evicted = self.ask(request, &flush).map_err(unsure)?.evicted.saturating_sub(flushed.evicted);
         if evicted > 0 {
             let why = format!(
-                "sent {what}, but {name} has removed {evicted} readings for lack of room, which may include those \
-                 that it held before: raise collection.{name}.bytes_max or storage.series_bytes_max, and import again"
+                "sent {what}, but {name} has removed {evicted} readings for lack of space, which may include \
+                 those that it held before: raise collection.{name}.bytes_max or storage.series_bytes_max, and \
+                 import again"
             );
             return Err((why, Exit::Failed));
         }

@@ -340,8 +340,8 @@ impl<'a> Plan<'a> {
         if self.config.gateway.id == GatewayId::Auto {
             writeln!(
                 io.err,
-                "warning: the file does not have the gateway's name, so the name changes, and with it logins at far \
-                 ends; to keep it, set id under [gateway]"
+                "warning: the file does not have the gateway's name, so the name changes, and with it logins at \
+                 remote servers; to keep it, set id under [gateway]"
             )?;
         }
         for entry in self.lost().filter(|entry| matches!(entry.place, Place::Elsewhere(_))) {

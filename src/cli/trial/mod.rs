@@ -27,9 +27,16 @@ pub(super) const TRIAL: Verb = group(
     &[
         routed_any("apply", Trial(Start), read_apply)
             .only(&[
-                word("PATH", "A new gateway.toml, or a folder to lay over the configuration's folder")
-                    .of(Kind::OptionalWord),
-                option("confirm", Kind::Flag, "Confirm as soon as all that worked before works again"),
+                word(
+                    "PATH",
+                    "A new gateway.toml, or a folder whose files are copied over the configuration's",
+                )
+                .of(Kind::OptionalWord),
+                option(
+                    "confirm",
+                    Kind::Flag,
+                    "Confirm automatically once everything that worked before works again",
+                ),
                 option("remove", Kind::List, "Remove this file too, such as gateway.d/old.toml"),
                 parameter("timeout"),
                 parameter("settle"),
@@ -42,7 +49,11 @@ pub(super) const TRIAL: Verb = group(
         routed_any("confirm", Trial(Confirm), |given| {
             command(given, TrialStep::Confirm { force: given.flag("force") })
         })
-        .only(&[option("force", Kind::Flag, "Also if something that worked before does not work now")])
+        .only(&[option(
+            "force",
+            Kind::Flag,
+            "Confirm even if something that worked before does not work now",
+        )])
         .examples(&["gatewayd trial confirm"]),
         routed_any("revert", Trial(Revert), |given| command(given, TrialStep::Revert))
             .examples(&["gatewayd trial revert"]),
@@ -72,7 +83,8 @@ impl TrialCommand {
         });
         match self.step {
             TrialStep::Revert => job,
-            _ => job.no_url("this verb writes the gateway's files: run it on that machine, without --url"),
+            _ => job
+                .no_url("this subcommand writes the gateway's files: run it on that machine, without --url"),
         }
     }
 

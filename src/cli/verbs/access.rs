@@ -19,7 +19,7 @@ const DENIAL_COLUMNS: &[&str] = &["denied", "user_name", "client_identifier", "w
 
 pub(super) const ACL: Verb = group(
     "acl",
-    "Try access rules",
+    "Test access rules",
     &[routed("test", Operation::TestAcl, acl_test)
         .only(&[
             parameter("user"),
@@ -38,7 +38,7 @@ pub(super) const DENIAL: Verb = group(
 
 pub(super) const BAN: Verb = group(
     "ban",
-    "Keep users or addresses out for a time",
+    "Block users or addresses temporarily",
     &[
         ask("ls", Operation::Bans, Columns(&["address", "name", "remaining_s"]))
             .examples(&["gatewayd ban ls"]),

@@ -15,7 +15,7 @@ pub(super) const DEMO: Verb = local("demo", "Try it out with a simulated plant, 
     .with(&[option(
         "for",
         Kind::Text,
-        "Run this long, such as 30s: cut the line, kill the gateway, and exit 1 if a reading is missing",
+        "Run this long, such as 30s: cut the WAN link, kill the gateway, and exit 1 if a reading is missing",
     )])
     .examples(&["gatewayd demo", "gatewayd demo --for 30s"]);
 
@@ -49,11 +49,10 @@ pub(super) const RELOAD: Verb = routed("reload", Operation::Reload, |given| Comm
 })
 .examples(&["gatewayd reload"]);
 
-pub(super) const MANUAL: Verb = local("manual", "Write the manual pages", |given| Command::Manual {
-    folder: given.word("FOLDER").into(),
-})
-.with(&[word("FOLDER", "Where, such as /usr/share/man/man8")])
-.examples(&["gatewayd manual /usr/local/share/man/man8"]);
+pub(super) const MANUAL: Verb =
+    local("manual", "Write the man pages", |given| Command::Manual { folder: given.word("FOLDER").into() })
+        .with(&[word("FOLDER", "Output folder, such as /usr/share/man/man8")])
+        .examples(&["gatewayd manual /usr/local/share/man/man8"]);
 
 pub(super) const OPENAPI: Verb =
     routed("openapi", Operation::Description, |_| Command::Help(format!("{:#}\n", openapi::description())))
@@ -64,6 +63,11 @@ pub(super) const COMPLETIONS: Verb = local("completions", "Print shell completio
 })
 .with(&[word("SHELL", "Which shell").of(Kind::OneOf(&SHELLS))])
 .examples(&["gatewayd completions bash > /etc/bash_completion.d/gatewayd"]);
+
+pub(super) const VERSION: Verb = local("version", "Print the version", |_| {
+    Command::Help(format!("gatewayd {}\n", env!("CARGO_PKG_VERSION")))
+})
+.examples(&["gatewayd version"]);
 
 fn demo(given: Given<'_>) -> Command {
     if given.config().is_some() {

@@ -22,7 +22,7 @@ pub(super) const IMPORT: Verb = group(
                 option(
                     "output",
                     Kind::Path,
-                    "File to write, which must not be there [default: standard output]",
+                    "File to write, which must not exist yet [default: standard output]",
                 ),
             ])
             .examples(&["gatewayd import mosquitto --output /etc/gateway.d/10-mosquitto.toml"]),
@@ -35,47 +35,47 @@ pub(super) const IMPORT: Verb = group(
                 option(
                     "output",
                     Kind::Path,
-                    "File to write, which must not be there; users go beside it [default: standard output]",
+                    "File to write, which must not exist yet; users go beside it [default: standard output]",
                 ),
-                option("vhost", Kind::List, "Virtual hosts to take [default: all]"),
+                option("vhost", Kind::List, "Virtual hosts to import [default: all]"),
             ])
             .examples(&["gatewayd import rabbitmq definitions.json --output /etc/gateway.d/rabbitmq.toml"]),
         local("readings", "Store the readings of a file: CSV, JSON, line protocol or an export", readings)
             .with(&[
-                word("FILE", "A file of any size"),
-                option("collection", Kind::Text, "Where they go [default: readings]"),
+                word("FILE", "File to import, of any size"),
+                option("collection", Kind::Text, "Collection to import into [default: readings]"),
                 option(
                     "topic",
                     Kind::Text,
                     "Topic of rows that have none; its route adds tags [default: import]",
                 ),
-                option("tags", Kind::List, "Fields that are tags"),
+                option("tags", Kind::List, "Fields to store as tags"),
                 option("one-series", Kind::Flag, "Keep the rows in one series although a column names sensors"),
-                option("time", Kind::List, "Fields that hold the time [default: the file shows them]"),
+                option("time", Kind::List, "Timestamp fields [default: detected]"),
                 option(
                     "dates",
                     Kind::Choice(&["dmy", "mdy", "ymd"]),
-                    "Order of dates such as 03/04/26 [default: the file shows it]",
+                    "Order of dates such as 03/04/26 [default: detected]",
                 ),
-                option("time-format", Kind::Text, "s, ms, us, ns, or a pattern such as '%d/%m/%Y %H:%M'"),
+                option("time-format", Kind::Text, "Timestamp format: s, ms, us, ns, or a pattern such as '%d/%m/%Y %H:%M'"),
                 option(
                     "zone",
                     Kind::Text,
                     "Zone of times without an offset, such as Europe/Berlin [default: the route's, else local]",
                 ),
-                option("decimal", Kind::Choice(&[".", ","]), "Decimal sign [default: the file shows it]"),
+                option("decimal", Kind::Choice(&[".", ","]), "Decimal separator [default: detected]"),
                 option("columns", Kind::List, "Names for the columns of CSV [default: its header]"),
                 option(
                     "format",
                     Kind::Choice(&["csv", "json", "jsonl", "line-protocol"]),
-                    "Form of the file [default: it shows that]",
+                    "File format [default: detected]",
                 ),
                 option(
                     "partial",
                     Kind::Flag,
-                    "Leave out rows that cannot be read or are too old, and store the rest",
+                    "Skip rows that cannot be read or are too old, and store the rest",
                 ),
-                option("on-conflict", Kind::Choice(&["skip", "replace", "add"]), "For rows that differ from a stored reading of their time [default: store nothing]"),
+                option("on-conflict", Kind::Choice(&["skip", "replace", "add"]), "What to do with rows that differ from a stored reading with the same timestamp [default: store nothing]"),
                 option("dry-run", Kind::Flag, "Only say what would be stored"),
             ])
             .examples(&[

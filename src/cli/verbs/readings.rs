@@ -8,7 +8,7 @@ use gatewayd_http::routes::Operation;
 
 pub(super) const COLLECTIONS: Verb = group(
     "collection",
-    "List the collections of readings",
+    "List collections, the named stores of readings",
     &[ask("ls", Operation::Collections, Layout::TextInZone(collection::usage_text))
         .examples(&["gatewayd collection ls"])],
 );
@@ -20,7 +20,7 @@ pub(super) const QUERY: Verb = routed("query", Operation::QueryCollection, colle
         option(
             "format",
             Kind::Choice(&["table", "json", "jsonl", "csv"]),
-            "Form of the results [default: table on a terminal, else jsonl]",
+            "Output format [default: table on a terminal, else jsonl]",
         ),
         option("plot", Kind::Flag, "Draw a line chart"),
     ])
@@ -61,7 +61,7 @@ pub(super) const EXPORT: Verb = routed("export", Operation::QueryCollection, col
 
 pub(super) const DELETE: Verb =
     ask("delete", Operation::DeleteReadings, Layout::Count("deleted", "deleted # readings"))
-        .with(&[COLLECTION, option("yes", Kind::Flag, "Do not ask on a terminal")])
+        .with(&[COLLECTION, option("yes", Kind::Flag, "Do not ask for confirmation")])
         .examples(&[
             "gatewayd delete readings --topic 'sensors/test/#'",
             "gatewayd delete readings --until 1y --yes",
@@ -69,11 +69,11 @@ pub(super) const DELETE: Verb =
 
 pub(super) const INGEST: Verb = group(
     "ingest",
-    "Try ingest routes",
+    "Test how ingest routes turn a message into readings",
     &[routed("test", Operation::TestIngest, collection::test_ingest)
         .with(&[
             option("payload", Kind::Required, "Its payload"),
-            option("file", Kind::Flag, "--payload names a file that holds it"),
+            option("file", Kind::Flag, "Treat --payload as the name of a file to read"),
         ])
         .examples(&["gatewayd ingest test --topic sensors/hall/temp --payload 21.5"])],
 );

@@ -17,7 +17,7 @@ const FOLDER: Argument =
 const DAYS: Kind = Kind::Number { min: 1, max: 10_000 };
 
 pub(super) const SETUP: Verb =
-    local("setup", "Let devices in: make certificates, an administrator and TLS listeners", setup)
+    local("setup", "Set up network access: certificates, an administrator and TLS listeners", setup)
         .with(&[
             option("admin", Kind::Required, "Name of the first user, who can administer"),
             PASSWORD_STDIN,
@@ -37,7 +37,11 @@ pub(super) const CERT: Verb = group(
             "Issue or renew the gateway's certificate; make the CA if there is none",
             certificate,
         )
-        .with(&[NAMES, option("days", DAYS, "How long it holds [default: 820]"), FOLDER])
+        .with(&[
+            NAMES,
+            option("days", DAYS, "Days for which the certificate is valid [default: 820]"),
+            FOLDER,
+        ])
         .examples(&["gatewayd cert gateway", "gatewayd cert gateway --name gw.plant.example,10.0.0.5"]),
         local("device", "Issue certificates with which devices log in", certificate)
             .with(&[
@@ -47,7 +51,7 @@ pub(super) const CERT: Verb = group(
                     Kind::Folder,
                     "Where DEVICE.pem, DEVICE.key and ca.pem go [default: the current folder]",
                 ),
-                option("days", DAYS, "How long they hold [default: 3650]"),
+                option("days", DAYS, "Days for which the certificates are valid [default: 3650]"),
                 FOLDER,
             ])
             .examples(&["gatewayd cert device boiler", "gatewayd cert device pump-1 pump-2 --output pumps"]),
@@ -57,15 +61,19 @@ pub(super) const CERT: Verb = group(
         local("ls", "List the CA, and the certificates of the gateway and the devices", certificate)
             .with(&[FOLDER, JSON])
             .examples(&["gatewayd cert ls"]),
-        local("renew", "Renew the gateway's certificate if it ends within 60 days", certificate)
+        local("renew", "Renew the gateway's certificate if it expires within 60 days", certificate)
             .with(&[FOLDER])
             .examples(&["gatewayd cert renew"]),
-        local("replace-ca", "Add a new CA beside the old one, and later retire that", certificate)
-            .with(&[
-                option("finish", Kind::Flag, "Retire the old CA, once every client has the new ca.pem"),
-                FOLDER,
-            ])
-            .examples(&["gatewayd cert replace-ca", "gatewayd cert replace-ca --finish"]),
+        local(
+            "replace-ca",
+            "Add a new CA beside the old one; --finish then retires the old one",
+            certificate,
+        )
+        .with(&[
+            option("finish", Kind::Flag, "Retire the old CA, once every client has the new ca.pem"),
+            FOLDER,
+        ])
+        .examples(&["gatewayd cert replace-ca", "gatewayd cert replace-ca --finish"]),
     ],
 );
 

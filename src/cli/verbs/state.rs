@@ -14,7 +14,7 @@ pub(super) const STORAGE: Verb = group(
     "Inspect, verify and repair the state folder",
     &[
         routed("usage", Operation::Collections, collection::usage)
-            .with(&[option("collection", Kind::Text, "Series by series of this one"), ZONE])
+            .with(&[option("collection", Kind::Text, "Show each series of this collection"), ZONE])
             .examples(&["gatewayd storage usage", "gatewayd storage usage --collection readings"]),
         local("verify", "Verify all checksums, changing nothing", storage)
             .examples(&["gatewayd storage verify"]),
@@ -25,7 +25,7 @@ pub(super) const STORAGE: Verb = group(
 );
 
 pub(super) const BACKUP: Verb = routed("backup", Operation::Backup, backup)
-    .with(&[word("FILE", "File to write, in place of one of this name; - for standard output")])
+    .with(&[word("FILE", "File to write or overwrite; - for standard output")])
     .examples(&["gatewayd backup plant.backup", "gatewayd backup - | gzip > plant.backup.gz"]);
 
 pub(super) const RESTORE: Verb = local("restore", "Restore a stopped gateway from a backup", restore)
@@ -38,20 +38,20 @@ pub(super) const RESTORE: Verb = local("restore", "Restore a stopped gateway fro
 
 pub(super) const TRANSFER: Verb = group(
     "transfer",
-    "Carry name, state, settings, users and certificates to the machine that replaces this one",
+    "Move the gateway to a new machine, with its data, settings and certificates",
     &[
         local("pack", "Write the whole gateway into a file, encrypted with a password", pack)
             .with(&[
-                word("FILE", "File to write, in place of one of this name; - for standard output"),
+                word("FILE", "File to write or overwrite; - for standard output"),
                 option(
                     "stop",
                     Kind::Flag,
-                    "Stop the gateway for good first, so that the file lacks no message",
+                    "Stop the gateway permanently first, so that the file has every message",
                 ),
                 PASSWORD_STDIN,
             ])
             .examples(&["gatewayd transfer pack --stop plant.transfer"]),
-        local("unpack", "Make this machine the gateway in such a file", unpack)
+        local("unpack", "Install the gateway from a transfer file on this machine", unpack)
             .with(&[
                 word("FILE", "What transfer pack wrote"),
                 option("force", Kind::Flag, "When this machine has state or settings, set them aside"),

@@ -33,7 +33,7 @@ impl Line {
             [b'8', b'E', stop_bits @ (b'1' | b'2')] => (Parity::Even, stop_bits),
             [b'8', b'O', stop_bits @ (b'1' | b'2')] => (Parity::Odd, stop_bits),
             [b'7', ..] => {
-                return Err("has 7 data bits, as Modbus ASCII has; only RTU is spoken, with 8".to_owned());
+                return Err("has 7 data bits, as Modbus ASCII has; only RTU is supported, with 8".to_owned());
             }
             _ => return Err(malformed()),
         };

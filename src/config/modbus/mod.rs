@@ -37,8 +37,8 @@ const ADDRESS: Optional<Count> = Optional(Count(0, 65_535));
 table! {
     /// `[bus.NAME]`.
     pub struct Bus {
-        /// `tcp://HOST:502`, `rtu:/dev/ttyUSB0` for a serial port, or `rtu+tcp://HOST:PORT` for a converter that passes
-        /// bytes on. With a list, the bus's polls read each of them, side by side.
+        /// `tcp://HOST:502`, `rtu:/dev/ttyUSB0` for a serial port, or `rtu+tcp://HOST:PORT` for a transparent
+        /// serial converter. With a list, each poll reads all of them in parallel.
         urls as "url": Vec<BusUrl> = Vec::new(), Required(url::Urls, url::FORMS);
         /// Speed, data bits, parity and stop bits. A serial port needs it. Set it for a converter too, whose answers
         /// then get more time and are checked for duplicates.
@@ -48,13 +48,14 @@ table! {
         /// The level of RTS while the port sends, with `rs485`.
         rs485_rts: Option<RtsLevel> = None,
             OrEmpty(Words(&[("high", RtsLevel::High), ("low", RtsLevel::Low)]), "as the port has it, or else high");
-        /// Wait for an answer, beyond its time on the line.
+        /// Response timeout, in addition to the transmission time on the serial line.
         timeout: Duration = Duration::from_secs(1), Time(Duration::from_millis(10), MINUTE);
-        /// Rest between an answer and the next request.
+        /// Delay between a response and the next request.
         pause: Duration = Duration::ZERO, Time(Duration::ZERO, MINUTE);
         /// Wait between connecting and the first request, for a device that is not ready at once.
         connect_delay: Duration = Duration::ZERO, Time(Duration::ZERO, MINUTE);
-        /// Closes a connection that was idle so long, for a device that has only one. `"0s"`: never.
+        /// Closes the connection after this idle time, for a device that accepts only one connection. `"0s"`:
+        /// never.
         idle_close: Duration = Duration::ZERO, Time(Duration::ZERO, DAY);
     }
 }
@@ -99,23 +100,23 @@ impl Deref for Endpoint {
 table! {
     /// `[poll.NAME]`.
     pub struct Poll {
-        /// The bus of its units.
+        /// Name of the `[bus.NAME]` table through which the devices are reached.
         bus: String = String::new(), Required(NAME, "the name of a [bus.NAME]");
-        /// The addresses of the devices, which all have these fields.
+        /// Modbus unit IDs (slave addresses) of the devices. The same fields are read from each.
         units: Vec<u8> = Vec::new(), Required(List(Count(0, 255)), "the addresses of the devices, such as [1]");
         /// With `false` it publishes nothing, and only `poll test` reads its units.
         enabled: bool = true, Flag;
-        /// Time from one turn to the next.
+        /// Poll interval: the time from one poll cycle to the next.
         every: Duration = Duration::from_secs(10), Time(Duration::from_millis(100), DAY);
         /// Topic of a unit's values. It also expands `{bus}`, `{host}`, `{id}` and labels.
         publish: Template = Template::parse("sensors/{poll}/{unit}").expect("it is a topic"), TOPIC;
-        /// Longest request. Sixteen coils count as one register.
+        /// Maximum number of registers in one request. Sixteen coils count as one register.
         registers_max: u16 = REGISTERS_MAX, Count(1, REGISTERS_MAX as u64);
-        /// Fields share a request if at most so many unused registers lie between them.
+        /// Fields are read in one request if at most this many unused registers lie between them.
         gap_max: u16 = 0, Count(0, REGISTERS_MAX as u64);
         /// A device profile, whose fields are read beside the poll's own.
         profile: Option<String> = None, OrEmpty(NAME, "none");
-        /// Is added to the addresses of the profile.
+        /// Added to every address in the profile.
         profile_offset: u16 = 0, Count(0, 65_535);
         /// The values that are read, by name.
         fields: Fields<Register> = Fields::new(), FieldTable;

@@ -43,9 +43,9 @@ built_in! {
 table! {
     /// `[profile.NAME]`.
     pub struct Profile {
-        /// The devices that it is for.
+        /// Which devices the profile is for.
         description: String = String::new(), TEXT;
-        /// Where their registers or payloads are published.
+        /// Where the registers or payloads are documented.
         source: String = String::new(), TEXT;
         /// The `registers_max` of polls that set none.
         registers_max: Option<u16> = None, Optional(Count(1, 125));

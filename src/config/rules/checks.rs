@@ -280,7 +280,7 @@ impl Check<'_> {
                     format!("{name} = \"{text}\" is an aggregate, which needs every")
                 }
                 ((None, Err(error)), None) => {
-                    format!("{name} = \"{text}\" is no formula: {}", explain(error))
+                    format!("{name} = \"{text}\" is not a formula: {}", explain(error))
                 }
                 _ => continue,
             };

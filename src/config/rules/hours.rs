@@ -26,7 +26,7 @@ impl Hours {
         };
         let (days, (from_minute, until_minute)) = days
             .zip(times)
-            .ok_or(r#"is no period such as "mon-fri 08:00-18:00", "22:00-06:00" or "sat,sun""#)?;
+            .ok_or("is not a period such as \"mon-fri 08:00-18:00\", \"22:00-06:00\" or \"sat,sun\"")?;
         Ok(Self { text: text.to_owned(), days, from_minute, until_minute })
     }
 

@@ -45,7 +45,7 @@ table! {
         collection: String = BUILT_IN_ROUTE.to_owned(), COLLECTION;
         /// Topic filters. A named `+` can be used in `publish`: `"sensors/+room/temp"`.
         topics: Vec<Filter> = Filter::parse("#").into_iter().collect(), List(FILTER);
-        /// A condition as for `--where`. Other readings do not exist for the rule.
+        /// The rule skips readings that do not meet this condition, written as for `query --where`.
         condition as "where": Option<Parsed<Condition>> = None, OrEmpty(CONDITION, "none");
         /// The fields of the output: `{ celsius = "raw * 0.1 - 40" }`, or with `every`
         /// `{ peak = "max(value)" }`. If empty, the whole reading, or a summary of every number.
@@ -54,27 +54,28 @@ table! {
         /// labels. By default it is `{name}/{topic}`, and for an alarm `alarms/{name}/{topic}`, followed by the
         /// tags that come from payloads.
         publish: Option<Template> = None, OrEmpty(TOPIC, "none");
-        /// Passes a reading when one of these fields has moved by more than its number: `{ value = 0.2 }`.
+        /// Publishes a reading only when one of these fields has changed by more than the given amount: `{ value =
+        /// 0.2 }`.
         deadband: BTreeMap<String, Band> = BTreeMap::new(), Bands;
-        /// With `deadband`, the first reading after this long passes anyway.
+        /// With `deadband`, the first reading after this time is published even if it has not changed.
         repeat: Option<Duration> = Some(15 * MINUTE), OrEmpty(TIMER, "never");
         /// Publishes a summary for each window of this length. `"1mo"` is a month of the calendar.
         every_ms as "every": Option<i64> = None, OrEmpty(WINDOW, "none");
         /// The time zone whose calendar the windows follow: `"Europe/Berlin"`.
         zone: Option<Zone> = None, OrEmpty(ZONE, "UTC");
-        /// How long after its end a window is summarised.
+        /// How long to wait for late readings after a window ends, before its summary is published.
         wait: Duration = 10 * SECOND, Time(Duration::ZERO, DAY);
         /// Stores the summaries for this long, in a collection with the rule's name.
         keep: Option<Duration> = None, OrEmpty(Time(MINUTE, 36_525 * DAY), "none");
         /// The condition that raises an alarm.
         raise: Option<Parsed<Condition>> = None, OrEmpty(CONDITION, "none");
-        /// The condition that clears it. Without it, a false `raise` does.
+        /// The condition that clears the alarm. If unset, the alarm clears when `raise` is false.
         clear: Option<Parsed<Condition>> = None, OrEmpty(CONDITION, "none");
-        /// How long `raise` must hold.
+        /// How long `raise` must be true before the alarm is raised.
         hold as "for": Option<Duration> = None, OrEmpty(Time(Duration::ZERO, TIMER.1), "none");
-        /// Raises an alarm after this long without a usable reading.
+        /// Raises a no-data alarm after this long without a usable reading.
         silent: Option<Duration> = None, OrEmpty(TIMER, "none");
-        /// Topics that count as silent even if they were never heard.
+        /// Topics that get the no-data alarm of `silent` even if they have never sent a reading.
         expect: Vec<String> = Vec::new(), List(Text("a topic", forms::parse_topic, String::clone));
     }
 }
@@ -82,7 +83,7 @@ table! {
 table! {
     /// The later keys of `[rule.NAME]`.
     pub struct OnCall {
-        /// How long `clear` must hold, so that a contact that flaps is one alarm.
+        /// How long the clear condition must be true, so that a flapping contact causes only one alarm.
         clear_for: Option<Duration> = None, OrEmpty(Time(Duration::ZERO, TIMER.1), "none");
         /// Publishes an open alarm again at this interval, until somebody acknowledges it.
         remind: Option<Duration> = None, OrEmpty(TIMER, "never");

@@ -120,7 +120,7 @@ fn check_protocol(uplink: &mut Uplink, is_bridge: bool, report: &mut Report<'_>)
         report.refuse("session_id", "needs protocol = \"amqp10\"");
     }
     if uplink.protocol == Protocol::Amqp10 && uplink.declare {
-        report.refuse("declare", "works over AMQP 0-9-1 only; create the exchange at the far end");
+        report.refuse("declare", "works over AMQP 0-9-1 only; create the exchange at the remote broker");
     }
     if uplink.auth == Auth::Sas && uplink.protocol != Protocol::Amqp10 {
         report.refuse("auth", "\"sas\" needs protocol = \"amqp10\"");
@@ -275,6 +275,6 @@ fn check_topics(uplink: &Uplink, report: &mut Report<'_>) {
     let overlaps =
         |filter: &&str| TopicFilter::parse(filter).is_ok_and(|filter| filters_overlap(filter, commands));
     if let Some(filter) = uplink.filters().find(overlaps) {
-        report.refuse(source, format!("{filter:?} matches the down-link's own commands, {all:?}"));
+        report.refuse(source, format!("{filter:?} matches the downlink's own commands, {all:?}"));
     }
 }

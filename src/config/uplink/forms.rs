@@ -192,7 +192,7 @@ fn parse_bandwidth(text: &str) -> Result<u64, String> {
             .and_then(|amount| parse_bytes(&format!("{amount}B")).ok()?.checked_mul(8)),
     };
     bits.filter(|bits| *bits >= 100)
-        .ok_or_else(|| "is no rate of at least 100bit/s, such as \"64kbit/s\"".to_owned())
+        .ok_or_else(|| "is not a rate of at least 100bit/s, such as \"64kbit/s\"".to_owned())
 }
 
 #[cfg(test)]

@@ -91,15 +91,16 @@ uplink_tables! {
     both {
         /// When false, nothing enters or leaves the spool.
         enabled: bool = true, Flag;
-        /// URLs of the far end, tried in order, or a connection string of Azure. An HTTP URL may be `{ file = "PATH" }`.
-        urls as "url": Vec<Url> = Vec::new(), Required(List(FarEndForm), "the URL of the far end");
+        /// URLs of the remote server, tried in order, or an Azure connection string. An HTTP URL may be `{ file =
+        /// "PATH" }`.
+        urls as "url": Vec<Url> = Vec::new(), Required(List(FarEndForm), "the URL of the remote server");
         /// AMQP or HTTP for uplinks, MQTT for bridges. Azure hosts default to AMQP 1.0, and HTTP and SMTP URLs to `"http"`.
         protocol: Protocol = Protocol::Amqp091, Words(&PROTOCOLS);
         /// User name; expands `{id}` and labels.
         user: Option<String> = None, OrEmpty(Private(TEXT), "the URL's");
         /// Password, or a connection string of Azure.
         password: Option<Credential> = None, OrEmpty(PasswordForm, "the URL's");
-        /// Its `[tls.NAME]` table.
+        /// Name of the `[tls.NAME]` table that has the certificates.
         tls: Option<String> = None, OrEmpty(NAME, "system roots");
         /// HTTP proxy that tunnels the connection.
         proxy: Option<Url> = None, OrEmpty(UrlForm(Url::parse_proxy), "none");
@@ -109,25 +110,28 @@ uplink_tables! {
         proxy_password: Option<Credential> = None, OrEmpty(PasswordForm, "the URL's");
         /// Allows a password without TLS beyond loopback, and turns off STARTTLS unless `tls` is set.
         insecure: bool = false, Flag;
-        /// Sync before each acknowledgement, or at an interval that a power cut may lose.
+        /// With `"ack"`, data is on flash before it is acknowledged. With an interval, it is synced that often, and
+        /// a power cut may lose the last interval.
         durability: Durability = Durability::Ack, DURABILITY;
-        /// Spool length.
+        /// Maximum number of messages in the spool.
         messages_max: u32 = 1_000_000, Count(1, 1_000_000_000);
-        /// Spool size, within the shared `storage.backlog_bytes_max`.
+        /// Maximum size of the spool, within the shared `storage.backlog_bytes_max`.
         bytes_max: u64 = 256 * MIB, Size(KIB, TIB);
-        /// Older messages are dropped.
+        /// Messages that have waited longer than this are dropped.
         age_max: Option<Duration> = Some(30 * DAY), OrEmpty(Time(SECOND, 3650 * DAY), "unlimited");
-        /// Policy when full.
+        /// What happens at the limit: the oldest messages are dropped, or new ones are rejected.
         overflow: Overflow = Overflow::DropOldest,
             Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
         /// Sending order after an outage. With `json` or e-mail, the default is `"fifo"`.
         drain: Drain = Drain::Interleave,
             Words(&[("fifo", Drain::Fifo), ("interleave", Drain::Interleave), ("newest_first", Drain::NewestFirst)]);
-        /// The backlog's share when interleaving.
+        /// With `drain = "interleave"`, the share of the traffic that goes to the backlog (messages left from an
+        /// outage). New messages get the rest.
         backlog_percent as "backlog_share": u8 = 50, Share;
         /// On connecting, the spool counts as backlog if its oldest message is this old.
         live_after: Duration = 30 * SECOND, Time(Duration::ZERO, DAY);
-        /// Unconfirmed messages; a disconnect may repeat them. With `batch`, the default is at least 16 batches.
+        /// Maximum number of messages sent and not yet confirmed, which may be sent again after a disconnect. With
+        /// `batch`, the default is at least 16 batches.
         in_flight: u16 = 200, Count(1, 10_000);
         /// Joins messages as JSON lines: those of one topic, unless `batch_topic` is set.
         batch: Batch = Batch::default(), Nested;
@@ -135,10 +139,10 @@ uplink_tables! {
         batch_topic: Option<String> = None, OrEmpty(SHORT_TEXT, "that of the messages");
         /// Compression of batches.
         gzips as "compress": bool = false, Words(&[("none", false), ("gzip", true)]);
-        /// Average sending rate.
+        /// Limit on the average sending rate.
         bits_per_s as "bandwidth": Option<u64> = None, OrEmpty(BANDWIDTH, "unlimited");
-        /// Messages or batches sent in a second.
-        messages_per_s as "rate": Option<u32> = None, OrEmpty(Count(1, 1_000_000), "as the far end allows");
+        /// Maximum number of messages or batches sent per second.
+        messages_per_s as "rate": Option<u32> = None, OrEmpty(Count(1, 1_000_000), "as the remote server allows");
         /// AMQP's heartbeat or MQTT's keep-alive. `"0s"`: none.
         heartbeat: Duration = MINUTE, Time(Duration::ZERO, 18 * HOUR);
         /// Idle timeout of a send-only connection. `"0s"`: none.
@@ -147,15 +151,15 @@ uplink_tables! {
         connect_interval: Option<Duration> = None, OrEmpty(Time(SECOND, 30 * DAY), "stays connected");
         /// Randomised reconnect delay.
         backoff: Backoff = Backoff::default(), Nested;
-        /// Confirm timeout; triggers a reconnect.
+        /// Reconnects when the remote server has confirmed nothing for this long.
         stall: Duration = MINUTE, Time(10 * TICK, HOUR);
         /// Added to each message, with the labels; values expand `{id}` and labels.
         headers: BTreeMap<String, String> = BTreeMap::new(), Private(Labels);
         /// When false, messages go without labels, `x-gateway`, `x-topic` and `x-received-at`.
         gateway_headers: bool = true, Flag;
-        /// Whose message ID wins.
+        /// Whether forwarded messages carry the gateway's message ID or the publisher's.
         keeps_publisher_id as "message_id": bool = false, Words(&[("gateway", false), ("publisher", true)]);
-        /// Remote topic for loss receipts.
+        /// Remote topic for loss receipts (records of dropped messages).
         loss_topic: Option<String> = Some("gateway/{id}/loss".to_owned()), OrEmpty(SHORT_TEXT, "none");
     }
     uplink {
@@ -163,7 +167,7 @@ uplink_tables! {
         sources as "source": Vec<Source> = vec![Source::Topic("sensors/#".to_owned())], List(SOURCE);
         /// Remote exchange; `""` is the default exchange.
         exchange: String = "amq.topic".to_owned(), SHORT_TEXT;
-        /// Expands `{topic}` (dots for slashes), `{id}` and labels.
+        /// Routing key on the remote broker. It expands `{topic}` (dots for slashes), `{id}` and labels.
         routing_key: String = TOPIC_PLACEHOLDER.to_owned(), SHORT_TEXT;
         /// Declares `exchange` as a durable topic exchange.
         declare: bool = false, Flag;
@@ -188,9 +192,9 @@ uplink_tables! {
         /// Mosquitto `topic` lines: `PATTERN [out|in|both [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`. They expand `{id}` and labels.
         topics: Vec<BridgeTopic> = Vec::new(),
             Required(List(Text("a topic line", forms::parse_topic, BridgeTopic::to_string)), "a list such as [\"sensors/# out\"]");
-        /// Expands `{id}`, the bridge's `{name}` and labels.
+        /// Client ID on the remote broker. It expands `{id}`, the bridge's `{name}` and labels.
         client_id: String = "{id}.{name}".to_owned(), SHORT_TEXT;
-        /// Discards the remote session while offline, never the spool.
+        /// Makes the remote broker discard the session at a disconnect. The local spool is always kept.
         clean_session: bool = false, Flag;
         /// Asks an MQTT 3.1.1 broker not to echo the bridge's messages.
         try_private: bool = true, Flag;
@@ -198,7 +202,8 @@ uplink_tables! {
         retain: bool = true, Flag;
         /// Remote topic that retains 1 while the bridge is connected, else 0; expands `{id}` and labels.
         state_topic: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
-        /// Larger packets are parked. MQTT 3.1.1 brokers announce no limit.
+        /// Largest packet to send. Larger messages are parked (set aside in a local queue). MQTT 3.1.1 brokers do
+        /// not announce their limit.
         packet_bytes_max: Option<u64> = None, OrEmpty(Size(KIB, 256 * MIB), "as announced");
         /// ALPN protocol: `"x-amzn-mqtt-ca"` for AWS IoT on port 443.
         alpn: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
@@ -209,11 +214,11 @@ table! {
     /// `batch`.
     #[derive(Copy)]
     pub struct Batch {
-        /// Batch length; 1 disables batching.
+        /// Maximum number of messages in a batch; 1 disables batching.
         messages: u16 = 1, Count(1, 10_000);
-        /// Batch size.
+        /// Maximum size of a batch.
         bytes: u64 = 128 * KIB, Size(KIB, MIB);
-        /// Time to fill a batch.
+        /// How long to wait for a batch to fill.
         wait: Duration = 2 * SECOND, Time(Duration::ZERO, HOUR);
     }
 }
@@ -222,9 +227,9 @@ table! {
     /// `backoff`.
     #[derive(Copy)]
     pub struct Backoff {
-        /// First ceiling; doubles with each failure.
+        /// Longest delay after the first failure. It doubles with each further failure.
         first: Duration = SECOND, Time(TICK, HOUR);
-        /// Highest ceiling.
+        /// The delay never grows beyond this.
         max: Duration = 5 * MINUTE, Time(TICK, DAY);
     }
 }
@@ -233,12 +238,12 @@ table! {
     /// `[uplink.NAME.downlink]`.
     pub struct Downlink {
         /// Existing remote queue; expands `{id}` and labels.
-        queue: String = String::new(), Required(SHORT_TEXT, "the queue at the far end");
+        queue: String = String::new(), Required(SHORT_TEXT, "the queue at the remote broker");
         /// Prepended to the routing key; expands `{id}` and labels.
         topic_prefix: String = "cmd/".to_owned(), SHORT_TEXT;
         /// Older commands are rejected. Write `""` for a queue of readings.
         expire: Duration = 10 * MINUTE, Expiry;
-        /// For commands without a timestamp that predate the connection.
+        /// What to do with a command that has no timestamp and was queued before the uplink connected.
         takes_unknown_age as "unknown_age": bool = false, Words(&[("drop", false), ("take", true)]);
     }
 }

@@ -170,7 +170,7 @@ impl Field {
             _ if name.starts_with('_') && !name.starts_with("_tags") => {
                 return Err(format!(
                     "{{{name}}} is unknown; known are {{_topic}}, {{_payload}}, {{_gateway}}, {{_key}}, \
-                     {{_label.NAME}} and the payload's members"
+                     {{_label.NAME}} and the payload's JSON fields"
                 ));
             }
             _ => Self::Member(name.to_owned()),

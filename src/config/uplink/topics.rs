@@ -40,7 +40,7 @@ impl BridgeTopic {
             None | Some("out") => (true, false),
             Some("in") => (false, true),
             Some("both") => (true, true),
-            Some(other) => return Err(format!("{other:?} is no direction; {FORM}")),
+            Some(other) => return Err(format!("{other:?} is not a direction; {FORM}")),
         };
         let qos = words.next().map_or(Some(1), |word| word.parse().ok().filter(|qos| *qos <= 2));
         let qos = qos.ok_or_else(|| format!("the QoS must be 0, 1 or 2; {FORM}"))?;

@@ -22,9 +22,11 @@ type ReadSecret<'a> = dyn Fn(&Secret) -> Result<Option<Vec<u8>>, String> + 'a;
 table! {
     /// The later keys of `[uplink.NAME]`.
     pub struct Webhook {
-        /// The body of a webhook. Its texts expand the message's members, as in `"{text} at {time:local}"`.
+        /// JSON template for the body of a webhook. Its strings expand the message's JSON fields, as in `"{text} at
+        /// {time:local}"`.
         json: Option<Shape> = None, OrEmpty(ShapeForm, "the payload");
-        /// The markup that the far end reads in texts, and which is escaped in what `json` expands.
+        /// Markup language of the receiving service. Its special characters are escaped in the values that `json`
+        /// inserts.
         markup: Markup = Markup::None,
             Words(&[("none", Markup::None), ("slack", Markup::Slack), ("markdown", Markup::Markdown)]);
         /// Zone of the local times in `json` and in e-mail: `"Europe/Berlin"`.
@@ -37,7 +39,7 @@ table! {
         subject: Option<Shape> = None, OrEmpty(Private(TEMPLATE), "the gateway and the alarm's text");
         /// Body of e-mail, with the same placeholders.
         text: Option<Shape> = None, OrEmpty(Private(TEMPLATE), "the alarm's text, time and topic");
-        /// Shortest pause after the far end has answered a message with an error.
+        /// Minimum delay before a retry, after the remote server has answered a message with an error.
         retry_delay: Duration = Duration::ZERO, Time(Duration::ZERO, HOUR);
         /// HTTP status 303 confirms a message. Leave it off behind a login proxy, which may answer so too.
         accept_303: bool = false, Flag;

@@ -91,6 +91,6 @@ fn duration(call: &Call) -> Result<Duration, String> {
 
 async fn save_bans(state: &HttpState) -> Result<(), ApiError> {
     state.ban_file.save().await.map_err(|error| {
-        ApiError::Unavailable(format!("the change holds until the next start, but was not saved: {error}"))
+        ApiError::Unavailable(format!("the change applies until the next start, but was not saved: {error}"))
     })
 }

@@ -101,7 +101,7 @@ pub(super) async fn add(state: &HttpState, call: &Call, caller: &Caller) -> Resu
     if !core.wait_kept(ticket).await {
         // Nobody learns the key, so the display would only block its name.
         core.with_services(|services, context| services.displays.remove(context, &display.name));
-        return Err(ApiError::unavailable("the display is not made: the flash does not take it now"));
+        return Err(ApiError::unavailable("the display was not created: the flash cannot be written now"));
     }
     Ok(ok(&DisplayKey { display, address: format!("/#wall={key}"), key }))
 }

@@ -262,7 +262,7 @@ impl Body {
             return Ok(self.bytes);
         }
         let inflated = inflate(&self.bytes, self.bytes_max)
-            .map_err(|why| ApiError::BadRequest(format!("the body is no gzip: {why}")))?;
+            .map_err(|why| ApiError::BadRequest(format!("the body is not gzip: {why}")))?;
         inflated.map(Bytes::from).ok_or_else(|| too_large(self.bytes_max))
     }
 }

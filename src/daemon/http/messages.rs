@@ -113,7 +113,9 @@ pub(super) async fn purge(core: &Core, call: &Call) -> Result<Response, ApiError
     let (purged, ticket) = purged.ok_or_else(no_queue)?;
     let is_kept = core.wait_kept(ticket).await;
     if !is_kept {
-        return Err(ApiError::unavailable("the flash does not take it now; it is purged once it does"));
+        return Err(ApiError::unavailable(
+            "the flash cannot be written now; the purge completes once it can",
+        ));
     }
     Ok(ok(&Purged { purged }))
 }

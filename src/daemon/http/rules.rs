@@ -293,7 +293,9 @@ async fn publish(core: &Core, rule: &str, mut batches: mpsc::Receiver<Vec<Output
             });
             let is_kept = core.wait_kept(ticket.ok_or_else(|| no_running_rule(core))?).await;
             if !is_kept {
-                return Err(ApiError::unavailable("the replay has ended early: the flash does not take it"));
+                return Err(ApiError::unavailable(
+                    "the replay has ended early: its messages cannot be written to flash",
+                ));
             }
             if outputs.len() == before {
                 tokio::time::sleep(HELD_BACK_PAUSE).await;

@@ -91,8 +91,7 @@ async fn test(state: &HttpState, call: &Call) -> Result<UplinkTest, ApiError> {
         }
     };
     if sends && target.settings.body == Body::LineProtocol {
-        let why =
-            "send: a test alarm would stay in the far end's database; leave it out to try an empty write";
+        let why = "send: a test alarm would stay in the remote server's database; leave it out to try an empty write";
         return Err(ApiError::bad_request(why));
     }
 

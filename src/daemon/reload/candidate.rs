@@ -73,7 +73,7 @@ impl Candidate {
         for (target, copy) in &self.redirections {
             let why = match copy {
                 Some(_) if !used.contains(target) => {
-                    "no setting names this file, and it is no drop-in; leave it out of the candidate"
+                    "no setting names this file, and it is not a drop-in; leave it out of the candidate"
                 }
                 None if !used_before.contains(target) => {
                     "the gateway does not use this file; remove it yourself"

@@ -49,7 +49,7 @@ impl Inherited {
                 Ok(Some(socket)) => sockets.push((name, socket)),
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::warn!(%name, %error, "a socket of systemd is no ListenStream; it is not used")
+                    tracing::warn!(%name, %error, "a socket of systemd is not a ListenStream; it is not used")
                 }
             }
         }

@@ -117,7 +117,7 @@ pub(crate) async fn flush_received(rounds: &Rounds, collection: &str) -> Result<
             return Ok(());
         }
         if core.now().mono.since(began) > ROWS_TIMEOUT {
-            return Err(RequestError::FlushFailed("the row log has not written them yet".to_owned()));
+            return Err(RequestError::FlushFailed("the message store has not written them yet".to_owned()));
         }
         tokio::time::sleep(ROWS_PAUSE).await;
     }

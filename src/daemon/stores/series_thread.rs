@@ -510,7 +510,7 @@ fn copy(store: &mut SeriesStore, step: SeriesStep, reply: oneshot::Sender<Result
     if let SeriesStep::Last(hold, _) = step {
         store.end_copy();
         if is_copied && hold.recv_timeout(HOLD_MAX).is_err() {
-            tracing::warn!("a backup was given up: the row log was not copied in time");
+            tracing::warn!("a backup was given up: the message store was not copied in time");
         }
     }
 }

@@ -199,7 +199,7 @@ pub(crate) async fn off_thread<T: Send + 'static>(
 /// Describes an error of a connection for the operator.
 pub(crate) fn describe(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => "the far end closed the connection".to_owned(),
+        io::ErrorKind::UnexpectedEof => "the remote server closed the connection".to_owned(),
         _ => error.to_string().split(" (os error").next().unwrap_or_default().to_owned(),
     }
 }

@@ -28,7 +28,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 const HELD_UP_AFTER: Duration = Duration::from_millis(500);
 
 const SEND_ADVICE: &str =
-    "check the rights of the login, and that the far end wants this topic and this body";
+    "check the rights of the login, and that the remote server wants this topic and this body";
 
 /// An uplink as it runs, as it is saved, or as the candidate of a trial has it.
 pub(crate) struct ProbeTarget {

@@ -26,7 +26,7 @@ async fn read_reply(tcp: &mut TcpStream) -> Result<Reply, String> {
     let mut input = Vec::with_capacity(1024);
     loop {
         if tcp.read_buf(&mut input).await.map_err(|error| describe(&error))? == 0 {
-            return Err("the far end closed the connection".to_owned());
+            return Err("the remote server closed the connection".to_owned());
         }
         if let Some(reply) = Reply::read(&input)? {
             return Ok(reply);

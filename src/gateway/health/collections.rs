@@ -24,7 +24,7 @@ impl SeriesWorker {
         for Collection { name, overdue, bytes, .. } in collections {
             if *overdue > 0 {
                 let what = format!(
-                    "collection {name}: {overdue} stored readings are beyond its new limits and go within a day"
+                    "collection {name}: {overdue} stored readings are beyond its new limits and will be deleted within a day"
                 );
                 let advice =
                     format!("to keep them, raise retention or bytes_max of collection.{name} and reload");

@@ -18,7 +18,7 @@ use crate::problem::{CHECK_DISK, FILL_WARNING, ProblemKind, with_remedies};
 const NAMED_MAX: usize = 5;
 const CERTIFICATE_WARNING_DAYS: i64 = 30;
 const MAKE_ROOM: &str =
-    "drain or purge the fullest queues (gatewayd queue ls), or give the gateway more room";
+    "drain or purge the fullest queues (gatewayd queue ls), or give the gateway more storage space";
 const REDECLARE: &str = "change the table to match what exists, or delete that queue or exchange and reload";
 const FREE_ADDRESS: &str = "the gateway keeps trying; to use another address, change bind and reload";
 
@@ -86,7 +86,7 @@ impl View<'_> {
             );
         }
         if self.broker.status().flash_budget.is_overspent(now.mono) {
-            let what = "the flash budget is overspent: commits are spread".to_owned();
+            let what = "the flash budget is overspent: commits are delayed".to_owned();
             let advice = "publish less with QoS 1, or raise storage.bytes_per_day_budget";
             problems.push(ProblemKind::BudgetOverspent.of_gateway(what, advice));
         }
@@ -246,6 +246,6 @@ const fn remedy(reason: LossReason) -> &'static str {
         LossReason::Unrouted => {
             "bind a queue to the dead-letter or delayed exchange, keep its routing keys within 255 bytes, or break an uplink's loop"
         }
-        LossReason::Expired => "bring the uplink's far end back, or raise its age_max",
+        LossReason::Expired => "bring the uplink's remote server back, or raise its age_max",
     }
 }

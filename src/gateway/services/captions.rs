@@ -58,7 +58,7 @@ impl fmt::Display for NotKept {
                 write!(f, "it would have more than {FIELDS_MAX} fields or {MEMO_BYTES_MAX} bytes")
             }
             Self::NoRoom => {
-                f.write_str("there is no room for it: raise storage.gateway_bytes_max and limits.memory_max")
+                f.write_str("there is no space for it: raise storage.gateway_bytes_max and limits.memory_max")
             }
         }
     }

@@ -142,7 +142,7 @@ fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
     // A removed uplink cannot send them again, and its own problem says how to move them.
     if uplink.parked_waiting > 0 && state != "removed" {
         let what = format!(
-            "uplink {name} has parked {} messages that its far end did not take",
+            "uplink {name} has parked {} messages that its remote server did not accept",
             uplink.parked_waiting
         );
         let advice = format!(

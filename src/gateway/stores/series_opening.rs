@@ -106,7 +106,7 @@ impl SeriesOpener {
                     }
                 }
                 found.watermarks = watermarks.unwrap_or_default();
-                let notice = Notice::error("the collections do not open; readings wait in the row log");
+                let notice = Notice::error("the collections do not open; readings wait in the message store");
                 notices.push(notice.with("error", &error));
                 SeriesState::Standby(Box::new(Standby { opener: self, error, readings: BTreeMap::new() }))
             }

@@ -454,7 +454,7 @@ impl SeriesWorker {
         };
         self.report();
         if let Err(why) = &flushed {
-            let notice = Notice::error("collections are not stored; readings wait in the row log");
+            let notice = Notice::error("collections are not stored; readings wait in the message store");
             self.notices.push(notice.with("why", why));
         }
         self.answers.push_back(flushed.map_or_else(SeriesAnswer::Failing, SeriesAnswer::Flushed));

@@ -127,8 +127,8 @@ impl WatchedUplink {
                 "has had no message confirmed yet"
             }
             _ if has_failed => "has lost its connection",
-            _ if status.troubled && !before.troubled => "has new trouble with its far end",
-            _ if is_newly_refused => "has messages that its far end does not take",
+            _ if status.troubled && !before.troubled => "has new trouble with its remote server",
+            _ if is_newly_refused => "has messages that its remote server does not accept",
             _ => return None,
         };
         Some(fault.to_owned())

@@ -43,9 +43,9 @@ pub(super) fn check(config: &Config, now: Now, files: &dyn ConfigSource, found: 
 fn check_validity(name: &str, certificates: &Certificates, now: Now, found: &mut Findings) {
     let validity = certificates.validity;
     let days = validity.not_after.0.saturating_sub(now.wall.0) / 1000 / DAY.as_secs();
-    let renew = "renew it; a new file is taken over by itself";
+    let renew = "renew it; a new file is loaded automatically";
     let (kind, state, advice) = if now.wall < validity.not_before {
-        (ProblemKind::CertificateUnfit, "has not begun".to_owned(), "is the clock right?")
+        (ProblemKind::CertificateUnfit, "is not valid yet".to_owned(), "is the clock right?")
     } else if now.wall >= validity.not_after {
         (ProblemKind::CertificateEnded, "has ended, clients refuse it".to_owned(), renew)
     } else if days <= SOON_DAYS {

@@ -18,7 +18,7 @@ use gatewayd_gateway::ProblemKind;
 /// A file with more CAs than this is a collection of public roots, of which some have always ended.
 const OWN_ROOTS_MAX: usize = 20;
 
-const RENEW: &str = "renew it, or take it out of the file; a new file is taken over by itself";
+const RENEW: &str = "renew it, or take it out of the file; a new file is loaded automatically";
 const REPLACE: &str = "gatewayd cert replace-ca makes the next CA; retire the old one with --finish";
 const REISSUE: &str =
     "give each new files with gatewayd cert device, or revoke it; gatewayd cert ls lists them";
@@ -94,7 +94,7 @@ impl Review<'_> {
             }
             Err(error) => self.found.push_problem(ProblemKind::CertificateUnfit.about(
                 key,
-                format!("{key}: the ends of the devices' certificates are not watched: {error}"),
+                format!("{key}: the expiry dates of the devices' certificates are not watched: {error}"),
                 "let the gateway read the folder devices beside client_ca",
             )),
         }

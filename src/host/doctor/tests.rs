@@ -46,7 +46,7 @@ fn a_gateway_that_has_just_begun_is_well() {
     let expected = [
         "ok       clock: set",
         "ok       storage.path: mode 700",
-        "ok       write rate: 39.0KiB today of 8GiB (storage.bytes_per_day_budget); too early to foretell a day",
+        "ok       write rate: 39.0KiB today of 8GiB (storage.bytes_per_day_budget); too early to estimate a day",
         "note     route readings: no reading of readings came by it yet: see ingest.readings.topics, and gatewayd trace \
          TOPIC",
         "ok       gateway: healthy",
@@ -91,8 +91,8 @@ fn what_is_wrong_is_told_with_what_to_do() {
         "PROBLEM  gateway: session s is 90 % full; purge it".to_owned(),
         "note     rights: 2 times denied to login since the start; gatewayd denial ls says to whom".to_owned(),
         "ok       gateway: runs and can store messages".to_owned(),
-        "note     write rate: 10GiB a day as it goes now of 8GiB (storage.bytes_per_day_budget): commits will be \
-         spread; send less with QoS 1, or raise the budget if the flash can take it"
+        "note     write rate: 10GiB a day (projected) of 8GiB (storage.bytes_per_day_budget): commits will be \
+         delayed; send less with QoS 1, or raise the budget if the flash can take it"
             .to_owned(),
         "ok       route readings: 1 topics in collection readings".to_owned(),
     ] {

@@ -40,7 +40,7 @@ impl Key {
     /// The keys in the content of a file, at least one.
     pub fn all_in(file: &Path, bytes: &[u8]) -> Result<Vec<Self>, String> {
         let keys = pem::private_keys(bytes, file).map_err(|why| format!("{} {why}", file.display()))?;
-        let unfit = |_| format!("{} is no key in PKCS #8 that can sign here", file.display());
+        let unfit = |_| format!("{} is not a key in PKCS #8 that can sign here", file.display());
         keys.iter().map(|key| KeyPair::try_from(key).map(Self).map_err(unfit)).collect()
     }
 
@@ -210,7 +210,7 @@ pub fn revocation_lists(
 ) -> Result<String, String> {
     let blocks = pem::blocks(&String::from_utf8_lossy(old), "X509 CRL")?;
     if blocks.is_empty() && !old.is_empty() {
-        return Err("is no revocation list in PEM".to_owned());
+        return Err("is not a revocation list in PEM".to_owned());
     }
     let mut own = Vec::new();
     let mut foreign = String::new();
@@ -236,7 +236,7 @@ pub fn checked_name(text: &str) -> Result<String, String> {
     match ServerName::try_from(name.strip_prefix("*.").unwrap_or(&name)) {
         Ok(_) => Ok(name),
         Err(_) => Err(format!(
-            "`{}` is no host name and no address: write it as gw.example or 192.168.1.20, without a scheme or a port",
+            "`{}` is neither a host name nor an address: write it as gw.example or 192.168.1.20, without a scheme or a port",
             gatewayd_base::text::excerpt(text)
         )),
     }

@@ -16,7 +16,7 @@ const displayTable = new Table("display-list", "Display", [
   { label: "shows", member: "tiles", kind: "text", format: (tiles, { groups }) => [...groups.map(groupLabel), ...tiles.map(tileLabel)].join(", ") },
   textColumn("by", "by"),
   momentColumn("made", "created_ms"),
-  { label: "last asked", member: "seen_ms", kind: "number", format: time => (time === null ? dim("not since the start") : `${age(time)} ago`) },
+  { label: "last seen", member: "seen_ms", kind: "number", format: time => (time === null ? dim("not since the start") : `${age(time)} ago`) },
   { label: "", member: "name", kind: "text", format: (name, display) => element("div", { class: "controls" },
     roleButton("operator", "Edit", name, () => openForm(display)), roleButton("operator", "Revoke", name, () => revoke(name))) },
 ]);

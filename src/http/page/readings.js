@@ -16,7 +16,7 @@ import { choice, PagedTable } from "./table.js";
 /** @import { Span } from "./scales.js" */
 
 const POINTS_MAX = 400;
-const NUMBER_FORMS = { line: "values", day: "use by day", month: "use by month" };
+const NUMBER_FORMS = { line: "values", day: "daily consumption", month: "monthly consumption" };
 /** The span that a chart gets when it turns to bars. */
 const USE_SPANS = { day: "30d", month: "365d" };
 
@@ -188,14 +188,14 @@ function explanation(all, lines, span, everyMs) {
   if (all.length === 0) return "Pick a value to chart it.";
   const damaged = lines.flatMap(({ label, gaps }) => (gaps?.length ? `Incomplete: readings of ${label} are missing because of ${gaps[0].cause}.` : []));
   const missing = [...damaged, ...new Set(lines.flatMap(line => line.notes ?? []))].join(" ");
-  if (lines.every(line => line.points.length === 0)) return missing || "No readings in this span.";
+  if (lines.every(line => line.points.length === 0)) return missing || "No readings in this time range.";
   const period = lines.find(line => line.period)?.period;
   const every = everyMs < SECOND ? `${everyMs} ms` : duration(everyMs).replace(/ 0 \w+$/u, "");
   const knownSince = Math.max(...all.map(series => series.alarmsKnownSince ?? 0));
   return [
     missing,
     period && `A bar is the use of one ${period}, and is pale while that lasts.`,
-    lines.some(line => !line.period) && `A point is the mean of ${every}, shaded from least to greatest.`,
+    lines.some(line => !line.period) && `A point is the mean of ${every}, shaded from minimum to maximum.`,
     lines.some(line => line.episodes?.length) && "Times in alarm are hatched.",
     knownSince > span.from && `Alarms before ${localTime(knownSince)} are no longer known.`,
     "Drag to zoom. Keys: ← → + − 0",

@@ -153,9 +153,9 @@ function showFigures(site, report) {
   ]);
   messageFigures.show([
     ...(reported ? [
-      reported("in the spool", "spool_messages", count),
-      reported("their size", "spool_bytes", bytes),
-      reported("spool fill", "spool_fill", fill => fillBar(fill * 100)),
+      reported("buffered messages", "spool_messages", count),
+      reported("buffered size", "spool_bytes", bytes),
+      reported("buffer fill", "spool_fill", fill => fillBar(fill * 100)),
     ] : []),
     figure("lost", "lost_messages", count),
     figure("lost, not acknowledged", "lost_unacknowledged", lost => losses(lost, site)),

@@ -16,7 +16,7 @@ export const uplinkPill = ({ troubled, state }) => pill(troubled ? "bad" : ["run
 
 export const uplinkTable = new Table("uplink-list", "UplinkStatus", [
   { label: "name", member: "name", kind: "text", format: name => opener(`uplink ${name}`, () => openUplink(name), name) },
-  { label: "far end", member: "url", kind: "text", format: (url, { reason: why }) => element("div", {}, url, element("div", { class: "dim" }, prose(why ?? ""))) },
+  { label: "remote server", member: "url", kind: "text", format: (url, { reason: why }) => element("div", {}, url, element("div", { class: "dim" }, prose(why ?? ""))) },
   { label: "state", member: "state", kind: "word", format: (_, uplink) => uplinkPill(uplink) },
   countColumn("waiting", "waiting_messages"),
   durationColumn("oldest", "oldest_age_ms"),
@@ -33,7 +33,7 @@ const [linkFigures, messageFigures] = ["uplink-link", "uplink-messages"].map(id 
 const stepTable = new Table("uplink-test", "UplinkTestStep", [
   { label: "step", member: "step", kind: "word", format: (step, { ok }) => pill(ok ? "good" : "bad", `${step} ${ok ? "passed" : "failed"}`) },
   proseColumn("result", "detail"),
-  textColumn("far end", "url"),
+  textColumn("remote server", "url"),
   { label: "took", member: "took_ms", kind: "number", format: ms => `${count(ms)} ms` },
 ]);
 
@@ -87,7 +87,7 @@ function showUplink(uplink) {
   linkFigures.show([
     figure("state", "state", () => uplinkPill(uplink)),
     figure("for", "state_age_ms", duration),
-    figure("far end", "url", String),
+    figure("remote server", "url", String),
     figure("protocol", "protocol", String),
     figure("next try in", "next_try_in_ms", duration),
     figure("round trip", "round_trip_ms", ms => (ms === null ? NONE : `${brief(Number(ms.toPrecision(3)))} ms`)),

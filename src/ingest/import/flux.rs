@@ -107,7 +107,7 @@ impl FluxTable {
             match (json, data_type) {
                 (Some(json), _) => fields.get_or_insert_default().raw(name, &json),
                 (None, Some(kind @ ("double" | "long" | "unsignedLong"))) => {
-                    return Err(format!("{cell:.40} is no finite {kind}"));
+                    return Err(format!("{cell:.40} is not a finite {kind}"));
                 }
                 (None, _) => fields.get_or_insert_default().string(name, cell),
             }

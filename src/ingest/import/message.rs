@@ -273,7 +273,7 @@ fn read(payload: &Bytes) -> impl Iterator<Item = Result<Imported, String>> {
             Err(all_series[at].as_ref().err()?.clone())
         } else {
             let reading = series.and_then(|at| read_reading(payload, line, all_series[at].as_ref().ok()?));
-            reading.ok_or_else(|| "it is no time, nanoseconds and payload below a series".to_owned())
+            reading.ok_or_else(|| "it is not a time, nanoseconds and payload below a series".to_owned())
         };
         Some(reading.map_err(|why| format!("line {number}: {why}")))
     })

@@ -120,7 +120,7 @@ impl<'o> Rows<'o> {
 
     /// The reading of a JSON object, which may be the row of a table.
     pub fn reading(&mut self, json: &str, is_table: bool) -> Result<Imported, String> {
-        let mut fields: Vec<Member<'_>> = members(json).ok_or("it is no JSON object")?.collect();
+        let mut fields: Vec<Member<'_>> = members(json).ok_or("it is not a JSON object")?.collect();
         let has = |name: &str| fields.iter().any(|(own, _)| own == name);
         if has(EXPORTED_TOPIC) && !is_table && EXPORTED_TIMES.into_iter().any(has) {
             return self.exported_json(json, &fields);
@@ -178,7 +178,7 @@ impl<'o> Rows<'o> {
         if jiff::Timestamp::from_millisecond(time_ms).is_err()
             || (time_ms, fraction_ns) == (0, 0) && time != 0
         {
-            return Err(format!("{time} is no time in the unit of --time-format"));
+            return Err(format!("{time} is not a time in the unit of --time-format"));
         }
         let (origin, has_tags_as_fields) = self.origin_of_point(&point.measurement, tags);
         Ok(Imported { origin, has_tags_as_fields, time_ms, fraction_ns, payload: payload.into() })
@@ -354,7 +354,7 @@ fn bare(json: &str, encoding: Option<&str>) -> Result<Bytes, String> {
         return BASE64_STANDARD
             .decode(text)
             .map(Bytes::from)
-            .map_err(|_| "its payload is no Base64".to_owned());
+            .map_err(|_| "its payload is not Base64".to_owned());
     }
     // Without its quotes a text such as "21.5" would be a number.
     let is_text = matches!(Payload::of(text.as_bytes()), Payload::Text(..));

@@ -71,7 +71,7 @@ pub(super) fn of_reading(json: &str, route: &Route, faults: &mut Faults) -> Opti
             )
         }),
         Err(_) => faults.note("bad_time", json, || {
-            format!("{text:.40} is no time of the route's time_format, which may be a pattern such as \"%d.%m.%Y %H:%M\"")
+            format!("{text:.40} is not a time of the route's time_format, which may be a pattern such as \"%d.%m.%Y %H:%M\"")
         }),
     }
     moment.ok()

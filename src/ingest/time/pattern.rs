@@ -32,7 +32,7 @@ impl TimePattern {
         room.copy_from_slice(text.as_bytes());
         let pattern = Self { bytes, length: text.len() };
         let sample = Timestamp::from_second(SAMPLE_S).unwrap_or_default();
-        let written = strtime::format(text, sample).map_err(|error| format!("is no pattern: {error}"))?;
+        let written = strtime::format(text, sample).map_err(|error| format!("is not a pattern: {error}"))?;
         match pattern.read(&written, &TimeZone::UTC) {
             Some(Moment::At(time)) if time / DAY_MS == sample.as_millisecond() / DAY_MS => {}
             _ => return Err("does not read a year, a month and a day, as \"%d/%m/%Y %H:%M\" does".to_owned()),

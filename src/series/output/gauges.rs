@@ -57,7 +57,7 @@ pub fn gauges(query: &Query, source: &mut dyn Source) -> Result<String, QueryErr
         );
         times += "gatewayd_reading_incomplete 1\n";
     }
-    let cut = head("gatewayd_reading_truncated", "1 when a bound has left readings out.");
+    let cut = head("gatewayd_reading_truncated", "1 when a limit has left readings out.");
     Ok(format!("{values}{times}{cut}gatewayd_reading_truncated {}\n", u8::from(is_cut)))
 }
 

@@ -40,7 +40,7 @@ impl Alignment {
         let unit = CALENDAR_UNITS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
         match (unit, number.parse::<u16>()) {
             (Some((_, months)), Ok(count)) => Ok(i64::from(count) * months * Self::MONTH_MS),
-            (Some(_), Err(_)) => Err("is no whole number of months or years, such as \"18mo\"".to_owned()),
+            (Some(_), Err(_)) => Err("is not a whole number of months or years, such as \"18mo\"".to_owned()),
             (None, Ok(count)) if name == "M" => {
                 Err(format!("may be minutes or months: write \"{count}m\" or \"{count}mo\""))
             }

@@ -12,6 +12,6 @@ pub fn check_collection_name(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "is not a name of 1 to {NAME_BYTES_MAX} bytes without / \\ + # \", control characters, or blanks at its ends"
+        "is not a name of 1 to {NAME_BYTES_MAX} bytes without / \\ + # \", control characters, or spaces at its ends"
     ))
 }

@@ -74,7 +74,7 @@ impl Backlog {
         let StoreError::Corrupted(what) = &error else { return error };
         match self.request_salvage() {
             Ok(()) => StoreError::Corrupted(format!(
-                "{what}; if its repair finds no room, restart gatewayd to salvage {BACKLOG}"
+                "{what}; if its repair finds no free space, restart gatewayd to salvage {BACKLOG}"
             )),
             // The next change tries again.
             Err(_) => error,
@@ -179,7 +179,7 @@ impl<'a> Rebuild<'a> {
             }
             let count = self.read_step()?;
             if count == 0 && self.parts_left() > 0 {
-                return Err(StoreError::Full(format!("no room for {SALVAGED}")));
+                return Err(StoreError::Full(format!("no free space for {SALVAGED}")));
             }
             match self.write(count) {
                 // redb may have shrunk: opened anew it has the whole file.
@@ -314,7 +314,7 @@ impl<'a> Rebuild<'a> {
         }
         if self.is_truncating && self.unread.is_empty() {
             disk.remove(BACKLOG)?;
-            findings.push(format!("the disk had no room to keep the damaged {BACKLOG}"));
+            findings.push(format!("the disk had no free space to keep the damaged {BACKLOG}"));
         } else {
             set_aside(disk, BACKLOG)?;
         }

@@ -71,7 +71,7 @@ pub(crate) fn reserve(file: &dyn File, wanted: u64, usable: u64) -> Result<(u64,
     let fits = file.allocated_bytes()?.saturating_add(usable) / PAGE * PAGE;
     let size = fits.max(LOG_BYTES_MIN).min(wanted);
     let lower = format!(
-        "the disk has room for {size} of {wanted} bytes of {LOG}; its cap is lower until space is freed"
+        "the disk has space for {size} of {wanted} bytes of {LOG}; its cap is lower until space is freed"
     );
     match file.allocate(size) {
         Ok(()) if size < wanted => Ok((size, Some(lower))),

@@ -171,7 +171,7 @@ impl Opening<'_> {
             self.sizes = Sizes::within(self.options, usable_bytes(self.disk, self.options)?);
             if self.sizes != Sizes::of(self.options) {
                 self.recovery.notes.push(format!(
-                    "the disk has room for {} of {} bytes",
+                    "the disk has space for {} of {} bytes",
                     self.sizes.journal + self.sizes.log,
                     self.options.gateway_bytes_max
                 ));
@@ -566,7 +566,7 @@ impl Opening<'_> {
         disk::create(self.disk, &aside)?.set_len(0)?;
         self.disk.remove(&aside)?;
         self.disk.sync_folder()?;
-        self.recovery.notes.push(format!("the disk had no room to keep the damaged {JOURNAL}"));
+        self.recovery.notes.push(format!("the disk had no free space to keep the damaged {JOURNAL}"));
         Ok(Journal::create(self.disk, self.sizes.journal, slot, self.counters)?)
     }
 

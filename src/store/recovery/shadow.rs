@@ -93,7 +93,8 @@ impl PagePool {
         };
         // The error must not look like a full disk, on which a salvage would give data up.
         result.map_err(|error| {
-            let what = format!("the temporary file for a repair: {error}; set TMPDIR to a folder with room");
+            let what =
+                format!("the temporary file for a repair: {error}; set TMPDIR to a folder with free space");
             io::Error::new(io::ErrorKind::OutOfMemory, what)
         })
     }

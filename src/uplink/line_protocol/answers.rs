@@ -32,7 +32,7 @@ pub(crate) fn review(context: &mut UplinkContext<'_>, parcel: &Parcel, outcome: 
         let serial = parcel.items.last().map_or(0, serial_of);
         if far_end.types.correct(&mut far_end.writer, (measurement, field, of), serial) {
             let line = crate::printable(&format!(
-                "{name}  its far end has {field} of {measurement} as {}, so other values get a suffix",
+                "{name}  its remote server has {field} of {measurement} as {}, so other values get a suffix",
                 of.name()
             ));
             context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
@@ -47,8 +47,9 @@ pub(crate) fn review(context: &mut UplinkContext<'_>, parcel: &Parcel, outcome: 
                 item.bytes(),
             );
         }
-        let line =
-            format!("{name}  its far end has dropped {points} points that are older than its retention");
+        let line = format!(
+            "{name}  its remote server has dropped {points} points that are older than its retention"
+        );
         context.shared.outputs.push_back(UplinkOutput::Notice { troubled: true, line });
         return Outcome::Confirmed;
     }

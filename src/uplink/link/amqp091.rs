@@ -182,7 +182,7 @@ impl Amqp091Link {
             }
         };
         if !offers(mechanism) {
-            return Err(Failure::denied(format!("the far end offers {offered}, not {mechanism}")));
+            return Err(Failure::denied(format!("the remote broker offers {offered}, not {mechanism}")));
         }
         let properties = self.client_properties().expect("the names are short");
         let client_properties = properties.table();
@@ -231,7 +231,7 @@ impl Amqp091Link {
         match method {
             channel::Method::OpenOk(_) => self.set_up(wire).map_err(|_| {
                 Failure::denied(
-                    "the name of the exchange or of the down-link's queue is longer than 255 bytes",
+                    "the name of the exchange or of the downlink's queue is longer than 255 bytes",
                 )
             })?,
             channel::Method::Flow(channel::Flow { active }) => {
@@ -326,8 +326,10 @@ impl Amqp091Link {
             basic::Method::QosOk(_) | basic::Method::ConsumeOk(_) => self.count_reply(wire)?,
             basic::Method::Ack(ack) => self.answer(ack.delivery_tag, ack.multiple, &Outcome::Confirmed, wire),
             basic::Method::Nack(nack) => {
-                let busy =
-                    Outcome::Throttled("basic.nack: a queue of the far end is full or failing".into(), None);
+                let busy = Outcome::Throttled(
+                    "basic.nack: a queue of the remote broker is full or failing".into(),
+                    None,
+                );
                 self.answer(nack.delivery_tag, nack.multiple, &busy, wire);
             }
             basic::Method::Return(back) => {
@@ -340,7 +342,7 @@ impl Amqp091Link {
                 self.begin_content(Purpose::Deliver { tag, redelivered }, routing_key)?;
             }
             basic::Method::Cancel(_) => {
-                return Err(Failure::broken("the far end cancelled the down-link's consumer"));
+                return Err(Failure::broken("the remote broker cancelled the downlink's consumer"));
             }
             other => return Err(unexpected(other.id())),
         }
@@ -505,7 +507,7 @@ impl Link for Amqp091Link {
     fn receive(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
         if !self.is_started && input.first().is_some_and(|first| *first != FrameType::Method as u8) {
             return Err(Failure::broken(
-                "the far end does not speak AMQP 0-9-1 here; check scheme, port and protocol",
+                "the remote broker does not speak AMQP 0-9-1 here; check scheme, port and protocol",
             ));
         }
         self.last_received = now.mono;
@@ -563,7 +565,7 @@ impl Link for Amqp091Link {
 
     fn handle_timeout(&mut self, now: Now, wire: &mut Wire) -> Result<(), Failure> {
         if now.mono >= self.last_received + self.heartbeat * 2 {
-            return Err(Failure::broken("the far end missed two heartbeats"));
+            return Err(Failure::broken("the remote broker missed two heartbeats"));
         }
         self.last_sent = now.mono;
         wire.output.append(codec::encode_heartbeat);
@@ -647,9 +649,9 @@ fn closed(code: u16, text: &str) -> Failure {
 }
 
 fn malformed(error: ProtocolError) -> Failure {
-    Failure::broken(format!("the far end sent a malformed frame: {error}"))
+    Failure::broken(format!("the remote broker sent a malformed frame: {error}"))
 }
 
 fn unexpected(what: impl std::fmt::Display) -> Failure {
-    Failure::broken(format!("the far end sent an unexpected frame: {what}"))
+    Failure::broken(format!("the remote broker sent an unexpected frame: {what}"))
 }

@@ -148,7 +148,7 @@ impl MqttLink {
             Ok(Decoded::Packet { packet, consumed }) => self.handle(now, packet, wire).map(|()| consumed),
             Ok(Decoded::Incomplete { .. }) => Ok(0),
             Err(error) => self.take_irregular_puback(input, wire).unwrap_or_else(|| {
-                Err(Failure::broken(format!("the far end sent a malformed packet: {error}")))
+                Err(Failure::broken(format!("the remote broker sent a malformed packet: {error}")))
             }),
         }
     }
@@ -209,7 +209,7 @@ impl MqttLink {
                 }
                 return Err(failure);
             }
-            _ => return Err(Failure::broken("the far end sent an unexpected packet")),
+            _ => return Err(Failure::broken("the remote broker sent an unexpected packet")),
         }
         Ok(())
     }
@@ -234,7 +234,7 @@ impl MqttLink {
             return Err(failure(reason, properties));
         }
         if properties.number(PropertyId::MaximumQos) == Some(0) {
-            return Err(Failure::denied("the far end allows QoS 0 only, so it would confirm nothing"));
+            return Err(Failure::denied("the remote broker allows QoS 0 only, so it would confirm nothing"));
         }
         self.receive_maximum = properties.number16(PropertyId::ReceiveMaximum).unwrap_or(u16::MAX);
         self.outbound_bytes_max = properties
@@ -400,7 +400,7 @@ impl MqttLink {
         };
         if publish_bytes(&publish) as u64 > self.outbound_bytes_max {
             return Err(format!(
-                "larger than the far end's Maximum Packet Size of {}",
+                "larger than the remote broker's Maximum Packet Size of {}",
                 self.outbound_bytes_max
             ));
         }
@@ -463,7 +463,9 @@ impl Link for MqttLink {
 
     fn receive(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
         if !self.connected && self.is_five() && input.starts_with(&[PacketType::ConnAck.first_byte(), 2]) {
-            return Err(Failure::denied("the far end does not speak MQTT 5; set protocol = \"mqtt311\""));
+            return Err(Failure::denied(
+                "the remote broker does not speak MQTT 5; set protocol = \"mqtt311\"",
+            ));
         }
         self.pinged_at = None;
         let mut taken = 0;
@@ -521,7 +523,7 @@ impl Link for MqttLink {
         }
         // On a slow line a PINGREQ waits behind publishes; those have the uplink's watchdog.
         if self.pinged_at.is_some() && self.unconfirmed.is_empty() {
-            return Err(Failure::broken("the far end did not answer PINGREQ"));
+            return Err(Failure::broken("the remote broker did not answer PINGREQ"));
         }
         self.last_sent = now.mono;
         self.pinged_at = Some(now.mono);

@@ -47,7 +47,8 @@ impl WebSocketLink {
     }
 
     fn upgrade(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
-        let refused = |what| Failure::broken(format!("asked for a WebSocket, the far end {what}; check url"));
+        let refused =
+            |what| Failure::broken(format!("asked for a WebSocket, the remote broker {what}; check url"));
         let Some(length) = self.client.read_answer(input).map_err(refused)? else { return Ok(0) };
         self.is_upgraded = true;
         self.framed(wire, |link, wire| link.open(now, wire));
@@ -88,8 +89,8 @@ impl Link for WebSocketLink {
         }
         match received {
             Ok(()) => Ok(input.len()),
-            Err(CloseCode::Normal) => Err(Failure::broken("the far end closed the WebSocket")),
-            Err(_) => Err(Failure::broken("the far end sent a malformed WebSocket frame")),
+            Err(CloseCode::Normal) => Err(Failure::broken("the remote broker closed the WebSocket")),
+            Err(_) => Err(Failure::broken("the remote broker sent a malformed WebSocket frame")),
         }
     }
 

@@ -128,7 +128,7 @@ async function charts(page) {
   await press(page, "Move sensors/hall temperature to another panel");
   await page.reload();
   await charted(page, /hall temperature in °C \(panel 2\).*kWh \(panel 4\)/);
-  await press(page, "Show use by day of =Meter kwh");
+  await press(page, "Show daily consumption of =Meter kwh");
   await charted(page, /kWh \(panel 4\): [34] bars/);
   const days = [3, 2, 1].map(ago => `${dateOf(today - ago * DAY)},24\r\n`).join("");
   const csv = await saved(page, "Save use");
@@ -137,7 +137,7 @@ async function charts(page) {
   await keys(page, "ArrowLeft");
   await see(page, "#chart .hover", `24 kWh in ${dateOf(today - DAY)}`);
   await inspectBoth(page, "bars");
-  await press(page, "Show use by month of =Meter kwh");
+  await press(page, "Show monthly consumption of =Meter kwh");
   await charted(page, /kWh \(panel 4\): [12] bars?$/);
 }
 

@@ -8,13 +8,30 @@ use gatewayd_http::routes::{Route, routes};
 use crate::daemon::{Daemon, program};
 use crate::support::verbs::run;
 
-const INTRODUCTION: &str = "# Verbs and HTTP routes
+const INTRODUCTION: &str = r#"# Subcommands and HTTP routes
 
 <!-- Generated from src/cli and src/http. -->
 
-For options see `gatewayd help VERB` or `man gatewayd-VERB`; for parameters and schemas, `gatewayd openapi`.
-Each route needs a [role](security.md#roles); `user` is any login, subject to the ACL.
-";
+This page lists every subcommand of `gatewayd` and every route (endpoint) of its HTTP API. Most subcommands call one
+route, so a script can use either. With the default configuration, these lines store a reading and read it both ways:
+
+```sh
+curl -d '{"value": 21.5}' 'http://127.0.0.1:8380/api/v1/publish?topic=sensors/hall'
+gatewayd query readings --since 1h
+curl 'http://127.0.0.1:8380/api/v1/collections/readings/query?since=1h'
+```
+
+For a subcommand's options and examples, run `gatewayd help SUBCOMMAND` or `man gatewayd-SUBCOMMAND`. For the routes'
+parameters and JSON schemas, run `gatewayd openapi`.
+
+Each route needs the [role](security.md#roles) that the tables give. `user` means any login, subject to the ACL, and
+`public` needs no login. Once the gateway has users, log in with `curl -u NAME`.
+
+A *collection* is a named store of readings, and a *series* is its readings with one topic and set of tags. A *tile*
+shows a series in the console, and a *caption* gives it a display name. An *uplink* forwards messages to a remote server.
+
+## Subcommands that call a route
+"#;
 
 /// The words and the help text of every verb below `words`.
 fn verbs(words: &str) -> Vec<(String, String)> {
@@ -45,8 +62,8 @@ fn the_reference_lists_every_verb_and_route() {
         }
     }
     let made = format!(
-        "{INTRODUCTION}\n| verb | route | role | purpose |\n|---|---|---|---|\n{pairs}\n\
-         ## Other verbs\n\n| verb | purpose |\n|---|---|\n{others}\n\
+        "{INTRODUCTION}\n| subcommand | route | role | purpose |\n|---|---|---|---|\n{pairs}\n\
+         ## Other subcommands\n\n| subcommand | purpose |\n|---|---|\n{others}\n\
          ## Other routes\n\n| route | role | purpose |\n|---|---|---|\n{}",
         routes.into_iter().map(cells).collect::<String>()
     );

@@ -19,7 +19,7 @@ fn each_mistake_is_told_once_at_its_key() {
         ("[bus.b]\nurl = 'tcp://host:0'".to_owned(), "is not \"tcp://HOST:502\""),
         ("[bus.b]\nurl = 'rtu+tcp://host'".to_owned(), "needs the converter's port"),
         ("[bus.b]\nurl = 'rtu:/dev/ttyS0'".to_owned(), "bus.b.line: is missing"),
-        (RTU.replace("8E1", "7E1"), "only RTU is spoken"),
+        (RTU.replace("8E1", "7E1"), "only RTU is supported"),
         (format!("{TCP}rs485 = true"), "bus.b.rs485: is only for a serial port"),
         (format!("{RTU}{}", RTU.replace(".b]", ".c]")), "bus.c.url: is that of [bus.b] too"),
         (on("", "units = 1"), "poll.p.bus: there is no [bus.b]"),

@@ -38,7 +38,10 @@ fn a_poll_that_cannot_keep_up_skips_turns_and_starves_no_other() {
     site.pass_ms(59_900);
     assert_eq!((site.status().published, site.status().skipped), (90, 30));
     assert_eq!(site.heard.iter().filter(|one| one.unit == 9).count(), 3);
-    assert_eq!(site.problems(), ["poll_skipping: poll p has skipped 30 turns: a turn takes longer than 1s"]);
+    assert_eq!(
+        site.problems(),
+        ["poll_skipping: poll p has skipped 30 cycles: a poll cycle takes longer than 1s"]
+    );
     site.plant.answer_time = Duration::ZERO;
     site.pass(125);
     assert_eq!(site.problems(), [""; 0]);
@@ -57,7 +60,7 @@ fn a_poll_waits_for_the_flash_and_goes_on_with_it() {
         site.world.send("source", &format!("PUBLISH topic=bulk qos=1 id=1 payload={}", "x".repeat(500_000)));
     }
     site.pass(250);
-    assert_eq!(site.problems(), ["poll_skipping: poll p has skipped 3 turns: too much waits for the flash"]);
+    assert_eq!(site.problems(), ["poll_skipping: poll p has skipped 3 cycles: too much waits for the flash"]);
     assert_eq!(site.plant.asked.len(), 1);
     site.world.release();
     site.world.gateway.purge(site.world.now, "away", None);

@@ -91,7 +91,7 @@ fn readings_of_any_age_wait_at_the_far_end_for_room_and_arrive_once() {
         }
         site.pass(10);
         assert_eq!(site.cloud.verdicts, ["ack"; 3]);
-        assert!(site.status().line.contains("wait for room"));
+        assert!(site.status().line.contains("wait for space"));
 
         site.reload(&config.replace("messages_max = 3", "messages_max = 30"));
         site.pass(3);

@@ -181,7 +181,10 @@ fn a_websocket_at_the_wrong_path_is_named() {
     let mut site = Site::online(&WEBSOCKET.replace("cloud.test", "cloud.test/other?key=s3cret"), "");
     site.publish([1]);
     assert!(
-        site.status().reason.unwrap().starts_with("login: asked for a WebSocket, the far end answers 404")
+        site.status()
+            .reason
+            .unwrap()
+            .starts_with("login: asked for a WebSocket, the remote broker answers 404")
     );
     assert_eq!(site.status().url, "ws://cloud.test:80/...");
 }

@@ -16,7 +16,7 @@ fn mistakes_name_their_key_and_keep_the_password_to_themselves() {
         (AMQP, "routing_key = '{room}'", "{room} is unknown"),
         (AMQP, "user = '{topic}'", "user: a value has a brace that is no placeholder"),
         (AMQP, "bytes_max = '1GiB'", "more than storage.backlog_bytes_max"),
-        (AMQP, "source = '#'\ndownlink.queue = 'q'", "matches the down-link's own commands"),
+        (AMQP, "source = '#'\ndownlink.queue = 'q'", "matches the downlink's own commands"),
         (AMQP, "source = 'a/#/b'", "is no topic filter"),
         (AMQP, "downlink.expire = '1m'", "downlink.queue: is missing"),
         (AMQP, "proxy = 'socks5://gw:s3cret@proxy.test'", "a URL like \"http://proxy"),

@@ -97,7 +97,7 @@ fn topics(options: &Options, draft: &mut Draft) -> Vec<String> {
             rest.get_mut(1).filter(|qos| !qos.starts_with(|first: char| first.is_ascii_digit()))
         {
             if qos != "\"\"" {
-                draft.note(format!("topic {pattern}: {qos} stands in the place of the QoS, so it is no prefix, as in Mosquitto"));
+                draft.note(format!("topic {pattern}: {qos} stands in the place of the QoS, so it is not a prefix, as in Mosquitto"));
             }
             "0".clone_into(qos);
         }
@@ -148,7 +148,7 @@ fn notifications(options: &Options, name: &str, draft: &mut Draft) {
     draft.text("state_topic", topic.filter(|_| !is_local_only));
     draft.note(match topic {
         Some(topic) => format!("bridge {name} does not publish {topic} on this gateway; health.publish tells of an outage here"),
-        None => format!("bridge {name} does not publish $SYS/broker/connection/ID/state; state_topic tells the far end instead"),
+        None => format!("bridge {name} does not publish $SYS/broker/connection/ID/state; state_topic tells the remote broker instead"),
     });
 }
 

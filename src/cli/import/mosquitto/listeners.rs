@@ -210,7 +210,7 @@ impl<'a> Listener<'a> {
 
     fn note_differences(&self, what: &str, files: &Files, draft: &mut Draft) {
         if self.files.acl != files.acl {
-            draft.note(format!("{what} had no acl_file; the one in [auth] now holds there too"));
+            draft.note(format!("{what} had no acl_file; the one in [auth] now applies there too"));
         }
         if self.files.passwords.is_none() && !self.names_by_certificate() {
             if files.passwords.is_some() {

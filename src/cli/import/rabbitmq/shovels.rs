@@ -129,7 +129,7 @@ impl<'a> Shovel<'a> {
         for (key, value) in &self.destination {
             draft.text(key, Some(value));
         }
-        draft.plain("loss_topic", Some("\"\" # the far end expects no loss receipts"));
+        draft.plain("loss_topic", Some("\"\" # the remote broker expects no loss receipts"));
     }
 }
 

@@ -134,7 +134,7 @@ fn arguments(table: &Table) -> Result<Arguments, String> {
         };
         Ok((
             name.clone(),
-            argument.ok_or_else(|| format!("its argument {name} is no text, whole number or flag"))?,
+            argument.ok_or_else(|| format!("its argument {name} is not a text, whole number or flag"))?,
         ))
     };
     table.iter().map(argument).collect()

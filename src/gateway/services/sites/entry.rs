@@ -260,7 +260,8 @@ impl Entry {
                 show_duration(self.interval()),
                 calendar::show((self.last_contact_ms / 1000 * 1000).cast_signed())
             );
-            let advice = format!("check its power and its line; if it is retired, gatewayd site forget {id}");
+            let advice =
+                format!("check its power and its WAN link; if it is retired, gatewayd site forget {id}");
             problems.push(with_remedies(ProblemKind::SiteDark.about(id, what, &advice), &["forget_site"]));
         }
         if self.runs.is_cloned() {

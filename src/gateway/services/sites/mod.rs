@@ -182,7 +182,7 @@ impl Sites {
         if topic.is_loss {
             let receipt = parse_loss_receipt(body);
             let (id, messages) =
-                receipt.ok_or_else(|| Ignored::Malformed("it is no loss receipt".to_owned()))?;
+                receipt.ok_or_else(|| Ignored::Malformed("it is not a loss receipt".to_owned()))?;
             let is_enabled = self.is_enabled();
             let entry = self.admit(now, broker, &topic, &id)?;
             match (entry.sends_reports(), is_enabled) {

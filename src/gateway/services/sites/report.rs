@@ -22,10 +22,10 @@ const INTERVAL_S_MAX: u64 = 30 * 24 * 3600;
 pub fn parse_report(body: &[u8]) -> Result<SiteReport, String> {
     // serde would also take an array for a structure.
     if !body.trim_ascii_start().starts_with(b"{") {
-        return Err("it is no JSON object".to_owned());
+        return Err("it is not a JSON object".to_owned());
     }
     let mut report: SiteReport = serde_json::from_slice(body).map_err(|error| {
-        let fault = if error.is_data() { "a member has the wrong type" } else { "it is no valid JSON" };
+        let fault = if error.is_data() { "a JSON field has the wrong type" } else { "it is not valid JSON" };
         format!("{fault}, at line {} column {}", error.line(), error.column())
     })?;
 

@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn a_name_that_may_be_a_calculation_is_refused() {
         for text in ["raw/10", "raw-40", "raw/10 - 40", "2 * pm-25"] {
-            assert!(Expression::parse(text).unwrap_err().what.contains("blanks"), "{text}");
+            assert!(Expression::parse(text).unwrap_err().what.contains("spaces"), "{text}");
         }
         assert!(Condition::parse("raw/10 - 40 > 3").is_err());
         assert!(Expression::parse("raw > 3").is_err());

@@ -326,7 +326,7 @@ impl Parser {
         let Term::Doubtful(_, token) = term else { return self.value(term) };
         let (at, name) = &self.tokens[token];
         let what = format!(
-            "{name} may be a name or a calculation: put blanks around - and /, or the name in double quotes"
+            "{name} may be a name or a calculation: put spaces around - and /, or the name in double quotes"
         );
         Err(ConditionError { at: *at, what })
     }

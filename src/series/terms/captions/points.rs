@@ -32,7 +32,7 @@ pub struct Sensor {
 /// The end of a sentence about the text.
 pub fn parse_time_ms(text: &str) -> Result<i64, String> {
     let time = text.parse().map(jiff::Timestamp::as_millisecond);
-    time.map_err(|_| "is no time with a UTC offset, such as 2026-11-29T10:00:00Z".to_owned())
+    time.map_err(|_| "is not a time with a UTC offset, such as 2026-11-29T10:00:00Z".to_owned())
 }
 
 /// The series of a replaced sensor.

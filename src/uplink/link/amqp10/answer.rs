@@ -53,7 +53,7 @@ pub(super) fn outcome(state: Option<DeliveryState<'_>>) -> Result<Outcome, Failu
         Some(DeliveryState::Modified(modified)) if modified.undeliverable_here => {
             Outcome::Refused("modified: undeliverable here".into())
         }
-        _ => Outcome::Throttled("the far end did not accept it".into(), None),
+        _ => Outcome::Throttled("the remote broker did not accept it".into(), None),
     })
 }
 
@@ -79,7 +79,7 @@ pub(super) fn failure(what: &str, error: Option<Error<'_>>, url: &Url) -> Failur
         condition if DENIALS.contains(&condition) => FailureKind::Denied,
         _ => FailureKind::Broken,
     };
-    Failure { kind, reason: format!("the far end ended the {what}: {}", text_of(error)) }
+    Failure { kind, reason: format!("the remote broker ended the {what}: {}", text_of(error)) }
 }
 
 /// Without TLS a redirect may change the port only: the password must not travel in clear to a host that

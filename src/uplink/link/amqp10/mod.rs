@@ -110,15 +110,16 @@ impl Amqp10Link {
 
     /// Handles the header or frame at the front of `input`; returns its length, or 0 if it is not whole.
     fn step(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
-        let malformed =
-            |error: DecodeError| Failure::broken(format!("the far end sent a malformed frame: {error}"));
+        let malformed = |error: DecodeError| {
+            Failure::broken(format!("the remote broker sent a malformed frame: {error}"))
+        };
         if let (State::SaslHeader | State::PlainHeader, Some(header)) = (self.state, input.first_chunk()) {
             self.state = match (self.state, *header) {
                 (State::SaslHeader, SASL_HEADER) => State::Sasl,
                 (State::PlainHeader, PLAIN_HEADER) => State::Opening,
                 _ => {
                     return Err(Failure::broken(
-                        "the far end does not speak AMQP 1.0 here: check port, scheme and protocol",
+                        "the remote broker does not speak AMQP 1.0 here: check port, scheme and protocol",
                     ));
                 }
             };
@@ -172,7 +173,7 @@ impl Amqp10Link {
             (_, Performative::Detach(detach)) => self.handle_detach(now, detach, wire)?,
             (_, Performative::End(end)) => return Err(answer::failure("session", end.error, &self.plan.url)),
             (_, Performative::Close(close)) => return Err(self.handle_close(now, close, wire)),
-            _ => return Err(Failure::broken("the far end sent a frame out of turn")),
+            _ => return Err(Failure::broken("the remote broker sent an unexpected frame")),
         }
         Ok(())
     }
@@ -186,7 +187,7 @@ impl Amqp10Link {
                 let chosen = usable.find(|name| offer.mechanisms.contains(name));
                 let chosen = chosen.ok_or_else(|| {
                     Failure::denied(format!(
-                        "the far end does not offer SASL {mechanism}: check auth and user"
+                        "the remote broker does not offer SASL {mechanism}: check auth and user"
                     ))
                 })?;
                 let init = SaslInit {
@@ -202,7 +203,7 @@ impl Amqp10Link {
                     "the login by SASL {mechanism} was refused: check user and password"
                 )));
             }
-            _ => return Err(Failure::broken(format!("the far end could not finish SASL {mechanism}"))),
+            _ => return Err(Failure::broken(format!("the remote broker could not finish SASL {mechanism}"))),
         }
         Ok(())
     }
@@ -410,7 +411,7 @@ impl Amqp10Link {
         if let Some(max) =
             self.session.link(Purpose::Messages).message_bytes_max.filter(|max| bytes.len() as u64 > *max)
         {
-            let why = format!("it has {} bytes, and the far end takes at most {max}", bytes.len());
+            let why = format!("it has {} bytes, and the remote broker takes at most {max}", bytes.len());
             wire.tell(LinkEvent::Answered(token, Outcome::Refused(why)));
         } else {
             self.last_sent = now.mono;
@@ -501,7 +502,7 @@ impl Link for Amqp10Link {
     fn handle_timeout(&mut self, now: Now, wire: &mut Wire) -> Result<(), Failure> {
         let is_due = |at: Option<Mono>| at.is_some_and(|at| at <= now.mono);
         if is_due(self.silence_ends_at()) {
-            return Err(Failure::broken("the far end missed two heartbeats"));
+            return Err(Failure::broken("the remote broker missed two heartbeats"));
         }
         if is_due(self.heartbeat_at()) {
             self.last_sent = now.mono;

@@ -135,7 +135,7 @@ impl Session {
     pub fn handle_attach(&mut self, attach: &Attach<'_>) -> Result<(), Failure> {
         let link = self.links.iter_mut().find(|link| !link.name.is_empty() && link.name == attach.name);
         let link =
-            link.ok_or_else(|| Failure::broken("the far end attached a link that was not asked for"))?;
+            link.ok_or_else(|| Failure::broken("the remote broker attached a link that was not asked for"))?;
         link.remote_handle = Some(attach.handle);
         link.message_bytes_max = attach.max_message_size.filter(|max| *max > 0);
         match attach.role {
@@ -213,8 +213,9 @@ impl Session {
         let incoming = link.partial.take().or(first);
         let may_receive = link.credit > 0 && purpose.role() == Role::Receiver;
         let incoming = if may_receive { incoming } else { None };
-        let mut incoming = incoming
-            .ok_or_else(|| Failure::broken("the far end sent a transfer without credit or delivery-id"))?;
+        let mut incoming = incoming.ok_or_else(|| {
+            Failure::broken("the remote broker sent a transfer without credit or delivery-id")
+        })?;
         incoming.is_settled |= transfer.settled;
         match &mut incoming.bytes {
             Some(bytes) if bytes.len() + payload.len() <= bytes_max => bytes.extend_from_slice(payload),
@@ -277,7 +278,7 @@ impl Session {
     fn purpose_of(&self, remote_handle: u32) -> Result<Purpose, Failure> {
         let found =
             Purpose::ALL.into_iter().find(|purpose| self.link(*purpose).remote_handle == Some(remote_handle));
-        found.ok_or_else(|| Failure::broken("the far end used a handle that is not attached"))
+        found.ok_or_else(|| Failure::broken("the remote broker used a handle that is not attached"))
     }
 }
 

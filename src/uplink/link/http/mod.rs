@@ -251,7 +251,7 @@ fn answer(token: Token, head: &Head, wire: &mut Wire) -> Result<(), Failure> {
 
 /// The ordinary end of a connection that owes no answer.
 fn ended() -> Failure {
-    Failure { kind: FailureKind::Idle, reason: "the far end closed the connection".to_owned() }
+    Failure { kind: FailureKind::Idle, reason: "the remote server closed the connection".to_owned() }
 }
 
 fn request_start(uplink: &Uplink, url: &Url) -> Vec<u8> {

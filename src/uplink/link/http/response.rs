@@ -50,8 +50,8 @@ impl Head {
     /// Reads the head at the front of `input`; `None` until all of it has come.
     pub fn read(input: &[u8], now: Wall) -> Result<Option<Self>, &'static str> {
         let head = ResponseHead::read(input).map_err(|error| match error {
-            HeadError::TooLong => "the head of the far end's answer is too long",
-            HeadError::NotHttp => "the far end does not speak HTTP here; check scheme and port",
+            HeadError::TooLong => "the header of the remote server's answer is too long",
+            HeadError::NotHttp => "the remote server does not speak HTTP here; check scheme and port",
         })?;
         let Some(head) = head else { return Ok(None) };
         let header = |name| head.header(name);

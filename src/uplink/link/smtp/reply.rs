@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The longest reply, with all of its lines.
 const REPLY_BYTES_MAX: usize = 16 * 1024;
-const NOT_SMTP: &str = "the far end does not speak SMTP here; check scheme and port";
+const NOT_SMTP: &str = "the remote server does not speak SMTP here; check scheme and port";
 
 /// One reply, which may have several lines.
 #[derive(Debug)]
