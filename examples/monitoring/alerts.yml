@@ -86,5 +86,5 @@ groups:
         expr: increase(gatewayd_uplink_parked_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "The far end of uplink {{ $labels.uplink }} on {{ $labels.instance }} does not take some messages"
+          summary: "The remote broker of uplink {{ $labels.uplink }} on {{ $labels.instance }} does not take some messages"
           description: "`gatewayd uplink ls` gives the reason, and how to see, resend or remove them."
