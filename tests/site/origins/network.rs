@@ -147,7 +147,7 @@ impl Network {
             Some(moment::parse(text, 0, &zone::named("UTC").unwrap()).unwrap().ms)
         };
         let (from_ms, to_ms) =
-            (time_ms("--from").unwrap_or_else(|| 0), time_ms("--to").unwrap_or(self.now_ms() + 1));
+            (time_ms("--from").unwrap_or(0), time_ms("--to").unwrap_or_else(|| self.now_ms() + 1));
         let replay = Replay {
             collection: words[2].to_owned(),
             topic: None,
