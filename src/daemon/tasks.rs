@@ -19,12 +19,12 @@ use super::stores::store_answers;
 use super::stores::store_thread::{Load, StoreThread};
 use super::uplink::Dialer;
 use crate::spawn::spawn_local;
-use gatewayd_broker::{BacklogWaits, SharedSyncs};
+use gatewayd_broker::BacklogWaits;
 use gatewayd_gateway::Started;
 use gatewayd_host::clock::Clock;
 
-/// How long a stop keeps connections open for the acknowledgements of a group commit.
-const ACKNOWLEDGEMENTS_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a stop keeps connections open to acknowledge the messages that wait for flash.
+const ACKNOWLEDGEMENTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a clean stop waits for the last readings to be stored.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stop waits for dead letters. The messages of those that are left stay in their queues.
@@ -75,12 +75,10 @@ impl Tasks {
     /// Ends every connection, has the last batch written, and closes both stores.
     pub async fn stop(self) {
         let core = &self.core;
-        // Messages that wait to share a sync are stored below. Without their acknowledgements, the publishers would
-        // send them again after the restart.
-        if core.gateway().broker().group_commit_deadline().is_some() {
-            drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, write_open_batch(core)).await);
-            self.rounds.run_one();
-        }
+        // What has been received is stored in any case. Without its acknowledgements, the publishers would send it
+        // again after the restart.
+        drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, write_open_batch(core)).await);
+        self.rounds.run_one();
 
         core.gateway_mut().shut_down(core.now());
         self.rounds.run_one();
@@ -111,7 +109,12 @@ async fn write_remaining_batches(core: &Core) {
 
 /// Closes the open batch and waits until it is on flash. Returns false if there was nothing to write.
 async fn write_open_batch(core: &Core) -> bool {
+    let open = core.gateway().broker().open_batch();
     while !core.gateway().is_store_idle() {
+        // While clients keep publishing, the rounds close each batch themselves, and the store is never idle.
+        if core.gateway().persisted_batch() >= open {
+            return true;
+        }
         sleep(POLL_INTERVAL).await;
     }
     let batch = core.gateway_mut().close_batch_now();

@@ -10,8 +10,9 @@ use std::sync::mpsc;
 
 use gateway_bench::process::Server;
 use gatewayd::random::Random;
+use rustix::process::Signal;
 
-use crate::daemon::{Daemon, PATIENCE, program, wait_until};
+use crate::daemon::{Daemon, PATIENCE, program, signal, wait_until};
 
 /// Each sync copies a file, so they are small.
 const SMALL_FILES: &str = "gateway_bytes_max = \"32MiB\"\nbacklog_bytes_max = \"16MiB\"\n";
@@ -58,6 +59,11 @@ impl Board {
 
     pub fn clear(&self, flag: &str) {
         fs::remove_file(self.medium.join(flag)).unwrap();
+    }
+
+    /// Sends SIGTERM, and does not wait for the exit.
+    pub fn begin_stop(&self) {
+        signal(self.server.as_ref().unwrap().pid(), Signal::TERM);
     }
 
     pub fn is_hanging(&self) -> bool {

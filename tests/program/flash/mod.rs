@@ -124,6 +124,30 @@ fn a_hanging_flash_starves_the_watchdog_while_live_messages_flow() {
 }
 
 #[test]
+fn a_stop_during_a_slow_sync_acknowledges_that_batch_and_the_next() {
+    let mut board = board("flash-stop", &[]);
+    let mut live = Client::new(&board.daemon).subscribed("log/#", 0);
+    // Takes the lazy record of the session along.
+    begin_publish(&board).wait_acknowledged();
+    board.set("hangs");
+    let mut in_sync = begin_publish(&board);
+    board.wait_until("a sync hangs", Board::is_hanging);
+    let mut behind_it = begin_publish(&board);
+    for _ in 0..3 {
+        live.receive();
+    }
+
+    board.begin_stop();
+    std::thread::sleep(Duration::from_millis(200));
+    board.clear("hangs");
+    in_sync.wait_acknowledged();
+    behind_it.wait_acknowledged();
+
+    board.cut_power(0);
+    assert_eq!(queued(&board), 3);
+}
+
+#[test]
 fn a_stalled_series_thread_shows_in_status_metrics_readiness_and_the_watchdog() {
     let board = board("flash-stalls", &[]);
     let daemon = &board.daemon;
