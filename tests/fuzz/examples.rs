@@ -3,7 +3,7 @@
 use gatewayd_test_support::packet;
 
 /// Puts the byte that chooses a parser before each input.
-fn chosen(inputs: &[(u8, &[u8])]) -> Vec<Vec<u8>> {
+pub fn chosen(inputs: &[(u8, &[u8])]) -> Vec<Vec<u8>> {
     inputs.iter().map(|(choice, input)| [&[*choice], *input].concat()).collect()
 }
 
@@ -184,6 +184,10 @@ pub fn questions() -> Vec<Vec<u8>> {
         (0, b"SHOW FIELD KEYS; SHOW TAG VALUES WITH KEY IN (topic); SELECT top(v, 2) FROM /./ ORDER BY time DESC"),
         (1, b"(v * 2 - 1 >= 0.5 or not s = 'it''s') and o.p[0] != 2 or b = true or v = 1"),
         (2, b"a LIKE 'x%_' AND (b + 1) * 2 > 3 OR d IN ('p', 'q') OR c IS NOT NULL"),
+        (3, b"topic=m&name={place}+{room}&group=Cold&main=o.p[0]&tile_hidden=no&states=true=on,false=off"),
+        (3, b"field=t&point=Fish&unit=%C2%B0C&decimals=1&counter=no&low=-25&high=-1.5&delay=10m&no_data=1h"),
+        (3, b"tile=t&name=Meat&field_name=air&calibration=-0.4&calibrated_at=2h"),
+        (3, b"topic=m&in_group=Cold&high=8"),
     ])
 }
 
@@ -193,12 +197,28 @@ pub fn files() -> Vec<Vec<u8>> {
         [collection.r]\nretention = '1h30m'\n[uplink.u]\nurl = 'amqps://u:p@h:1/v'\n\
         [profile.p.fields]\na = { tag = '??01', states = { 1 = 'on' } }\nb = { formula = 'a * 0x10', when = 'a > 1' }\n\
         [bridge.b]\nurl = 'mqtt://h'\ntopics = ['s/# out 1 a/ b/']\n";
+    let hours = b"[rule.door]\nraise = 'contact = false'\nfor = '5m'\n\
+        hours = ['mon-fri 18:00-06:00', 'sat-sun']\ntime_zone = 'UTC'\ntext = '{name} is open'\n";
+    let placeholders = b"[gateway]\nid = 'north'\nlabels = { site = 'a' }\n\
+        [bridge.b]\nurl = 'mqtt://h'\nuser = '{id}'\ntopics = ['s/# out 1 a/ {site}/{name}/']\n\
+        [uplink.w]\nurl = 'https://h/hook'\njson.text = '{{{_label.site}}} {a.b} {time:utc}'\n\
+        json.value = '{v:json}'\njson.colour = { '{state}' = { ok = 'green', '*' = 'red' } }\n";
+    let mail = b"[uplink.m]\nurl = 'smtp://u:p@h:587'\nfrom = 'g@h.invalid'\nto = ['a.b+c@h.invalid']\n\
+        subject = '[{severity}] {text}'\ntext = '{_gateway}: {_payload}'\nheaders = { X-Site = '{id}' }\n";
+    let caption = b"[caption.c]\ntopic = 's/a'\nname = 'Fish'\nunits = { t = 'K' }\npoints = { t = 'Air' }\n\
+        low = { t = -25 }\nhigh = { t = -1.5 }\ndelay = { t = '10m' }\nno_data = { t = '1h' }\n\
+        calibrations = [{ field = 't', offset = -0.4, since = '2023-11-01T10:00:00Z' }]\n\
+        replaces = [{ topic = 's/old', until = '2023-10-01T10:00:00Z' }]\n";
     let database = b"\0\xb5\0mosquitto db\0\0\0\0\0\0\0\x06\
         \0\0\0\x02\0\0\0\x22\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\0\0\x01\x01tm\
         \0\0\0\x04\0\0\0\x08\x01\0\0\0\0\0\0\0";
     let users = format!("a:{}\n", gatewayd_auth::hash_password(b"p", [7; gatewayd_auth::SALT_BYTES], 1));
     chosen(&[
         (0, config),
+        (0, hours),
+        (0, placeholders),
+        (0, mail),
+        (0, caption),
         (1, b"topic read $SYS/#\npattern write d/%u/%c/+\nuser a\ntopic deny x/#\n"),
         (2, users.as_bytes()),
         (3, database),

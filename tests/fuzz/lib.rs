@@ -3,11 +3,15 @@
 //!
 //! The usual tests run each target on its examples and on the inputs in `found/`, which once made it fail.
 
+mod captions;
 mod conversation;
 mod examples;
+mod imports;
 mod modbus;
+mod pages;
 mod parsers;
 mod sites;
+mod uplinks;
 
 /// One thing to fuzz.
 pub struct Target {
@@ -28,6 +32,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "questions", run: parsers::question, examples: examples::questions },
     Target { name: "files", run: parsers::file, examples: examples::files },
     Target { name: "sites", run: sites::report, examples: sites::examples },
+    Target { name: "uplinks", run: uplinks::answers, examples: uplinks::examples },
+    Target { name: "imports", run: imports::file, examples: imports::examples },
+    Target { name: "pages", run: pages::file, examples: pages::examples },
 ];
 
 #[cfg(test)]

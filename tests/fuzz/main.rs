@@ -17,6 +17,7 @@ static TARGET: LazyLock<&Target> = LazyLock::new(|| {
 fn write_examples() {
     let corpus = PathBuf::from(env::var_os("FUZZ_CORPUS").expect("FUZZ_CORPUS is set"));
     for (number, example) in (TARGET.examples)().into_iter().enumerate() {
+        assert!((TARGET.run)(&example), "example {number} is not understood");
         fs::write(corpus.join(format!("example-{number}")), example).expect("the corpus can be written");
     }
 }

@@ -12,7 +12,9 @@ use gatewayd_protocols::stream::Selector;
 use gatewayd_series::{Bucket, Condition, Item, Query, SeriesStore, Sink};
 use gatewayd_test_support::driver::{Setup, World};
 
-const NOW: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
+use crate::captions;
+
+pub const NOW: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
 
 /// An answer is read only so far.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
@@ -76,7 +78,7 @@ fn collector_of(config: &SiteConfig) -> Collector {
 }
 
 /// A gateway whose collection `r` has a few readings of every type.
-fn world_with_readings() -> World {
+pub fn world_with_readings() -> World {
     let mut world = World::new(Setup::with(|setup| {
         setup.series = true;
         setup.config.routes = config_with_route("").base.routes;
@@ -102,6 +104,7 @@ pub fn question(input: &[u8]) -> bool {
             0 => influxql(text, store, world.now),
             1 => Condition::parse(text).is_ok_and(|condition| matches_a_reading(condition, store)),
             2 => Selector::default().sql(text, NOW).is_ok(),
+            3 => captions::request(text),
             _ => false,
         }
     })
@@ -144,7 +147,9 @@ fn matches_a_reading(condition: Condition, mut store: &SeriesStore) -> bool {
 
 pub fn file(input: &[u8]) -> bool {
     match input.split_first() {
-        Some((0, text)) => config(text).is_some(),
+        Some((0, text)) => {
+            config(text).inspect(|config| config.uplink_settings("gw").for_each(drop)).is_some()
+        }
         Some((1, text)) => Acl::parse(text).is_ok(),
         Some((2, text)) => Users::parse(text).is_ok(),
         Some((3, bytes)) => mosquitto_db::read(&bytes.to_vec().into(), NOW).is_ok(),
