@@ -39,6 +39,7 @@ pub(super) struct Core {
     round_request: Notify,
     /// The start is over, and this is the daemon and no verb that works on its folder.
     is_serving: Cell<bool>,
+    is_stopping: Cell<bool>,
 }
 
 impl Core {
@@ -59,6 +60,7 @@ impl Core {
             flash_waiters: RefCell::default(),
             round_request: Notify::new(),
             is_serving: Cell::new(false),
+            is_stopping: Cell::new(false),
         })
     }
 
@@ -69,6 +71,15 @@ impl Core {
 
     pub const fn is_serving(&self) -> bool {
         self.is_serving.get()
+    }
+
+    /// From now on no work is taken from clients, who could otherwise keep the last batch from being the last.
+    pub fn begin_stopping(&self) {
+        self.is_stopping.set(true);
+    }
+
+    pub const fn is_stopping(&self) -> bool {
+        self.is_stopping.get()
     }
 
     /// Borrows the gateway for reading.

@@ -181,6 +181,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         let served = serve(&tasks, &http, &listeners, source, settings).await;
         tasks.core.request_round();
         notify::stopping();
+        listeners.close();
         let stopped = tokio::time::timeout(STOP_TIMEOUT, tasks.stop()).await;
         if stopped.is_err() {
             tracing::error!("the flash did not take the last batch in time; what was acknowledged is on it");
@@ -188,7 +189,6 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         if let Ok(control) = &served {
             control.remove();
         }
-        listeners.close();
         served.map(drop)
     });
     let ran =

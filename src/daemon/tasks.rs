@@ -75,6 +75,8 @@ impl Tasks {
     /// Ends every connection, has the last batch written, and closes both stores.
     pub async fn stop(self) {
         let core = &self.core;
+        core.begin_stopping();
+
         // What has been received is stored in any case. Without its acknowledgements, the publishers would send it
         // again after the restart.
         drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, write_open_batch(core)).await);
@@ -111,7 +113,7 @@ async fn write_remaining_batches(core: &Core) {
 async fn write_open_batch(core: &Core) -> bool {
     let open = core.gateway().broker().open_batch();
     while !core.gateway().is_store_idle() {
-        // While clients keep publishing, the rounds close each batch themselves, and the store is never idle.
+        // While a downlink keeps publishing, the rounds close each batch themselves, and the store is never idle.
         if core.gateway().persisted_batch() >= open {
             return true;
         }

@@ -181,6 +181,9 @@ async fn answer(
         routes::call(route, names, request.uri().query().unwrap_or_default()).map_err(ApiError::Routing)?;
     let has_role = caller.role >= route.access.role() || route.operation == Operation::Page;
     assert!(has_role, "only a caller with the route's role is admitted");
+    if core.is_stopping() && route.method != "GET" {
+        return Err(ApiError::unavailable("the gateway is stopping"));
+    }
     entry.is_admitted = true;
     let caller = Caller { hang_up: Arc::clone(hang_up), audit_notes: Rc::clone(&entry.notes), ..caller };
     let answered = api::answer(state, &call, caller, request).await;

@@ -20,7 +20,7 @@ use gatewayd_base::limits::READ_BYTES_MAX;
 use gatewayd_gateway::{Accept, ListenerTerms};
 
 /// Makes an accepted socket a connection of the gateway and starts its reader. The socket is dropped when the
-/// gateway is full.
+/// gateway is full or stopping.
 pub(crate) fn serve(
     sockets: &Rc<ClientSockets>,
     stream: Stream,
@@ -29,6 +29,10 @@ pub(crate) fn serve(
     accept: Accept,
 ) {
     let core = sockets.core();
+    if core.is_stopping() {
+        return;
+    }
+
     let accepted = core.gateway_mut().accept_on(core.now(), terms, accept);
     let Some(id) = accepted else { return };
     let socket = ClientSocket::new(stream, layers);
@@ -87,6 +91,11 @@ fn poll_read(
     id: ConnectionId,
     socket: &Rc<ClientSocket>,
 ) -> Poll<io::Result<usize>> {
+    if sockets.core().is_stopping() {
+        // No wake-up is needed: the stop closes the connection, which aborts this task.
+        return Poll::Pending;
+    }
+
     let mut read_buffer = sockets.core().read_buffer();
     let mut buffer = ReadBuf::new(&mut read_buffer);
     ready!(socket.stream.borrow_mut().poll_read(cx, &mut buffer))?;

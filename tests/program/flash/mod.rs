@@ -3,6 +3,8 @@
 mod board;
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::time::Duration;
 
 use board::Board;
@@ -124,9 +126,11 @@ fn a_hanging_flash_starves_the_watchdog_while_live_messages_flow() {
 }
 
 #[test]
-fn a_stop_during_a_slow_sync_acknowledges_that_batch_and_the_next() {
+fn a_stop_during_a_slow_sync_acknowledges_what_has_come_and_takes_no_more() {
     let mut board = board("flash-stop", &[]);
     let mut live = Client::new(&board.daemon).subscribed("log/#", 0);
+    let mut late_by_http = TcpStream::connect(board.daemon.http()).unwrap();
+    let mut late_by_mqtt = Client::new(&board.daemon);
     // Takes the lazy record of the session along.
     begin_publish(&board).wait_acknowledged();
     board.set("hangs");
@@ -138,10 +142,20 @@ fn a_stop_during_a_slow_sync_acknowledges_that_batch_and_the_next() {
     }
 
     board.begin_stop();
-    std::thread::sleep(Duration::from_millis(200));
+    board.wait_until("the listeners close", |board| TcpStream::connect(board.daemon.http()).is_err());
+    late_by_mqtt.send("log/late", "x", 1, false);
+    let request =
+        "POST /api/v1/publish?topic=log/late HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    late_by_http.write_all(request.as_bytes()).unwrap();
+    let mut answer = String::new();
+    late_by_http.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("stopping"), "{answer}");
+
     board.clear("hangs");
     in_sync.wait_acknowledged();
     behind_it.wait_acknowledged();
+    assert!(late_by_mqtt.is_closed_unacknowledged());
+    board.daemon.wait_for_log("stopped cleanly");
 
     board.cut_power(0);
     assert_eq!(queued(&board), 3);
