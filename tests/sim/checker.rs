@@ -2,7 +2,7 @@
 //! judgement.
 
 use gatewayd_base::time::Mono;
-use gatewayd_broker::{LossReason, LossReceipt, QueueKind, QueueStatus};
+use gatewayd_broker::{BacklogWaits, LossReason, LossReceipt, QueueKind, QueueStatus};
 
 use crate::client::Stage;
 use crate::machine::Snapshot;
@@ -69,7 +69,9 @@ fn waits_for_rows(world: &World, queue: &QueueStatus) -> bool {
     let cold = (queue.ready + queue.in_flight).saturating_sub(in_memory);
     // After a read for `basic.get`, the drop follows the answer in the next step.
     let is_polled = world.machine.read_back > 0 && queue.kind == QueueKind::Named && queue.consumers == 0;
-    is_polled && broker.poll_timeout() == Some(Mono::ZERO) || cold > 0
+    // `peek` also lists dead letters that wait, which have left the queue's count and so hide as many cold messages.
+    let may_hide_cold = world.machine.read_back > 0 && broker.has_waiting_dead_letters();
+    is_polled && broker.poll_timeout() == Some(Mono::ZERO) || cold > 0 || may_hide_cold
 }
 
 /// What was found after a restart is what the batch's rows say: the state when it was closed.
