@@ -42,6 +42,7 @@ sudo gatewayd reload
 const NOTATION: &str = r#"In a header such as `[rule.NAME]`, you choose the name, and there can be several such tables.
 The brackets after a key's meaning give its allowed values, and what the empty string `""` means. Where a key *expands*
 a placeholder, gatewayd replaces it: `{id}` becomes the gateway's ID, and `{site}` the value of its label `site`.
+[The glossary](../glossary.md) explains the terms.
 "#;
 
 /// `config/gateway.toml`: every key with its default, commented out.

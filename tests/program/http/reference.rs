@@ -27,8 +27,7 @@ parameters and JSON schemas, run `gatewayd openapi`.
 Each route needs the [role](security.md#roles) that the tables give. `user` means any login, subject to the ACL, and
 `public` needs no login. Once the gateway has users, log in with `curl -u NAME`.
 
-A *collection* is a named store of readings, and a *series* is its readings with one topic and set of tags. A *tile*
-shows a series in the console, and a *caption* gives it a display name. An *uplink* forwards messages to a remote server.
+[The glossary](../glossary.md) explains the terms in the tables.
 
 ## Subcommands that call a route
 "#;
