@@ -38,7 +38,7 @@ def test_rightful_logins_overtake_wrong_passwords(gateway):
 def test_devices_log_in_during_a_flood(gateway):
     """100 wrong argon2id passwords a second each over MQTT and HTTP, and 64 silent HTTP connections.
 
-    It prints the times that docs/results.md has, and wants a release build and `-s`.
+    It prints the times that bench/README.md has, and wants a release build and `-s`.
     """
     fleet(gateway)
     gateway.set("auth", failed_delay="1s")
