@@ -48,6 +48,8 @@ pub struct UplinkSettings {
 pub struct RuleSettings {
     pub base: Rule,
     pub on_call: OnCall,
+    /// It republishes imported and replayed readings too.
+    pub include_history: bool,
 }
 
 impl SiteConfig {
@@ -84,7 +86,12 @@ impl SiteConfig {
     /// The rules with their names, in the order of these.
     pub fn rule_settings(&self) -> impl Iterator<Item = (&str, RuleSettings)> {
         self.rules.iter().map(|(name, rule)| {
-            (name.as_str(), RuleSettings { base: rule.clone(), on_call: self.on_call.of(name).clone() })
+            let settings = RuleSettings {
+                base: rule.clone(),
+                on_call: self.on_call.of(name).clone(),
+                include_history: self.republishing.of(name).include_history,
+            };
+            (name.as_str(), settings)
         })
     }
 
@@ -112,6 +119,13 @@ impl From<Uplink> for UplinkSettings {
             batch_form: BatchForm::Lines,
             report: None,
         }
+    }
+}
+
+/// The later keys have their defaults.
+impl From<Rule> for RuleSettings {
+    fn from(base: Rule) -> Self {
+        Self { base, on_call: OnCall::default(), include_history: false }
     }
 }
 

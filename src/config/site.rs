@@ -94,6 +94,8 @@ later_sections! {
     webhooks as "uplink": ByName<Webhook>;
     /// What an alarm does for those who are on call.
     on_call as "rule": ByName<OnCall>;
+    /// Which readings a filter or deadband rule republishes.
+    republishing as "rule": ByName<rules::Republishing>;
     /// How each uplink writes line protocol.
     lines as "uplink": ByName<UplinkLines>;
     /// The form of each uplink's batches.
@@ -125,6 +127,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     profiles::check,
     uplink::check_webhooks,
     rules::check_on_call,
+    rules::check_republishing,
     lines::check,
     uplink::check_batching,
     sites::check,

@@ -171,7 +171,7 @@ impl Deadband {
             step.counters.late += 1;
             // Nothing says what was sent around its time, so it passes, unless it is certain to be a repeat.
             if freshness.is_some() || item.measured {
-                step.pass_on(item, Freshness::Delayed);
+                step.pass_on(item, delivery.freshness.max(Freshness::Delayed));
             }
             return;
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use gatewayd_base::message::record;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
-use gatewayd_config::rules::{OnCall, Rule, RuleKind, Template, is_written_topic};
+use gatewayd_config::rules::{Rule, RuleKind, Template, is_written_topic};
 use gatewayd_config::{RuleSettings, SiteConfig};
 use gatewayd_documents::Caption;
 use gatewayd_ingest::route::Filter;
@@ -57,8 +57,7 @@ impl LimitPlans {
 
         let plan_for = |collection: &String| {
             let base = Rule { collection: collection.clone(), ..Rule::default() };
-            let mut plan =
-                Plan::new(config, gateway_id, &name, &RuleSettings { base, on_call: OnCall::default() });
+            let mut plan = Plan::new(config, gateway_id, &name, &RuleSettings::from(base));
             plan.kind = RuleKind::Alarm;
             plan.template = Template::parse("alarms/{name}/{topic}").expect("it is valid");
             plan.condition_fields = vec![(DEFAULT_FIELD.to_owned(), FieldRef::default_field())];

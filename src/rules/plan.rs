@@ -15,7 +15,7 @@ use gatewayd_config::{RuleSettings, SiteConfig};
 use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
 use gatewayd_series::document::Payload;
-use gatewayd_series::{Condition, FieldRef, Item, Origin, Value, sparkplug};
+use gatewayd_series::{Condition, FieldRef, Item, Origin, Query, Value, sparkplug};
 
 use crate::alarm::Point;
 use crate::tagging::{Tag, Tagging, database_of};
@@ -121,6 +121,12 @@ impl Plan {
             && condition.is_none_or(|condition| condition.value.decide(origin) != Some(false))
     }
 
+    /// A query that has only the rule's `where`, so that rules and queries agree on every reading.
+    pub fn selection(&self) -> Option<Query> {
+        let condition = self.settings.condition.as_ref()?;
+        Some(Query { condition: Some(condition.value.clone()), ..Query::default() })
+    }
+
     /// Whether `where` takes some readings of this series, and leaves out others.
     pub fn selects_within(&self, origin: &Origin) -> bool {
         self.settings.condition.as_ref().is_some_and(|condition| condition.value.decide(origin).is_none())
@@ -146,6 +152,11 @@ impl Plan {
     /// arrival, unless a rule reads behind it.
     pub fn needs_order(&self) -> bool {
         self.feeds_rule || matches!(self.kind, RuleKind::Alarm | RuleKind::Deadband)
+    }
+
+    /// Whether it leaves out imported and replayed readings. An alarm rule always does, and a summary never.
+    pub fn skips_history(&self) -> bool {
+        self.kind != RuleKind::Summary && !self.settings.include_history
     }
 
     pub fn takes_topic(&self, topic: &str) -> bool {

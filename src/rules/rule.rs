@@ -7,7 +7,7 @@ use gatewayd_base::message::record::{Reader, put_bytes};
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_config::rules::RuleKind;
-use gatewayd_series::{Condition, Item, Origin, Query, wants};
+use gatewayd_series::{Item, Origin, Query, wants};
 
 use crate::alarm::{Alarms, Mutes, Timers};
 use crate::deadband::Deadband;
@@ -38,7 +38,7 @@ pub(crate) struct Rule {
     pub missing_fields: MissingFields,
     pub unmatched_topics: UnmatchedTopics,
     pub machine: Machine,
-    /// A query that has only the rule's `where`, so that rules and queries agree on every reading.
+    /// See [`Plan::selection`].
     selection: Option<Query>,
 }
 
@@ -99,9 +99,7 @@ impl Rule {
 
     /// Takes a plan of the same [`identity`].
     pub fn configure(&mut self, plan: Arc<Plan>) {
-        let condition: Option<Condition> =
-            plan.settings.condition.as_ref().map(|parsed| parsed.value.clone());
-        self.selection = condition.is_some().then(|| Query { condition, ..Query::default() });
+        self.selection = plan.selection();
         self.counters.fault = None;
         // The keys for those on call name no fields.
         if plan.settings.base != self.plan.settings.base {
@@ -156,8 +154,7 @@ impl Rule {
         }
         self.counters.readings += 1;
         self.counters.readings_bytes += (item.origin.topic.len() + item.payload.len()) as u64;
-        if delivery.freshness == Freshness::History && self.plan.kind != RuleKind::Summary {
-            // History changes no alarm, and only `rule replay` passes it on.
+        if delivery.freshness == Freshness::History && self.plan.skips_history() {
             self.counters.late += 1;
             return;
         }

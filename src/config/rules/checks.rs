@@ -112,6 +112,18 @@ pub(crate) fn check_on_call(config: &mut SiteConfig, findings: &mut Findings) {
     }
 }
 
+/// Refuses `include_history` in the kinds of rule that republish no readings.
+pub(crate) fn check_republishing(config: &mut SiteConfig, findings: &mut Findings) {
+    for (name, _) in config.republishing.iter().filter(|(_, keys)| keys.include_history) {
+        let why = match config.rules.get(name).map(Rule::kind) {
+            Some(RuleKind::Alarm) => "has no effect with raise or silent: history never changes an alarm",
+            Some(RuleKind::Summary) => "has no effect with every: summaries always include history",
+            Some(RuleKind::Filter | RuleKind::Deadband) | None => continue,
+        };
+        findings.refuse(&key(name, "include_history"), why.to_owned());
+    }
+}
+
 fn summary_route(name: &str, rule: &Rule) -> Route {
     let template = rule.output_topic();
     let written =

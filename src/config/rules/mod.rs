@@ -17,7 +17,9 @@ use gatewayd_base::units::{DAY, MINUTE, SECOND};
 use gatewayd_ingest::route::{Filter, Zone};
 use gatewayd_series::Condition;
 
-pub(super) use checks::{add_summary_collections, check, check_on_call, unknown_placeholder, warnings};
+pub(super) use checks::{
+    add_summary_collections, check, check_on_call, check_republishing, unknown_placeholder, warnings,
+};
 pub(super) use forms::TOPIC;
 pub use forms::{Band, Formula, Parsed};
 use forms::{Bands, CONDITION, Formulas, WINDOW};
@@ -95,6 +97,14 @@ table! {
         hours: Vec<Hours> = Vec::new(), List(Text("days and hours", Hours::parse, Hours::to_string));
         /// The time zone of `hours`: `"Europe/Berlin"`.
         time_zone: Option<Zone> = None, OrEmpty(ZONE, "the system's");
+    }
+}
+
+table! {
+    /// The later keys of a `[rule.NAME]` that republishes readings.
+    pub struct Republishing {
+        /// A filter or deadband rule also publishes imported and replayed readings. No deadband applies to them.
+        include_history: bool = false, Flag;
     }
 }
 
