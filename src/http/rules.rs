@@ -156,7 +156,14 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         parameters: &[
             RULE,
-            text("state", STATE).of(Kind::OneOf(&["raised", "silent", "ok", "acknowledged", "forgotten"])),
+            text("state", STATE).of(Kind::OneOf(&[
+                "raised",
+                "silent",
+                "ok",
+                "acknowledged",
+                "forgotten",
+                "past",
+            ])),
             SINCE,
             UNTIL,
             SEARCH,
