@@ -117,7 +117,7 @@ pub(super) static ROUTES: &[Route] = &[
         errors: &[
             BAD_PARAMETER,
             NOT_FOUND,
-            (409, "The uplink is replaying already, not enabled, or forwards none of the topics"),
+            (409, "The uplink is replaying already, not enabled, or forwards none of these readings"),
             FLASH,
         ],
         ..control::<UplinkStatus>(

@@ -11,7 +11,10 @@ use gatewayd_config::uplink::{Body, Source, Uplink};
 use gatewayd_ingest::Route;
 use gatewayd_ingest::import::{Imported, MessageWriter};
 use gatewayd_ingest::route::{GATEWAY_TEMPLATE, gateway_tags};
-use gatewayd_series::{DATABASE_TOPICS, ExactPage, Origin, RANK_BITS, StreamReading, Twins};
+use gatewayd_series::{
+    Allowed, DATABASE_TOPICS, ExactPage, Item, Origin, Query, QueryError, RANK_BITS, Scan, StreamReading,
+    Twins,
+};
 use serde::{Deserialize, Serialize};
 
 use super::forwarded::is_gateway_name;
@@ -38,21 +41,91 @@ impl ReplayScope {
         *self == Self::default()
     }
 
-    fn spans(self, replay: &Replay, reading: &StreamReading) -> bool {
-        if !self.by_arrival || !reading.measured {
-            return (replay.from_ms..replay.to_ms).contains(&reading.time);
+    /// Whether the reading with this offset lies in the replay's span.
+    fn spans(self, replay: &Replay, offset: u64, time_ms: i64, is_measured: bool) -> bool {
+        if !self.by_arrival || !is_measured {
+            return (replay.from_ms..replay.to_ms).contains(&time_ms);
         }
         // Only the offset tells the arrival of a reading with a time of its own.
-        let lead_ms = if reading.time < replay.to_ms { OFFSET_LEAD_MS_MAX } else { 0 };
-        (replay.from_ms..replay.to_ms.saturating_add(lead_ms))
-            .contains(&(reading.offset >> RANK_BITS).cast_signed())
+        let lead_ms = if time_ms < replay.to_ms { OFFSET_LEAD_MS_MAX } else { 0 };
+        (replay.from_ms..replay.to_ms.saturating_add(lead_ms)).contains(&(offset >> RANK_BITS).cast_signed())
     }
+}
+
+/// The first offset of the readings that have arrived at this time.
+fn offset_of(arrival_ms: i64) -> i64 {
+    arrival_ms.max(0).saturating_mul(1 << RANK_BITS)
+}
+
+/// Whether a replay asks for readings, and would leave out all of them. `is_sent` is [`is_replayed`] for its uplink.
+/// Readings that are not `allowed` are ignored, so that the answer tells nothing about them.
+///
+/// # Errors
+/// The collection cannot be read.
+pub fn leaves_out_everything(
+    source: &mut dyn gatewayd_series::Source,
+    (replay, scope): (&Replay, ReplayScope),
+    allowed: Option<Allowed>,
+    is_sent: &mut dyn FnMut(&Origin) -> bool,
+) -> Result<bool, QueryError> {
+    if !scope.only_carried {
+        return Ok(false);
+    }
+    let query = Query {
+        collection: replay.collection.as_str().into(),
+        topic: replay.topic.as_deref().map(Into::into),
+        since: (!scope.by_arrival).then_some(replay.from_ms),
+        until: (!scope.by_arrival).then_some(replay.to_ms),
+        allowed,
+        ..Query::default()
+    };
+    let Some(snapshot) = source.snapshot(&query)? else { return Ok(false) };
+
+    let mut scan = Scan::new(&snapshot, source);
+    let (mut has_readings, mut sends_one) = (false, false);
+    for member in snapshot.members() {
+        // One reading speaks for its series. Only those beyond `series_max` share a member, and differ in topic.
+        let mut wants_next = |item: &Item<'_>| {
+            if !query.takes(item.origin) {
+                return true;
+            }
+            has_readings = true;
+            sends_one = is_sent(item.origin);
+            !sends_one && member.origin().is_none()
+        };
+        if scope.by_arrival {
+            let offsets =
+                offset_of(replay.from_ms)..offset_of(replay.to_ms.saturating_add(OFFSET_LEAD_MS_MAX));
+            scan.by_offset(&[member], offsets, &mut |offset, item| {
+                !scope.spans(replay, offset, item.time, item.measured) || wants_next(item)
+            })?;
+        } else {
+            scan.fields(&[member], &query, &[], &mut |item, _| wants_next(item))?;
+        }
+        if sends_one {
+            return Ok(false);
+        }
+    }
+    Ok(has_readings)
+}
+
+/// Whether a replay without `--all` sends the readings of this series.
+pub fn is_replayed(
+    uplinks: &Uplinks,
+    broker: &mut Broker,
+    name: &str,
+    collection: &str,
+    origin: &Origin,
+) -> bool {
+    uplinks.entries.get(name).is_some_and(|Entry { config, machine, .. }| {
+        machine.is_for_backfill(config, collection) || carries(broker, config, collection, origin)
+    })
 }
 
 /// Sets the scope of the uplink's next replay, and returns the order that starts it.
 ///
 /// # Errors
-/// Why the replay would send nothing.
+/// There is no such uplink.
 pub fn prepare(
     uplinks: &mut Uplinks,
     name: &str,
@@ -61,24 +134,10 @@ pub fn prepare(
 ) -> Result<Order, String> {
     let Entry { config, machine, .. } =
         uplinks.entries.get_mut(name).ok_or_else(|| format!("there is no uplink {name}"))?;
-    let collection = &replay.collection;
 
-    if scope.only_carried && !machine.carries_collection(config, collection) {
-        let has_chosen_topics = !config.topics.is_empty()
-            || !config.sources.is_empty() && config.sources != Uplink::default().sources;
-        let are_topics_known = source_queues(config).next().is_none()
-            && uplinks.shared.lines.routes.iter().any(|route| route.collection == *collection);
-        if has_chosen_topics && are_topics_known {
-            return Err(format!(
-                "{name} forwards no topic of the collection {collection}; --all sends its readings all the same"
-            ));
-        }
-        // An uplink that was set up only for a backfill sends the collection that it is told to.
-        scope.only_carried = has_chosen_topics;
-    }
-
+    scope.only_carried &= !machine.is_for_backfill(config, &replay.collection);
     if scope.by_arrival {
-        replay.offset = Some(replay.from_ms.max(0).cast_unsigned().saturating_mul(1 << RANK_BITS));
+        replay.offset = Some(offset_of(replay.from_ms).cast_unsigned());
     }
     machine.saved.replay_scope = scope;
     Ok(Order::Replay(Some(replay)))
@@ -95,7 +154,7 @@ pub fn spool_page(
     let scope = machine.saved.replay_scope;
     let mut messages = Vec::new();
     for (reading, fraction_ns) in page.readings.into_iter().zip(fractions_ns) {
-        if !scope.spans(&replay, &reading)
+        if !scope.spans(&replay, reading.offset, reading.time, reading.measured)
             || scope.only_carried && !carries(context.broker, config, &replay.collection, &reading.origin)
         {
             continue;
@@ -108,6 +167,7 @@ pub fn spool_page(
         messages.push((reading.offset, message_of(&reading, site)));
     }
 
+    // A binding of a source queue may have gone since the replay was checked.
     if page.caught_up && scope.only_carried && replay.readings == 0 && messages.is_empty() {
         let line = format!(
             "{name}  the replay has found no reading on the uplink's topics; --all sends the other topics too"
@@ -156,6 +216,14 @@ impl Machine {
             .collect();
         (!commands.is_empty())
             .then(|| format!("{} sends dropped readings again", commands.join(" and then ")))
+    }
+
+    /// An uplink that was set up only for a backfill has no topics of its own choice. It sends the collection that it
+    /// is told to.
+    fn is_for_backfill(&self, config: &Uplink, collection: &str) -> bool {
+        let has_chosen_topics = !config.topics.is_empty()
+            || !config.sources.is_empty() && config.sources != Uplink::default().sources;
+        !has_chosen_topics && !self.carries_collection(config, collection)
     }
 
     fn carries_collection(&self, config: &Uplink, collection: &str) -> bool {

@@ -172,6 +172,10 @@ async fn start_replay(
     // Reading one reading shows whether the collection exists and can be read.
     replay::read(core, &replay, 1).await?;
     let gaps = replay::known_gaps(core, &replay, caller.allowed.clone()).await?;
+    let sends_nothing =
+        replay::would_send_nothing(core, uplink, (&replay, scope), caller.allowed.clone()).await?;
+
+    // Nothing is awaited between these checks and the order, so two requests cannot both pass them.
     let status = core.gateway().view().uplink_status(now).into_iter().find(|status| status.name == uplink);
     if let Some(collection) = status.ok_or_else(|| no_uplink(state))?.replaying {
         return Err(ApiError::Conflict(format!(
@@ -180,6 +184,11 @@ async fn start_replay(
     }
     if !core.gateway().uplinks().config(uplink).is_some_and(|config| config.enabled) {
         return Err(ApiError::Conflict(format!("{uplink} is not enabled")));
+    }
+    if sends_nothing {
+        return Err(ApiError::Conflict(format!(
+            "{uplink} forwards no topic of the readings that were asked for; --all sends them all the same"
+        )));
     }
     let start = gatewayd_gateway::prepare_replay(&mut core.gateway_mut(), uplink, replay, scope);
     let status = order(state, uplink, start.map_err(ApiError::Conflict)?).await?;

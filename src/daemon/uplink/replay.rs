@@ -2,11 +2,16 @@
 
 use std::time::Duration;
 
+use tokio::sync::{mpsc, oneshot};
+
 use crate::core::Core;
 use crate::stores::rules::on_query_thread;
-use gatewayd_series::{Allowed, ExactPage, Gaps, Query, QueryError, Source as _, StreamPage, StreamStart};
+use gatewayd_gateway::is_replayed;
+use gatewayd_series::{
+    Allowed, ExactPage, Gaps, Origin, Query, QueryError, Source as _, StreamPage, StreamStart,
+};
 use gatewayd_uplink::Replay;
-use gatewayd_uplink::replay::spool_page;
+use gatewayd_uplink::replay::{ReplayScope, leaves_out_everything, spool_page};
 
 const PAGE_READINGS: u64 = 1000;
 const RETRY_AFTER: Duration = Duration::from_secs(30);
@@ -57,6 +62,32 @@ pub(crate) async fn known_gaps(
         Ok(gaps)
     })
     .await
+}
+
+/// Whether a replay asks for readings that `allowed` takes, and the uplink forwards none of them.
+pub(crate) async fn would_send_nothing(
+    core: &Core,
+    uplink: &str,
+    (replay, scope): (&Replay, ReplayScope),
+    allowed: Option<Allowed>,
+) -> Result<bool, QueryError> {
+    // The readings are read on a query thread, but only the core knows the bindings of a source queue.
+    let (ask, mut questions) = mpsc::channel::<(Origin, oneshot::Sender<bool>)>(1);
+    let asked = replay.clone();
+    let search = on_query_thread(core, move |source| {
+        leaves_out_everything(source, (&asked, scope), allowed, &mut |origin| {
+            let (reply, answer) = oneshot::channel();
+            drop(ask.blocking_send((origin.clone(), reply)));
+            // No answer means that the request is gone. True ends the search.
+            answer.blocking_recv().unwrap_or(true)
+        })
+    });
+    let answers = async {
+        while let Some((origin, reply)) = questions.recv().await {
+            _ = reply.send(is_replayed(&mut core.gateway_mut(), uplink, &replay.collection, &origin));
+        }
+    };
+    tokio::join!(search, answers).0
 }
 
 fn series_of(replay: &Replay) -> Query {

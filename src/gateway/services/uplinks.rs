@@ -9,12 +9,13 @@ use gatewayd_codec::batch::ID_HEADER;
 use gatewayd_config::uplink::Protocol;
 use gatewayd_documents::{Problem, UplinkStatus};
 use gatewayd_ingest::Forwarded;
+use gatewayd_series::Origin;
 use gatewayd_uplink::link::amqp10::Amqp10Link;
 use gatewayd_uplink::link::amqp091::Amqp091Link;
 use gatewayd_uplink::link::http::HttpLink;
 use gatewayd_uplink::link::mqtt::MqttLink;
 use gatewayd_uplink::link::{Link, LinkFactory, LinkSetup};
-use gatewayd_uplink::replay::{ReplayScope, prepare};
+use gatewayd_uplink::replay::{self, ReplayScope, prepare};
 use gatewayd_uplink::{
     Context, DiscardKind, Discards, Order, Protocols, Replay, SeenIds, UplinkControl, UplinkOutput,
     UplinkReports, Uplinks, discards,
@@ -154,10 +155,15 @@ fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
     problems
 }
 
+/// Whether a replay through this uplink sends the readings of a series without `--all`.
+pub fn is_replayed(gateway: &mut Gateway, uplink: &str, collection: &str, origin: &Origin) -> bool {
+    replay::is_replayed(&gateway.services.uplinks, &mut gateway.broker, uplink, collection, origin)
+}
+
 /// Returns the order that starts a replay with this scope.
 ///
 /// # Errors
-/// Why the replay would send nothing.
+/// There is no such uplink.
 pub fn prepare_replay(
     gateway: &mut Gateway,
     uplink: &str,

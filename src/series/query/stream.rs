@@ -13,10 +13,10 @@ use crate::query::merge::Merge;
 use crate::query::order::Order;
 use crate::query::snapshot::{Member, Snapshot};
 use crate::query::walk::{Context, Walk};
-use crate::query::{Query, QueryError, wants};
+use crate::query::{Query, QueryError, Scan, wants};
 use crate::storage::registry::Series;
 use crate::storage::store::SeriesStore;
-use crate::terms::reading::{FreshnessMarks, MarkedPage, StreamPage, StreamReading};
+use crate::terms::reading::{FreshnessMarks, Item, MarkedPage, StreamPage, StreamReading};
 use crate::terms::time::ExactTime;
 
 /// Readings and payload bytes that one page looks at.
@@ -198,6 +198,24 @@ impl SeriesStore {
             goes_on_after_gap(&mut page, &mut context);
         }
         Ok((page, marks, fractions_ns))
+    }
+}
+
+impl Scan<'_> {
+    /// Calls `each` with the offset and the reading, without its payload, of each reading within `offsets`.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    #[doc(hidden)]
+    pub fn by_offset(
+        &mut self,
+        members: &[&Member],
+        offsets: Range<i64>,
+        each: &mut dyn FnMut(u64, &Item<'_>) -> bool,
+    ) -> Result<(), QueryError> {
+        let projection = Projection { query: &Query::default(), fields: &[], payloads: false };
+        Merge::new(members, projection, Order::Offset, ExactTime::span(offsets))
+            .each_reading(&mut self.0, |batch, row| each(batch.stamps.offsets[row], &batch.item(row)))
     }
 }
 

@@ -4,12 +4,13 @@ use gatewayd_base::message::Assurance;
 use gatewayd_base::time::moment;
 use gatewayd_base::time::zone;
 use gatewayd_config::ListenerProtocol;
-use gatewayd_gateway::{DirectPublish, prepare_replay};
+use gatewayd_gateway::{DirectPublish, is_replayed, prepare_replay};
 use gatewayd_ingest::overview;
+use gatewayd_series::Origin;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::seeds::is_traced;
 use gatewayd_test_support::setup::{Setup, parse_config};
-use gatewayd_uplink::replay::ReplayScope;
+use gatewayd_uplink::replay::{ReplayScope, leaves_out_everything};
 use gatewayd_uplink::{Order, Replay};
 
 use crate::line::{Cable, feed_replay};
@@ -159,6 +160,11 @@ impl Network {
         let scope =
             ReplayScope { only_carried: !words.contains(&"--all"), by_arrival: words.contains(&"--arrived") };
 
+        let World { gateway, workers, .. } = &mut self.gateways[at];
+        let is_sent = &mut |origin: &Origin| is_replayed(gateway, "up", words[2], origin);
+        if leaves_out_everything(&mut workers.series_store(), (&replay, scope), None, is_sent).unwrap() {
+            return Err("it needs --all".to_owned());
+        }
         let order = prepare_replay(&mut self.gateways[at].gateway, "up", replay, scope)?;
         self.order(at, "up", order);
         self.pass(1000);
