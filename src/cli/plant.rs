@@ -12,7 +12,8 @@ use crate::printer::Layout::{Count, Text, TextInZone};
 use crate::table::render_table;
 use crate::verb::{Given, Verb, ask, group, routed};
 use gatewayd_documents::{
-    Caption, CaptionSet, CaptionsExported, Display, DisplayKey, FieldCaption, Tile, TileValue, Tiles,
+    Caption, CaptionSet, CaptionsExported, Display, DisplayKey, FieldCaption, MeterChange, Tile, TileValue,
+    Tiles,
 };
 use gatewayd_host::display::printable;
 use gatewayd_http::plant::PlantOperation::{
@@ -43,9 +44,12 @@ pub(super) const TILE: Verb = group(
             ])
             .examples(&["gatewayd tile ls", "gatewayd tile ls --state stale"]),
         crate::record::RECORD,
-        ask("replace", Plant(PlantOperation::ReplaceSensor), Text(set_text))
+        routed("replace", Plant(PlantOperation::ReplaceSensor), replace)
             .with(&[word("NAME", "Name or id of the tile")])
-            .examples(&["gatewayd tile replace 'Fish freezer' --with sensors/0x77b0"]),
+            .examples(&[
+                "gatewayd tile replace 'Fish freezer' --with sensors/0x77b0",
+                "gatewayd tile replace 'Main meter' --same-series --at 2026-11-29T10:00:00Z",
+            ]),
     ],
 );
 
@@ -58,6 +62,7 @@ pub(super) const CAPTION: Verb = group(
             "gatewayd caption set --topic sensors/0x15a2 --name 'Fish freezer' --group 'Cold store'",
             "gatewayd caption set --topic 'sensors/+/temp' --unit °C --decimals 1",
             "gatewayd caption set --tile 'Fish freezer' --high -15 --delay 10m --no-data 30m",
+            "gatewayd caption set --topic sensors/charger --field kwh --rate-max 22/h",
             "gatewayd caption set --in-group 'Cold store' --field temperature --high -18",
         ]),
         ask("export", Plant(PlantOperation::ExportCaptions), Text(exported_text))
@@ -88,6 +93,16 @@ fn list_tiles(given: Given<'_>) -> Command {
     let mut parameters = given.parameters();
     parameters.push(("lines", "false".to_owned()));
     given.ask(parameters, Text(tiles_text))
+}
+
+fn replace(given: Given<'_>) -> Command {
+    let parameters = given.parameters();
+    if parameters.iter().filter(|(name, _)| matches!(*name, "with" | "same_series")).count() != 1 {
+        return Command::misuse(
+            "give either --with, for a sensor with another topic, or --same-series, for a new meter on the same one",
+        );
+    }
+    given.ask(parameters, Text(set_text))
 }
 
 /// A table without the columns that are empty in every row.
@@ -155,15 +170,30 @@ fn field_text((field, caption): (&String, &FieldCaption)) -> String {
     let decimals = caption.decimals.map(|decimals| format!("decimals {decimals}"));
     let counter =
         caption.counter.map(|is_counter| if is_counter { "counter" } else { "no counter" }.to_owned());
+    let rate = caption.rate_max.as_ref().map(|rate| format!("at most {rate}"));
     let point = caption.point.as_ref().map(|name| format!("point {name}"));
     let group = caption.group.as_ref().map(|group| format!("in {group}"));
     let states = Some(pairs(&caption.states)).filter(|states| !states.is_empty());
     let offset = caption.offsets.last().map(|last| format!("offset {}", last.offset));
     let limits = caption.limits.as_ref().map(limits_text);
-    let parts =
-        [point, group, caption.name.clone(), caption.unit.clone(), decimals, counter, states, offset, limits];
+    let parts = [
+        point,
+        group,
+        caption.name.clone(),
+        caption.unit.clone(),
+        decimals,
+        counter,
+        rate,
+        states,
+        offset,
+        limits,
+    ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     format!("{field}: {}", parts.join(", "))
+}
+
+fn meter_change_text(MeterChange { at_ms, field, .. }: &MeterChange) -> String {
+    field.iter().fold(local_time::show(*at_ms, None), |time, field| format!("{time} ({field})"))
 }
 
 fn caption_table(captions: &[Caption]) -> String {
@@ -175,6 +205,7 @@ fn caption_table(captions: &[Caption]) -> String {
             "group": caption.group,
             "in_group": caption.in_group,
             "replaces": caption.replaces.last().map(|old| &old.topic),
+            "meter_changes": caption.meter_changes.iter().map(meter_change_text).collect::<Vec<_>>().join(", "),
             "main": caption.main,
             "hidden": caption.hidden,
             "fields": caption.fields.iter().map(field_text).collect::<Vec<_>>().join("; "),
@@ -184,7 +215,19 @@ fn caption_table(captions: &[Caption]) -> String {
     let rows: Vec<Value> = captions.iter().map(row).collect();
     table(
         &rows,
-        &["topic", "tags", "in_group", "name", "group", "main", "hidden", "fields", "replaces", "from"],
+        &[
+            "topic",
+            "tags",
+            "in_group",
+            "name",
+            "group",
+            "main",
+            "hidden",
+            "fields",
+            "replaces",
+            "meter_changes",
+            "from",
+        ],
         "no captions",
     )
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use gatewayd_base::time::calendar;
 use gatewayd_ingest::route::Filter;
 use gatewayd_series::captions::{
-    CAPTIONS_MAX, DECIMALS_MAX, LIMIT_TIME_MAX, NO_DATA_MIN, PATTERNS_MAX, is_pattern, parse_field,
+    CAPTIONS_MAX, DECIMALS_MAX, LIMIT_TIME_MAX, NO_DATA_MIN, PATTERNS_MAX, RateMax, is_pattern, parse_field,
     parse_name, parse_time_ms, parse_unit,
 };
 use toml::de::DeValue;
@@ -23,6 +23,8 @@ const TOPIC: Text<String> = Text("a topic or a filter", |text| Ok(Filter::parse(
 const NAME: Text<String> = Text("a name", parse_name, String::clone);
 const UNIT: Text<String> = Text("a unit", parse_unit, String::clone);
 const FIELD: Text<String> = Text("a field", parse_field, String::clone);
+pub(super) const RATES: ByField<Text<RateMax>> =
+    ByField(Text("an amount per time", RateMax::parse, RateMax::to_string));
 const TIME: Text<i64> = Text("a time in quotes", parse_time_ms, |ms| calendar::show(*ms));
 
 table! {
@@ -48,6 +50,12 @@ table! {
         field_names: BTreeMap<String, String> = BTreeMap::new(), ByField(NAME);
         /// Fields that are cumulative meter readings, such as kWh.
         counters: Vec<String> = Vec::new(), List(FIELD);
+        /// The most that counters can count in a time, in their own unit: `{ kwh = "22/h" }`. `increase` and `rate`
+        /// leave out a larger rise.
+        rate_max: BTreeMap<String, RateMax> = BTreeMap::new(), RATES;
+        /// When a meter was replaced while the series stayed the same: `[{ at = "2026-11-29T10:00:00Z" }]`. Each may
+        /// also have `field` and `by`.
+        meter_changes: Vec<DeclaredMeterChange> = Vec::new(), List(Record);
         /// Gives fields a tile of their own, with this name: `{ t2 = "Meat freezer" }`.
         points: BTreeMap<String, String> = BTreeMap::new(), ByField(NAME);
         /// The groups of those tiles, where they differ from `group`.
@@ -97,6 +105,18 @@ table! {
         since: Option<i64> = None, OrEmpty(TIME, "it was the first");
         /// When it was replaced.
         until: Option<i64> = None, OrEmpty(TIME, "missing");
+        /// Who has replaced it.
+        by: Option<String> = None, OrEmpty(NAME, "unknown");
+    }
+}
+
+table! {
+    /// An item of `meter_changes`.
+    pub struct DeclaredMeterChange {
+        /// The readings from this time on come from the new meter.
+        at: Option<i64> = None, OrEmpty(TIME, "missing");
+        /// The counter.
+        field: Option<String> = None, OrEmpty(FIELD, "all counters");
         /// Who has replaced it.
         by: Option<String> = None, OrEmpty(NAME, "unknown");
     }
@@ -156,7 +176,7 @@ impl<T: Table> Form<T> for Record {
 }
 
 /// A table with a value for each of some fields.
-struct ByField<F>(F);
+pub(super) struct ByField<F>(F);
 
 impl<T, F: Form<T>> Form<BTreeMap<String, T>> for ByField<F> {
     fn read(&self, written: &mut Written<'_>) -> Option<BTreeMap<String, T>> {
@@ -221,6 +241,10 @@ fn mistake_in(declared: &DeclaredCaption) -> Option<(&'static str, &'static str)
         ("low", "is above high, so every value would raise an alarm")
     } else if is_pattern(topic) && !(points.is_empty() && replaces.is_empty() && since.is_none()) {
         ("topic", "has wildcards, but points, replaces and since are about one sensor")
+    } else if is_pattern(topic) && !declared.meter_changes.is_empty() {
+        ("topic", "has wildcards, but meter_changes is about one meter")
+    } else if declared.meter_changes.iter().any(|change| change.at.is_none()) {
+        ("meter_changes", "needs a time in each item, such as at = \"2026-11-29T10:00:00Z\"")
     } else if point_groups.keys().any(|field| !points.contains_key(field)) {
         ("point_groups", "names a field that is not in points")
     } else if replaces.iter().any(is_vague) {

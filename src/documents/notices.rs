@@ -11,9 +11,9 @@ documents! {
         pub notices: Vec<ReadingsNotice>,
     }
 
-    /// A time span in which old readings were removed, or in which a counter was irregular.
+    /// A time span in which old readings were removed, or in which a counter was irregular or jumped.
     pub struct ReadingsNotice {
-        /// One of `retention`, `bytes_max`, `archive`, `hidden`, `uncalibrated`, `alarm_history`, `site_alarms` and `irregular_counter`. Later versions may add others.
+        /// One of `retention`, `bytes_max`, `archive`, `hidden`, `uncalibrated`, `alarm_history`, `site_alarms`, `irregular_counter` and `counter_jump`. Later versions may add others.
         pub kind: String,
         /// The topic of the series; null if it may be any series of the answer.
         pub topic: Option<String>,
@@ -23,6 +23,19 @@ documents! {
         pub first_at_ms: Option<i64>,
         /// The end of the span.
         pub last_at_ms: i64,
+        /// For `counter_jump`, the largest jump of the span. Left out if the notice names no series.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub jump: Option<CounterJump>,
+    }
+
+    /// An unusually large rise of a counter, which was counted in full.
+    pub struct CounterJump {
+        /// The time of the first reading after the jump.
+        pub at_ms: i64,
+        /// The value before it.
+        pub from: f64,
+        /// The value after it.
+        pub to: f64,
     }
 }
 
@@ -45,6 +58,7 @@ impl ReadingsNotice {
     pub const UNCALIBRATED: &str = "uncalibrated";
     pub const BYTES_MAX: &str = "bytes_max";
     pub const IRREGULAR_COUNTER: &str = "irregular_counter";
+    pub const COUNTER_JUMP: &str = "counter_jump";
 
     /// The notice in words. `show_time` writes milliseconds since 1970.
     #[must_use]
@@ -61,6 +75,7 @@ impl ReadingsNotice {
             Self::IRREGULAR_COUNTER => {
                 format!("the counter of {series} was irregular {when}; only its plausible steps are counted")
             }
+            Self::COUNTER_JUMP => self.describe_jump(&series, &when, show_time),
             limit @ (Self::RETENTION | Self::BYTES_MAX) => {
                 format!(
                     "{limit} has removed readings of {series} {when}; the result covers those that are left"
@@ -75,6 +90,23 @@ impl ReadingsNotice {
             Self::UNCALIBRATED => "the result lacks the calibration offset, which applies to avg, sum, min, max, spread, first and last without where and by".to_owned(),
             other => format!("{other}: {series} {when}"),
         }
+    }
+
+    fn describe_jump(&self, series: &str, when: &str, show_time: &dyn Fn(i64) -> String) -> String {
+        let mut time = "TIME".to_owned();
+        let mut what = when.to_owned();
+        if let Some(CounterJump { at_ms, from, to }) = &self.jump {
+            time = show_time(*at_ms);
+            what = format!("from {from} to {to} at {time}");
+            if self.first_at_ms != Some(self.last_at_ms) {
+                what = format!("several times {when}, most of all {what}");
+            }
+        }
+        format!(
+            "the counter of {series} jumped {what}, which counts as consumption. To exclude it, record a meter change \
+             (gatewayd tile replace TILE --same-series --at {time}), or declare the largest possible rate \
+             (--rate-max AMOUNT/h, for query or caption set)"
+        )
     }
 }
 

@@ -38,6 +38,9 @@ documents! {
         /// When this sensor took its place. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub since_ms: Option<i64>,
+        /// The times at which its meter was replaced while the series stayed, the oldest first. Left out if unset.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub meter_changes: Vec<MeterChange>,
     }
 
     /// How a field is shown.
@@ -50,6 +53,9 @@ documents! {
         pub decimals: Option<u8>,
         /// Whether it is the total of a meter.
         pub counter: Option<bool>,
+        /// The most that it counts in a time, such as `22/h`. Left out if unset.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub rate_max: Option<String>,
         /// The name of the field's own tile. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub point: Option<String>,
@@ -97,6 +103,16 @@ documents! {
         pub since_ms: Option<i64>,
         /// When it was replaced.
         pub until_ms: i64,
+        /// The user who recorded that; null without a login.
+        pub by: Option<String>,
+    }
+
+    /// The record of a meter's replacement within one series.
+    pub struct MeterChange {
+        /// The readings from this time on come from the new meter.
+        pub at_ms: i64,
+        /// The counter; null for all counters of the series.
+        pub field: Option<String>,
         /// The user who recorded that; null without a login.
         pub by: Option<String>,
     }

@@ -4,6 +4,7 @@ use gatewayd_base::text::excerpt;
 use gatewayd_base::time::{Now, moment, zone};
 use gatewayd_base::topic;
 use gatewayd_base::units;
+use gatewayd_series::captions::RateMax;
 use gatewayd_series::condition::Node;
 use gatewayd_series::{Aggregate, Alignment, Condition, Dialect, FieldRef, Format, Function, Path, Query};
 use jiff::tz::TimeZone;
@@ -81,7 +82,8 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
             "timeout" => {
                 query.time_limit = Some(units::parse_duration(&value).map_err(wrong)?.min(units::HOUR))
             }
-            "zone" | "separator" | "decimal" | "bom" | "dates" | "tile" | "captions" => {}
+            "zone" | "separator" | "decimal" | "bom" | "dates" | "tile" | "captions" | "rate_max"
+            | "means" => {}
             "all" => all = value == "true",
             _ => debug_assert!(false, "the route has a parameter {key} that is not read"),
         }
@@ -123,6 +125,19 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
         query.alignment.offset_ms = Alignment::MONDAY_MS;
     }
     Ok((query, with_dialect(format, call)?))
+}
+
+/// The largest rate that a request declares for the counters of its query.
+///
+/// # Errors
+/// A message about the parameter.
+pub fn rate_max(call: &Call, query: &Query) -> Result<Option<RateMax>, String> {
+    let Some(text) = call.parameter("rate_max") else { return Ok(None) };
+    let rate = RateMax::parse(text).map_err(|why| format!("rate_max: `{}` {why}", excerpt(text)))?;
+    if !query.aggregates.iter().any(|one| matches!(one.function, Function::Increase | Function::Rate)) {
+        return Err("rate_max has no effect without the aggregate increase or rate".to_owned());
+    }
+    Ok(Some(rate))
 }
 
 /// The zone in which the CSV of a request has its times as dates, if it asks for that.

@@ -96,8 +96,7 @@ fn operation(route: &Route) -> Value {
         let description = "Present if readings are missing: the document Incomplete, as JSON";
         responses["200"]["headers"] =
             json!({ "X-Incomplete": { "description": description, "schema": { "type": "string" } } });
-        let description =
-            "Present if a limit has cut the span or a counter was irregular: ReadingsNotices, as JSON";
+        let description = "Present if a limit has cut the span or a counter was irregular or jumped: ReadingsNotices, as JSON";
         responses["200"]["headers"]["X-Notices"] =
             json!({ "description": description, "schema": { "type": "string" } });
     }

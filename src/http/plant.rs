@@ -12,8 +12,8 @@ use gatewayd_documents::{
     PointLimits, RuleConditions, Tile, TileAlarms, Tiles, Wall,
 };
 use gatewayd_series::captions::{
-    DECIMALS_MAX, LIMIT_TIME_MAX, NO_DATA_MIN, check_limits, is_pattern, offset_at, parse_field, parse_name,
-    parse_unit,
+    DECIMALS_MAX, LIMIT_TIME_MAX, NO_DATA_MIN, RateMax, check_limits, is_pattern, offset_at, parse_field,
+    parse_name, parse_unit,
 };
 
 use super::collections::tag_pairs;
@@ -48,7 +48,8 @@ const PATTERN: Parameter =
 const IN_GROUP: Parameter = text("in_group", "Select this group of tiles, to set its alarm limits");
 /// The parameters of `setCaption`, by what they change.
 const OF_SERIES: [&str; 4] = ["name", "group", "main", "tile_hidden"];
-const OF_FIELD: [&str; 7] = ["field_name", "unit", "decimals", "counter", "point", "states", "calibration"];
+const OF_FIELD: [&str; 8] =
+    ["field_name", "unit", "decimals", "counter", "rate_max", "point", "states", "calibration"];
 const OF_LIMITS: [&str; 4] = ["low", "high", "delay", "no_data"];
 const CHOICE: &[Parameter] = &[
     text("tiles", "Tiles by name or id, comma-separated; NAME:FIELD shows another field than the main one"),
@@ -144,6 +145,7 @@ pub(super) static ROUTES: &[Route] = &[
             text("unit", "Unit of the field, such as kWh"),
             text("decimals", "Decimal places to show: 0 to 9"),
             text("counter", "Whether the field is a cumulative meter reading: yes or no"),
+            text("rate_max", "The most that the counter can count in a time, in its own unit: 22/h"),
             text("point", "Gives the field a tile of its own, with this name"),
             text("states", "Words for its values: true=closed,false=open"),
             text("low", "A value below this raises an alarm"),
@@ -191,8 +193,15 @@ pub(super) static ROUTES: &[Route] = &[
         method: "POST",
         access: Access::Operator,
         parameters: &[
-            text("with", "The new sensor, by its topic or by the name or id of its tile").required(),
+            text("with", "The new sensor, by its topic or by the name or id of its tile"),
+            text(
+                "same_series",
+                "Instead of with: a new meter reports in the same series, with its own total",
+            )
+            .of(Kind::Flag),
             text("at", "When the sensor was replaced: 2h (ago), 2026-11-29T10:00:00Z [default: now]"),
+            text("undo", "With same_series: remove the meter change at that time, or else the latest")
+                .of(Kind::Flag),
         ],
         errors: &[
             BAD_PARAMETER,
@@ -204,7 +213,7 @@ pub(super) static ROUTES: &[Route] = &[
             PlantOperation::ReplaceSensor,
             "/api/v1/tiles/{tile}/replace",
             "replaceSensor",
-            "Record that a tile has a new sensor, which takes over its name, limits and alarms",
+            "Record that a tile has a new sensor, which takes over its name, limits and alarms, or a new meter",
         )
     },
     Route {
@@ -341,6 +350,7 @@ pub fn change_caption(
     change(&mut field.unit, call, "unit", parse_unit)?;
     change(&mut field.decimals, call, "decimals", parse_decimals)?;
     change(&mut field.counter, call, "counter", parse_answer)?;
+    change(&mut field.rate_max, call, "rate_max", |text| Ok(RateMax::parse(text)?.to_string()))?;
     change(&mut field.point, call, "point", parse_name)?;
     if field.point.is_none() {
         field.group = None;

@@ -1,5 +1,6 @@
 //! Which kept summaries continue the history of a series, and which of their fields stand for one of its own.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use gatewayd_config::rules::{RuleKind, SUMMARY_REVISION, SUMMARY_TIME};
@@ -60,6 +61,32 @@ impl ArchiveRule {
         let topic = summaries.topic.strip_prefix(self.collection())?.strip_prefix('/')?;
         let source = Origin { topic: topic.into(), tags: summaries.tags.clone() };
         (self.summaries_of(&source)? == *summaries).then_some(source)
+    }
+
+    /// The window that holds a time.
+    pub(crate) fn window(&self, time_ms: i64) -> Range<i64> {
+        Windows::of(&self.0).containing(time_ms)
+    }
+
+    /// The key of the field whose level a field of the summaries shows, as a mean or a last value does. `None` for
+    /// others, such as a count or an increase.
+    pub(crate) fn summarised_field(&self, name: &str) -> Option<String> {
+        if self.has_default_fields() {
+            let number = name.strip_suffix("_min").or_else(|| name.strip_suffix("_max"));
+            return Some(number.unwrap_or(name).to_owned());
+        }
+
+        let Aggregate { function, field } = self.0.settings.fields.get(name)?.value.0.clone()?;
+        let is_level = !matches!(
+            function,
+            Function::Count
+                | Function::Sum
+                | Function::Spread
+                | Function::Deviation
+                | Function::Increase
+                | Function::Rate
+        );
+        is_level.then(|| field_key(&field.unwrap_or_else(FieldRef::default_field).to_string()))
     }
 
     /// `None` unless the summaries tell the whole truth about the field. With `where` they may lack its peaks.

@@ -6,6 +6,7 @@
 //! | `alarm`, `deadband`, `summary` | the state machine of each kind of rule, without a broker |
 //! | `newest`, `upload`, `redeliveries` | which readings a rule has seen, which came together, and which may have come before |
 //! | `limits`, `captions` | the built-in rule for the limits of points, and replaced sensors |
+//! | `archives`, `meters` | what kept summaries stand for, and what is declared about counters |
 //! | `on_call` | acknowledging, muting and forgetting |
 //! | `table`, `memo` | the state of each series, and its place in the row log |
 //! | `reader`, `resumption`, `clock` | the place of a collection's rules in its readings and in time |
@@ -25,6 +26,7 @@ mod deadband;
 mod history;
 mod limits;
 mod memo;
+mod meters;
 mod missing_fields;
 mod newest;
 mod observation;
@@ -64,6 +66,7 @@ use history::History;
 use limits::LimitPlans;
 pub use limits::{LIMITS_RULE, can_watch_limits, watch_database};
 use memo::Group;
+pub use meters::DeclaredMeters;
 pub use on_call::{ActionRefused, Actor, SeriesFilter};
 use plan::Plan;
 pub use presence::{Presence, Visitor};
@@ -301,7 +304,8 @@ impl Rules {
         }
         let (summaries, plan) = waiting.into_iter().min_by_key(|(summaries, _)| summaries.last_ticket)?;
         self.last_ticket += 1;
-        Some(summaries.start_job(plan, self.last_ticket, clock::wall(now)))
+        let job = summaries.start_job(plan, self.last_ticket, clock::wall(now));
+        Some(SummaryJob { meters: DeclaredMeters::new(self), ..job })
     }
 
     /// Takes the result of a job, or why it has failed. The next turn publishes it.

@@ -17,6 +17,7 @@ use gatewayd_series::{
 use crate::Rules;
 use crate::alarm::Timers;
 use crate::memo::Group;
+use crate::meters::DeclaredMeters;
 use crate::plan::Plan;
 use crate::rule::{Machine, Rule, Surroundings};
 use crate::step::{Delivery, Moment, Output};
@@ -50,6 +51,7 @@ pub struct Trial {
     now_ms: i64,
     revision: u64,
     seed: u64,
+    meters: DeclaredMeters,
     /// The topics that the caller may read; `None`: all.
     pub allowed: Option<Allowed>,
 }
@@ -75,6 +77,7 @@ impl Rules {
             span,
             revision: 0,
             seed: self.seed,
+            meters: DeclaredMeters::new(self),
             allowed: None,
         })
     }
@@ -92,6 +95,7 @@ impl Rules {
         mut span: Range<i64>,
     ) -> Result<Trial, ReplayRefused> {
         let seed = self.seed;
+        let meters = DeclaredMeters::new(self);
         let (reader, at) = self.find_mut(name).ok_or(ReplayRefused::NoRule)?;
         let rule = &mut reader.rules[at];
         let plan = Arc::clone(&rule.plan);
@@ -106,7 +110,7 @@ impl Rules {
             }
         };
         reader.save(broker, now);
-        Ok(Trial { plan, span, now_ms: crate::clock::wall(now), revision, seed, allowed: None })
+        Ok(Trial { plan, span, now_ms: crate::clock::wall(now), revision, seed, meters, allowed: None })
     }
 
     /// Publishes messages of a replay for one turn, and leaves the rest. It publishes nothing while the broker
@@ -215,7 +219,8 @@ impl Trial {
         loop {
             let Self { revision, now_ms, .. } = *self;
             let scope = Scope::Pass(pass.clone());
-            let job = SummaryJob { ticket: 0, plan: Arc::clone(&self.plan), scope, revision, now_ms };
+            let meters = self.meters.clone();
+            let job = SummaryJob { ticket: 0, plan: Arc::clone(&self.plan), scope, revision, now_ms, meters };
             let page = job.run(source)?;
             page.fault.into_iter().for_each(|fault| rule.counters.note_fault(fault));
             page.withheld.into_iter().for_each(|spans| summarised.withhold(spans));

@@ -36,6 +36,7 @@ pub use query::gaps::{GapCause, Gaps, SeriesGap, WatchedSource, report_nameless_
 pub use query::history;
 pub use query::last_fields::LastFields;
 pub use query::memory::{Account, Charge};
+pub use query::meters::{MeteredSource, Meters};
 pub use query::permission::Allowed;
 pub use query::snapshot::{Member, Snapshot};
 pub use query::stream::{ExactPage, StreamDetails, StreamStart};

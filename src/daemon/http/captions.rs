@@ -288,6 +288,8 @@ fn inherit(caption: &mut Caption, own: Option<&Entry>, namesake: &Entry) {
         field.unit = field.unit.take().or_else(|| inherited.unit.filter(|_| had.unit.is_none()));
         field.decimals = field.decimals.or_else(|| inherited.decimals.filter(|_| had.decimals.is_none()));
         field.counter = field.counter.or_else(|| inherited.counter.filter(|_| had.counter.is_none()));
+        field.rate_max =
+            field.rate_max.take().or_else(|| inherited.rate_max.filter(|_| had.rate_max.is_none()));
         field.limits = field.limits.take().or_else(|| own_limits(&namesake.caption, key));
         if field.states.is_empty() && had.states.is_empty() {
             field.states = inherited.states;

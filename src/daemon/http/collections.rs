@@ -16,6 +16,7 @@ use gatewayd_documents::{Collection, Deleted, Removals};
 use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::{Response, collections};
 use gatewayd_ingest::last_values::Latest;
+use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::{Format, Margins, Query};
 
 const LATEST_ROWS_DEFAULT: usize = 100;
@@ -64,6 +65,8 @@ pub(super) async fn query(
 ) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let (query, format) = collections::query(core.now(), call).map_err(ApiError::BadRequest)?;
+    let mut meters = DeclaredMeters::new(core.gateway().rules());
+    meters.query_rate = collections::rate_max(call, &query).map_err(ApiError::BadRequest)?;
     let permit = state.request_limits.acquire_query(&caller)?;
     let may_list = caller.may_list(core);
     let mut query = Query { allowed: caller.allowed, ..query };
@@ -73,7 +76,7 @@ pub(super) async fn query(
     let gaps = QueryGaps::default();
     let pieces = core
         .series()
-        .query((query, reach), format, date_zone, captions, gaps.clone(), caller.hang_up)
+        .query((query, reach, meters), format, date_zone, captions, gaps.clone(), caller.hang_up)
         .map_err(ApiError::unavailable)?;
     match stream_after_first_piece(pieces, format.media_type(), permit).await {
         Err(ApiError::NotFound(_)) => Err(no_collection(core, call, may_list).await),

@@ -33,7 +33,8 @@ use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::{self as http, Response};
 use gatewayd_influx::write::{BODY_BYTES_MAX, Batch, inflate, with_one_arrival};
 use gatewayd_influx::{self as influx, Form, Refusal, VERSION};
-use gatewayd_series::Gaps;
+use gatewayd_rules::DeclaredMeters;
+use gatewayd_series::{Gaps, MeteredSource};
 
 const JSON: &str = "application/json";
 const FORM_BYTES_MAX: usize = 64 << 10;
@@ -132,7 +133,9 @@ async fn query(
     let permit = permit.ok_or_else(|| ApiError::unavailable("too many queries at once"))?;
     let gaps = Gaps::default();
     let watcher = gaps.clone();
+    let meters = DeclaredMeters::new(core.gateway().rules());
     let pieces = core.series().work(None, Arc::clone(&caller.hang_up), move |source, out| {
+        let source = &mut MeteredSource::new(source, meters);
         let source = &mut watcher.watch(source);
         influx::answer_as(accepted, &request, source, &mut changes, &mut |piece| out(piece)).map_err(
             |refusal| match refusal {

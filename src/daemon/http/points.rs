@@ -1,4 +1,4 @@
-//! Answers the route that records the replacement of a sensor.
+//! Answers the route that records the replacement of a sensor, or of a meter within its series.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,12 +8,14 @@ use super::captions::{keep, values_of};
 use super::error::ApiError;
 use super::state::HttpState;
 use super::tiles::only;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::calendar;
-use gatewayd_documents::{Caption, FieldCaption, PointLimits, ReplacedSensor};
+use gatewayd_documents::{Caption, FieldCaption, MeterChange, PointLimits, ReplacedSensor};
 use gatewayd_http::Response;
 use gatewayd_http::routes::Call;
 use gatewayd_http::tiles::{Entry, Index};
+use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::captions::{Captions, SeriesCaption, field_key};
 use gatewayd_series::{Allowed, Origin};
 
@@ -29,7 +31,18 @@ pub(super) async fn replace(state: &HttpState, call: &Call, caller: &Caller) -> 
         .iter()
         .find(|one| one.id == call.name() && !one.caption.is_retired && one.is_readable(allowed));
     let old = with_id.cloned().map_or_else(|| only(index.find(call.name(), allowed), call.name()), Ok)?;
-    let new = new_sensor(&index, &old, call.parameter("with").unwrap_or_default(), allowed)?;
+    let [same_series, undo] = ["same_series", "undo"].map(|flag| call.parameter(flag) == Some("true"));
+    let with = match (call.parameter("with"), same_series, undo) {
+        (Some(with), false, false) => with,
+        (None, true, _) => return change_meter(state, call, caller, &old, undo).await,
+        (_, false, true) => return Err(ApiError::bad_request("undo goes only with same_series")),
+        _ => {
+            return Err(ApiError::bad_request(
+                "give either with, for a sensor with another topic, or same_series, for a new meter on the same one",
+            ));
+        }
+    };
+    let new = new_sensor(&index, &old, with, allowed)?;
     let tiles = values_of(state, std::slice::from_ref(&new)).await?;
 
     // Nothing is awaited from here until the change is made, so no other request comes between.
@@ -82,6 +95,55 @@ pub(super) async fn replace(state: &HttpState, call: &Call, caller: &Caller) -> 
     keep(core, caller, caption, 1, warning).await
 }
 
+/// Records that the counters of a tile come from another meter from some time on, or removes such a record.
+async fn change_meter(
+    state: &HttpState,
+    call: &Call,
+    caller: &Caller,
+    tile: &Entry,
+    undo: bool,
+) -> Result<Response, ApiError> {
+    let core = state.core();
+    let empty = Caption { topic: tile.origin.topic.to_string(), tags: tile.tags(), ..Caption::default() };
+    let mut caption = core.gateway().captions().stored(&empty).cloned().unwrap_or(empty);
+    let has_time = call.parameter("at").is_some();
+    let mut at_ms = time_of(call, state, None)?;
+
+    // The tile of a point stands for one counter, such as one input of a pulse logger.
+    let changes = &mut caption.meter_changes;
+    let known =
+        changes.iter().rposition(|one| one.field == tile.point && (one.at_ms == at_ms || undo && !has_time));
+    match known {
+        Some(known) if undo => at_ms = changes.remove(known).at_ms,
+        None if undo => {
+            return Err(ApiError::NotFound(
+                "no such meter change was recorded: see gatewayd caption ls, and the configuration"
+                    .to_owned(),
+            ));
+        }
+        Some(_) => {}
+        None => changes.push(MeterChange { at_ms, field: tile.point.clone(), by: caller.user.clone() }),
+    }
+    changes.compact_sort_by_key(|one| one.at_ms);
+
+    let warning = (!undo && !has_time).then(|| {
+        "the next reading counts as the new meter's first; if that has reported already, undo this and give the time"
+            .to_owned()
+    });
+    // The marks reach flash with the caption, and no job starts before that is in force. If the caption is refused,
+    // the summaries are merely published again.
+    core.with_services(|services, context| {
+        DeclaredMeters::revise_summaries(
+            &mut services.rules.rules,
+            context.now,
+            context.broker,
+            tile.place(),
+            at_ms,
+        );
+    });
+    keep(core, caller, caption, 1, warning).await
+}
+
 /// It must have reported, so that a mistyped topic cannot leave a freezer unwatched.
 fn new_sensor(
     index: &Index,
@@ -97,7 +159,8 @@ fn new_sensor(
     found.retain(|one| one.collection == old.collection && one.origin != old.origin);
     if found.is_empty() {
         return Err(ApiError::NotFound(format!(
-            "with: no other series of {} has the topic, name or id `{}`; let the new sensor send a reading first",
+            "with: no other series of {} has the topic, name or id `{}`; let the new sensor send a reading first, \
+             or use same_series for a new meter that reports as the old one did",
             old.collection,
             excerpt(with)
         )));
@@ -122,7 +185,7 @@ fn time_of(call: &Call, state: &HttpState, last_ms: Option<i64>) -> Result<i64, 
     }
 }
 
-/// The caption with which `new` takes the place of `old`. Calibrations stay with each sensor.
+/// The caption with which `new` takes the place of `old`. Calibrations and meter changes stay with each sensor.
 fn successor(captions: &Captions, old: &SeriesCaption, new: &Origin, empty: Caption) -> Caption {
     let mut fields = BTreeMap::new();
     for key in old.field_keys() {
@@ -133,7 +196,9 @@ fn successor(captions: &Captions, old: &SeriesCaption, new: &Origin, empty: Capt
     for key in spare.own_layers().flat_map(|own| own.fields.keys()) {
         fields.entry(key.clone()).or_default().offsets = spare.offsets(key).to_vec();
     }
+    let recorded = spare.own_layers().find(|own| !own.declared && own.tags == empty.tags);
     let mut caption = Caption {
+        meter_changes: recorded.map(|own| own.meter_changes.clone()).unwrap_or_default(),
         name: old.name.clone(),
         group: old.group.clone(),
         main: old.main().map(str::to_owned),

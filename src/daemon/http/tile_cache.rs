@@ -18,8 +18,9 @@ use crate::stores::rules::on_query_thread;
 use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Mono;
 use gatewayd_http::tiles::{self, Index, IndexTerms, Lookup, Pace, Recent, Wanted};
-use gatewayd_series::Origin;
+use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::captions::Captions;
+use gatewayd_series::{MeteredSource, Origin};
 
 /// The index serves this long for each series in it, so that making it takes the same small share of a core at any size.
 const INDEX_AGE_PER_SERIES: Duration = Duration::from_millis(5);
@@ -115,8 +116,9 @@ impl TileCache {
         if !due.is_empty() {
             let copy = |one: &Wanted| Some((one.entry.id.clone(), Recent::clone(&all.get(&one.entry.id)?.0)));
             let mut known: BTreeMap<String, Recent> = due.iter().filter_map(copy).collect_tree();
+            let meters = DeclaredMeters::new(core.gateway().rules());
             let read = on_query_thread(core, move |source| {
-                tiles::refresh(source, &due, &mut known, now).map(|()| known)
+                tiles::refresh(&mut MeteredSource::new(source, meters), &due, &mut known, now).map(|()| known)
             });
             let known = read.await?;
             let paces = known.iter().filter_map(|(id, recent)| Some((id.clone(), recent.pace()?)));

@@ -24,7 +24,7 @@ use gatewayd_http::tiles::{self, Alarmed, Entry, Index, Listing, TileFilter, Til
 use gatewayd_rules::{ArchiveRule, OpenAlarm};
 use gatewayd_series::captions::field_in_query;
 use gatewayd_series::history::Reach;
-use gatewayd_series::{Allowed, CsvCaptions, FieldRef, Format, Origin, Path, Query};
+use gatewayd_series::{Allowed, CsvCaptions, FieldRef, Format, Function, Origin, Path, Query};
 
 const TILES_DEFAULT: usize = 60;
 /// A CSV of up to so many series has the units that their devices have sent.
@@ -227,7 +227,16 @@ pub(super) async fn narrow_query(
 ) -> Result<Reach, ApiError> {
     let core = state.core();
     let rule = history::rule_of(core, &query.collection);
-    let stored = if rule.as_ref().is_some_and(ArchiveRule::has_default_fields) {
+    let wants_means = call.parameter("means") == Some("true");
+    if wants_means
+        && !query.aggregates.iter().any(|one| matches!(one.function, Function::Min | Function::Max))
+    {
+        return Err(ApiError::bad_request("means has no effect without the aggregate min or max"));
+    }
+    if wants_means && rule.is_none() {
+        return Err(ApiError::bad_request("means is for a collection in which a rule keeps its summaries"));
+    }
+    let stored = if !wants_means && rule.as_ref().is_some_and(ArchiveRule::has_default_fields) {
         Reach::Summaries
     } else {
         Reach::Stored

@@ -16,10 +16,11 @@ use tokio::sync::{Notify, mpsc};
 use super::errors::PieceError;
 use super::query_memory::{Holding, QueryMemory};
 use super::series_thread::{PIECES_MAX, Piece, SeriesThread};
+use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::history::Reach;
 use gatewayd_series::{
-    Account, Charge, CsvCaptions, Format, Gaps, Out, Query, QueryError, Snapshot, Source, Succession, Writer,
-    gauges, run,
+    Account, Charge, CsvCaptions, Format, Gaps, MeteredSource, Out, Query, QueryError, Snapshot, Source,
+    Succession, Writer, gauges, run,
 };
 
 /// How long a query may work on one piece of its answer, or wait for its caller to take one, unless it names
@@ -54,7 +55,7 @@ impl SeriesThread {
     /// When the system makes no thread.
     pub fn query(
         &self,
-        (query, reach): (Query, Reach),
+        (query, reach, meters): (Query, Reach, DeclaredMeters),
         format: Format,
         date_zone: Option<TimeZone>,
         captions: Option<CsvCaptions>,
@@ -69,6 +70,7 @@ impl SeriesThread {
                 text.as_bytes().chunks(PIECE_BYTES).all(|piece| out(piece.to_vec()));
                 return Ok(());
             }
+            let source = &mut MeteredSource::new(source, meters);
             let query = reach.find_fields(query, source)?.ok_or_else(|| {
                 let why = "the readings have many fields and none is called value: name one, as in avg(temp)";
                 PieceError::Statement(why.to_owned())

@@ -24,8 +24,9 @@ const CUT_WORDS = new Map([["retention", "no longer kept"], ["bytes_max", "no lo
 const ruleLabel = rule => (rule === LIMITS_RULE ? "limit" : rule);
 
 /** @param {Api.ReadingsNotice} notice @param {string} label */
-function noticeText({ kind, last_at_ms: last }, label) {
+function noticeText({ kind, last_at_ms: last, jump }, label) {
   const until = localTime(Math.min(last + 1, now()));
+  const jumped = jump ? `jumped from ${jump.from} to ${jump.to} at ${localTime(jump.at_ms)}` : "jumped";
   return new Map([
     ["retention", `Readings of ${label} before ${until} are no longer kept.`],
     ["bytes_max", `Readings of ${label} before ${until} were removed for lack of space.`],
@@ -33,6 +34,7 @@ function noticeText({ kind, last_at_ms: last }, label) {
     ["archive", `Before ${until}, ${label} comes from the archive.`],
     ["uncalibrated", `${label} is shown without its calibration offset.`],
     ["irregular_counter", `The counter of ${label} was irregular; only its plausible steps are counted.`],
+    ["counter_jump", `The counter of ${label} ${jumped}, which counts as consumption. To exclude it, record a new meter with Replace sensor, or declare a largest rate with gatewayd caption set --rate-max.`],
   ]).get(kind);
 }
 

@@ -1,9 +1,9 @@
-// The dialog that records that another sensor has taken the place of a tile's.
+// The dialog that records that another sensor has taken the place of a tile's, or that its meter was changed.
 
 import { send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
-import { button, confirmed, dim, element, notify, topicText, typedById } from "./dom.js";
+import { button, confirmed, dim, element, notify, onSubmit, topicText, typedById } from "./dom.js";
 import { isoTime, NONE, sensorText } from "./format.js";
 import { ageColumn, PagedTable } from "./table.js";
 import { valueText } from "./tile.js";
@@ -21,6 +21,8 @@ const candidateTable = new PagedTable("replacement-choices", "Tile", [], [
 /** The tile whose sensor goes. @type {Api.Tile} */
 let replaced;
 
+const enteredTime = () => (timeInput.value ? { at: isoTime(Date.parse(timeInput.value)) } : null);
+
 async function showCandidates() {
   const tiles = await candidateTable.page(["tiles"], { collection: replaced.collection, order: "newest", hidden: true, lines: false });
   const others = tiles.filter(tile => !tile.point && sensorText(tile) !== sensorText(replaced));
@@ -31,13 +33,20 @@ async function showCandidates() {
 async function replaceWith(successor) {
   const inUse = successor.named ? ` The new sensor is now in use as ${successor.name}.` : "";
   if (!(await confirmed(`Replace ${sensorText(replaced)} with ${sensorText(successor)} as the sensor of ${replaced.name}?${inUse}`, "Replace"))) return;
-  const time = timeInput.value ? { at: isoTime(Date.parse(timeInput.value)) } : null;
   /** @type {Api.CaptionSet} */
-  const { warning } = await send("POST", ["tiles", replaced.id, "replace"], { with: successor.id, ...time });
+  const { warning } = await send("POST", ["tiles", replaced.id, "replace"], { with: successor.id, ...enteredTime() });
   forgetTiles();
   closeDetails();
   notify(warning ?? `${replaced.name} now reads ${sensorText(successor)}.`, warning ? "warn" : "good");
 }
+
+onSubmit("meter-change", async () => {
+  if (!(await confirmed(`Record that ${replaced.name} has a new meter from ${timeInput.value.replace("T", " ") || "now"} on?`, "Record"))) return;
+  await send("POST", ["tiles", replaced.id, "replace"], { same_series: true, ...enteredTime() });
+  forgetTiles();
+  closeDetails();
+  notify(`The meter change of ${replaced.name} is recorded.`);
+});
 
 /** @param {Api.Tile} tile */
 export function openReplacement(tile) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_series::captions::{field_key, offset_at};
+use gatewayd_series::captions::{Meter, field_key, offset_at};
 use gatewayd_series::document::Payload;
 use gatewayd_series::{
     Aggregate, Allowed, FieldRef, Function, Gaps, LastFields, Member, Origin, Query, QueryError, Scan,
@@ -87,6 +87,8 @@ struct LineSource {
     /// `None` for a boolean, whose point is 1 if it was true at any time.
     function: Option<Function>,
     parts: Vec<LinePart>,
+    /// Only compared, so that a new declaration about a counter makes a new line.
+    meter: Meter,
 }
 
 /// A time in which neither the sensor of a line nor its calibration changes.
@@ -165,7 +167,8 @@ impl Recent {
             _ => Some(Function::Average),
         };
         let field = field_key(&value.field);
-        Some(LineSource { parts: line_parts(wanted, &field), field, function })
+        let meter = wanted.entry.caption.meter(&field);
+        Some(LineSource { parts: line_parts(wanted, &field), field, function, meter })
     }
 
     fn due_line(&self, wanted: &Wanted, now: Now) -> Option<LineSource> {

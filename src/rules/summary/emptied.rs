@@ -71,7 +71,7 @@ impl Summarised {
                     .collect();
                 let nothing = |name: &String| if name == COUNT { Value::Number(0.0) } else { Value::Missing };
                 let values: Vec<Value> = names.iter().map(nothing).collect();
-                let payload = job.payload(origin, item.time, &names, &values, true);
+                let payload = job.payload(origin, item.time, &names, &values, &Value::Missing, true);
                 is_wanted = each(Output {
                     topic: origin.topic.clone(),
                     payload,

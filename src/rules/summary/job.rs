@@ -10,13 +10,14 @@ use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
 use gatewayd_documents::json::Object;
 use gatewayd_series::{
-    Aggregate, CounterReport, Expiry, FieldRef, FieldType, Function, Gaps, Member, Origin, Path, Query,
-    QueryError, Scan, SeriesGap, Source, Value, field_types,
+    Aggregate, CounterReport, Expiry, FieldRef, FieldType, Function, Gaps, Member, MeteredSource, Origin,
+    Path, Query, QueryError, Scan, SeriesGap, Source, Value, field_types,
 };
 
 use super::kept::{self, KeptSummaries};
 use super::provisional::{Made, Provisional, Review};
 use super::windows::Windows;
+use crate::meters::DeclaredMeters;
 use crate::plan::Plan;
 use crate::step::Output;
 
@@ -29,6 +30,8 @@ const NUMBERS_MAX: usize = 64;
 const DEFAULT_AGGREGATES: [(&str, Function); 3] =
     [("", Function::Average), ("_min", Function::Min), ("_max", Function::Max)];
 pub(super) const COUNT: &str = "count";
+/// The member of a summary that says that `increase` or `rate` has left something out.
+const LEFT_OUT: &str = "left_out";
 
 /// The windows of every series within a span of time, and how far their summaries were published.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -114,6 +117,7 @@ pub struct SummaryJob {
     pub(crate) revision: u64,
     /// The wall clock, which tells what retention has cut.
     pub(crate) now_ms: i64,
+    pub(crate) meters: DeclaredMeters,
 }
 
 impl SummaryJob {
@@ -123,8 +127,9 @@ impl SummaryJob {
     /// The collection cannot be read.
     pub fn run(&self, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
         let gaps = Gaps::default();
-        let source = &mut gaps.watch(source);
         let settings = &self.plan.settings;
+        let source = &mut MeteredSource::new(source, self.meters.clone());
+        let source = &mut gaps.watch(source);
         let windows = Windows::of(&self.plan);
         let mut query = Query {
             collection: settings.collection.as_str().into(),
@@ -156,10 +161,13 @@ impl SummaryJob {
         // Earlier windows lack what was removed for its age or for room. A summary of their rest would be wrong.
         let oldest_ms =
             snapshot.retention_ms(&settings.collection).map(|age_ms| self.now_ms.saturating_sub(age_ms));
-        let expiry = Expiry::of(&snapshot).filter(|_| self.revision > 0 && settings.keep.is_some());
+        let expiry = Expiry::of(&snapshot);
+        let needs_kept = self.revision > 0
+            && settings.keep.is_some()
+            && (expiry.is_some() || !windows.counters.is_empty());
         let of_kept = Query { collection: self.plan.name.as_str().into(), ..Query::default() };
-        let kept_snapshot = if expiry.is_some() { source.snapshot(&of_kept)? } else { None };
-        let kept = kept_snapshot.as_ref().zip(expiry).map(|(all, expiry)| KeptSummaries::new(all, expiry));
+        let kept_snapshot = if needs_kept { source.snapshot(&of_kept)? } else { None };
+        let kept = kept_snapshot.as_ref().map(|all| KeptSummaries::new(all, expiry));
 
         let mut scan = Scan::new(&snapshot, source);
         for (origin, member) in members {
@@ -316,10 +324,23 @@ impl SummaryJob {
         let windows = Windows::of(&self.plan);
         let own = Origin { topic: topic.clone(), tags: origin.tags.clone() };
         let mut irreplaceable = Vec::new();
+        let mut flagged = BTreeSet::new();
         if let (Some(kept), Some(since_ms), Some(until_ms)) = (kept, query.since, query.until) {
-            let intact_ms = self.first_intact_ms(scan, member, query, kept.expiry.last_ms)?;
-            irreplaceable = kept.irreplaceable(scan, &own, &windows, since_ms..until_ms.min(intact_ms))?;
+            if let Some(expiry) = kept.expiry {
+                let intact_ms = self.first_intact_ms(scan, member, query, expiry.last_ms)?;
+                irreplaceable =
+                    kept.irreplaceable(scan, &own, &windows, since_ms..until_ms.min(intact_ms))?;
+            }
+            if !windows.counters.is_empty() {
+                flagged = kept.flagged(scan, &own, &self.left_out_name(), since_ms..until_ms)?;
+            }
         }
+        // A revision is merged into the kept summary, so it must erase what no longer holds.
+        let left_out = |time_ms: i64, has_left_out: bool| match has_left_out {
+            true => Value::Truth(true),
+            false if flagged.contains(&time_ms) => Value::Null,
+            false => Value::Missing,
+        };
         gaps.clear();
 
         // A rewritten point may have left its window without a reading that meets `where`. Looking at all readings
@@ -355,7 +376,8 @@ impl SummaryJob {
             scan.buckets(&[member], &Query { aggregates: vec![count], ..unfiltered }, &mut |bucket| {
                 let time_ms = bucket.start.unwrap_or_default();
                 if !gaps.overlaps(&windows.containing(time_ms)) && !kept::contain(&irreplaceable, time_ms) {
-                    payloads.insert(time_ms, self.payload(origin, time_ms, &names, &values, true));
+                    let left_out = left_out(time_ms, false);
+                    payloads.insert(time_ms, self.payload(origin, time_ms, &names, &values, &left_out, true));
                 }
                 payloads.len() < room
             })?;
@@ -364,7 +386,7 @@ impl SummaryJob {
         let mut found = 0;
         let mut previous_ms = i64::MIN;
         let mut withheld = Vec::new();
-        scan.buckets(&[member], query, &mut |bucket| {
+        CounterReport::buckets(scan, &[member], query, &mut |bucket, has_left_out| {
             let time_ms = bucket.start.unwrap_or_default();
             let window = windows.containing(time_ms);
             // An increase begins at the last reading of an earlier window, which may be among the missing ones.
@@ -378,7 +400,11 @@ impl SummaryJob {
                 withheld.extend((!gaps.overlaps(&window)).then_some(window));
                 return true;
             }
-            payloads.insert(time_ms, self.payload(origin, time_ms, &names, bucket.values, may_be_emptied));
+            let left_out = left_out(time_ms, has_left_out);
+            payloads.insert(
+                time_ms,
+                self.payload(origin, time_ms, &names, bucket.values, &left_out, may_be_emptied),
+            );
             found += 1;
             found < room
         })?;
@@ -452,6 +478,15 @@ impl SummaryJob {
         Ok(numbers)
     }
 
+    /// It has `_` in front if the rule's own fields have the name.
+    fn left_out_name(&self) -> String {
+        let mut name = LEFT_OUT.to_owned();
+        while self.plan.settings.fields.contains_key(&name) {
+            name.insert(0, '_');
+        }
+        name
+    }
+
     /// With `erases`, an aggregate without a value is `null`, which takes the place of a stored one.
     pub(super) fn payload(
         &self,
@@ -459,6 +494,7 @@ impl SummaryJob {
         time_ms: i64,
         names: &[String],
         values: &[Value],
+        left_out: &Value,
         erases: bool,
     ) -> Bytes {
         let mut object = Object::default();
@@ -466,6 +502,9 @@ impl SummaryJob {
         for (name, value) in names.iter().zip(values).filter(|(_, value)| erases || **value != Value::Missing)
         {
             object.raw(name, &value.json());
+        }
+        if *left_out != Value::Missing {
+            object.raw(&self.left_out_name(), &left_out.json());
         }
         if self.revision > 0 {
             object.integer(SUMMARY_REVISION, self.revision);

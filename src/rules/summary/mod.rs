@@ -12,6 +12,7 @@ mod kept;
 mod provisional;
 mod windows;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use gatewayd_base::freshness::Freshness;
@@ -20,6 +21,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{Item, Origin};
 
 use crate::memo::{put_option, put_origin, put_signed, read_option, read_origin, read_signed};
+use crate::meters::DeclaredMeters;
 use crate::plan::{Plan, millis};
 use crate::step::{Counters, Moment, Step};
 use crate::table::{Row, Table};
@@ -208,13 +210,7 @@ impl Summaries {
             return;
         }
         step.counters.late += 1;
-        let index = match self.table.find(item.origin) {
-            Some(index) => index,
-            None if step.admits(item.origin, self.table.len()) => {
-                self.table.insert(item.origin.clone(), Marked::default())
-            }
-            None => return,
-        };
+        let Some(index) = self.row_of(step, item.origin) else { return };
         let window = self.windows.containing(item.time);
         // The last summary is the newest knowledge of its own series, also if a delayed reading completes it.
         let is_newest = freshness == Freshness::Delayed && Some(window.end) == self.progress.next_ms;
@@ -336,7 +332,14 @@ impl Summaries {
                 )
             }
         };
-        SummaryJob { ticket, plan: Arc::clone(plan), scope, revision, now_ms }
+        SummaryJob {
+            ticket,
+            plan: Arc::clone(plan),
+            scope,
+            revision,
+            now_ms,
+            meters: DeclaredMeters::default(),
+        }
     }
 
     pub fn awaits(&self, ticket: u64) -> bool {
@@ -377,7 +380,7 @@ impl Summaries {
         let Work::Publishing { reviews, summaries, is_last } = &mut self.work else { return false };
         // These come first, so that no provisional summary is on flash without its mark.
         if let Some((origin, review)) = reviews.pop() {
-            self.note_review(step, origin, review);
+            self.note_review(step, &origin, review);
             return true;
         }
         let Some(Summary { origin, end_ms, mut output }) = summaries.next() else {
@@ -406,26 +409,41 @@ impl Summaries {
         true
     }
 
-    fn note_review(&mut self, step: &mut Step<'_>, origin: Origin, review: Review) {
-        let index = match self.table.find(&origin) {
-            Some(index) => index,
-            None if step.admits(&origin, self.table.len()) => self.table.insert(origin, Marked::default()),
-            None => return,
-        };
+    /// Marks all windows of a series that were summarised from this time on. As in a replay, they count as history.
+    pub fn revise_since(&mut self, step: &mut Step<'_>, origin: &Origin, since_ms: i64) {
+        let outdated = self.windows.containing(since_ms).start..i64::MAX;
+        if let Some(index) = self.row_of(step, origin) {
+            self.mark_outdated(index, Some(outdated), Freshness::History);
+        }
+    }
+
+    fn note_review(&mut self, step: &mut Step<'_>, origin: &Origin, review: Review) {
+        let Some(index) = self.row_of(step, origin) else { return };
         let Some((_, marked)) = self.table.get_mut(index) else { return };
         marked.provisional = review.provisional;
+        // A revision that only history has caused passes that on.
+        let cause =
+            if self.progress.pass.is_some() { Freshness::Live } else { marked.causes.freshness(i64::MAX) };
+        self.mark_outdated(index, review.outdated, cause);
+    }
+
+    /// The row of a series, which is added if there is room.
+    fn row_of(&mut self, step: &mut Step<'_>, origin: &Origin) -> Option<u32> {
+        self.table.find(origin).or_else(|| {
+            step.admits(origin, self.table.len())
+                .then(|| self.table.insert(origin.clone(), Marked::default()))
+        })
+    }
+
+    /// Marks those of some windows that have a summary, and removes the row if it then has no marks.
+    fn mark_outdated(&mut self, index: u32, outdated: Option<Range<i64>>, cause: Freshness) {
+        let Some((_, marked)) = self.table.get_mut(index) else { return };
         // The border moves back when the windows are made longer.
         let next_ms = self.progress.next_ms.unwrap_or(i64::MIN);
-        let outdated = review.outdated.map(|span| span.start..span.end.min(next_ms));
+        let outdated = outdated.map(|span| span.start..span.end.min(next_ms));
         if let Some(span) = outdated.filter(|span| !span.is_empty()) {
             let end_ms = self.windows.containing(span.start).end;
             self.marked_end_ms = Some(self.marked_end_ms.map_or(end_ms, |known_ms| known_ms.min(end_ms)));
-            // A revision that only history has caused passes that on.
-            let cause = if self.progress.pass.is_some() {
-                Freshness::Live
-            } else {
-                marked.causes.freshness(i64::MAX)
-            };
             marked.causes.add(cause, span.start);
             marked.waiting.add(span);
         }

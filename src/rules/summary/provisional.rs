@@ -42,8 +42,9 @@ impl Provisional {
     fn of(scan: &mut Scan<'_>, member: &Member, query: &Query, span: Range<i64>) -> Result<Self, QueryError> {
         let query = Query { since: Some(span.start), until: Some(span.end), ..query.clone() };
         let mut digest: u64 = 1;
-        scan.buckets(&[member], &query, &mut |bucket| {
-            for byte in bucket.values.iter().flat_map(|value| value.number().unwrap_or(0.0).to_le_bytes()) {
+        CounterReport::buckets(scan, &[member], &query, &mut |bucket, has_left_out| {
+            let numbers = bucket.values.iter().flat_map(|value| value.number().unwrap_or(0.0).to_le_bytes());
+            for byte in numbers.chain(has_left_out.then_some(1)) {
                 digest = (digest ^ u64::from(byte)).wrapping_mul(DIGEST_FACTOR);
             }
             true

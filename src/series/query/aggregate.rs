@@ -217,6 +217,8 @@ pub(crate) struct Cell {
     increase: f64,
     /// The times between which `increase` was counted.
     counted: Option<(i64, i64)>,
+    /// `increase` has not taken every value as it is, or lacks the step of a meter change.
+    pub has_left_out: bool,
     /// The sum of each number times the milliseconds for which it has held, and the sum of those.
     area: Sum,
     held_ms: f64,

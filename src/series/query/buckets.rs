@@ -23,8 +23,17 @@ use crate::terms::value::Value;
 /// Bytes of one window's cells and of the counters' last values.
 const BYTES_MAX: usize = 32 << 20;
 
-/// Takes a bucket and the exact time of the reading that it has picked. It returns false to stop.
-type Each<'e> = dyn FnMut(&Bucket<'_>, Option<ExactTime>) -> bool + 'e;
+/// Takes a bucket. It returns false to stop.
+type Each<'e> = dyn FnMut(&Bucket<'_>, Details) -> bool + 'e;
+
+/// What is known of a bucket beside its values.
+#[derive(Clone, Copy)]
+pub(crate) struct Details {
+    /// The exact time of the reading that it has picked.
+    pub picked_at: Option<ExactTime>,
+    /// See [`Cell::has_left_out`].
+    pub has_left_out: bool,
+}
 
 /// The windows and groups that have a result.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -320,9 +329,10 @@ impl<'q> Buckets<'q> {
             let first = aggregates.clone().next();
             let picked_at =
                 first.and_then(|(aggregate, field)| entry.cells[(*field)?].picked_at(aggregate.function));
+            let has_left_out = entry.cells.iter().any(|cell| cell.has_left_out);
             each(
                 &Bucket { start, group: &group, values: &values, picked_at: picked_at.map(|time| time.ms) },
-                picked_at,
+                Details { picked_at, has_left_out },
             )
         })
     }

@@ -1,14 +1,25 @@
 //! What a counter has counted, told from values that are misread, drop out, start again and wrap around.
 //!
-//! The principle: **a counter moves only upwards and at its own pace, and no ground counts twice.** So a value is
-//! judged by where the counter goes on afterwards (`outlook`), with the size of its own steps as the measure (`pace`).
-//! Where that allows two answers, the smaller one is taken. Decision 70 has the reasons.
+//! The principle: **a rise that a counter keeps is consumption, whatever its size.** A rise is left out only if
+//!
+//! | it | see |
+//! |---|---|
+//! | is contradicted by later values | [`outlook::spike`] |
+//! | wins back an earlier fall | [`outlook::after_fall`], and `falls` beyond its reach |
+//! | leaves leading zeros | [`Counter::leaves_leading_zeros`] |
+//! | leads to an error code, or away from one | [`Counter::is_error_code`], [`Counter::jump`] |
+//! | is excluded by the user | [`Meter`] |
+//!
+//! Only these cases compare sizes, with the counter's own steps as the measure (`pace`). Decision 70 has the reasons.
 
+mod falls;
 mod outlook;
 mod pace;
 #[cfg(test)]
 mod tests;
 
+use crate::terms::captions::Meter;
+use falls::OpenFalls;
 use outlook::{Course, Fall};
 use pace::{Pace, RecentRises, STEPS_MIN};
 
@@ -16,19 +27,15 @@ use pace::{Pace, RecentRises, STEPS_MIN};
 const MAGNITUDE: f64 = 10.0;
 /// Two orders of magnitude: the smaller quantity has no bearing on the larger.
 const NEGLIGIBLE: f64 = MAGNITUDE * MAGNITUDE;
-/// Three orders of magnitude, which commonly lie between a device's standby and its load.
-const LOAD_STEPS: f64 = NEGLIGIBLE * MAGNITUDE;
 
-/// The different values after a reading that may decide what it means, and those after a deep fall.
+/// The different values after a reading that may decide what it means, and those after a deep fall or a new jump.
 pub(super) const NEAR_VALUES: usize = 128;
 const FAR_VALUES: usize = 2048;
-/// The lasting falls that a counter remembers.
-const OPEN_FALLS_MAX: usize = 16;
 
 /// The lowest value and the number of values of registers with 16 and 32 bits, unsigned and signed.
 const REGISTERS: [(f64, f64); 4] =
     [(0.0, 65_536.0), (0.0, 4_294_967_296.0), (-32_768.0, 65_536.0), (-2_147_483_648.0, 4_294_967_296.0)];
-/// Within this part of its range below the top, even a register that has stood still is taken to wrap.
+/// Within this part of its range below the top, even a register that has stood still is taken to count up to it.
 const REGISTER_TOP: f64 = 1.0 / 256.0;
 
 /// One value of a counter.
@@ -38,7 +45,7 @@ pub(super) struct Sample {
     pub value: f64,
 }
 
-/// The values after the one that is being judged, each different from the one before.
+/// The values after the current one, each different from the one before.
 pub(super) trait Later {
     fn get(&mut self, at: usize) -> Option<Sample>;
 
@@ -47,34 +54,50 @@ pub(super) trait Later {
     }
 }
 
+/// The later values up to the next meter change. Those of the next meter say nothing about this one.
+struct OfSameMeter<'l> {
+    later: &'l mut dyn Later,
+    until_ms: i64,
+}
+
+impl Later for OfSameMeter<'_> {
+    fn get(&mut self, at: usize) -> Option<Sample> {
+        self.later.get(at).filter(|sample| sample.time_ms < self.until_ms)
+    }
+}
+
+/// What the user is told about a reading.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(super) enum Remark {
+    /// Its value was not taken as it is.
+    Irregular,
+    /// It is the first of a new meter, so what was used since the reading before is unknown.
+    MeterChange,
+    /// Its rise from this value has counted in full, but is so unusual that it may be an unrecorded meter change.
+    Jump { from: f64 },
+}
+
 /// What one reading adds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Step {
     pub increase: f64,
-    /// The value was not taken as it is, or hardly fits the pace.
-    pub is_irregular: bool,
+    pub remark: Option<Remark>,
     /// Readings before the first one that the counter was given could change this step.
     pub lacks_history: bool,
 }
 
 impl Step {
     const fn regular(increase: f64) -> Self {
-        Self { increase, is_irregular: false, lacks_history: false }
+        Self { increase, remark: None, lacks_history: false }
     }
 
     const fn irregular(increase: f64) -> Self {
-        Self { is_irregular: true, ..Self::regular(increase) }
+        Self { remark: Some(Remark::Irregular), ..Self::regular(increase) }
     }
-}
 
-/// Ground that the counter has lost, and that a jump may win back at any later time.
-#[derive(Clone, Copy, Debug)]
-struct OpenFall {
-    depth: f64,
-    /// [`Counter::total`] at that time.
-    total: f64,
-    /// The counter seems to have started again, which only one jump all the way back disproves.
-    is_restart: bool,
+    fn irregular_if(self, is_irregular: bool) -> Self {
+        if is_irregular { Self::irregular(self.increase) } else { self }
+    }
 }
 
 /// Values that are known to lead back to the counter's level.
@@ -90,33 +113,43 @@ struct Detour {
 /// Follows the values of one counter.
 #[derive(Clone, Debug)]
 pub(super) struct Counter {
+    meter: Meter,
+    /// The time of the next recorded meter change.
+    until_ms: i64,
+    /// It began at a meter change, so nothing earlier bears on it.
+    has_whole_history: bool,
     /// The value up to which everything is counted, and when the counter last showed it.
     level: Sample,
     /// When the level has last changed.
     moved_ms: i64,
     /// The last reading, whether it was believed or not.
     last: Sample,
+    /// Its level has been above zero.
+    has_left_zero: bool,
     rises: RecentRises,
     /// All that it has counted.
     total: f64,
     /// It has jumped, fallen or been irregular.
     needs_long_history: bool,
     detour: Option<Detour>,
-    /// The newest is last.
-    open_falls: Vec<OpenFall>,
+    open_falls: OpenFalls,
 }
 
 impl Counter {
-    pub fn at(first: Sample) -> Self {
+    pub fn at(first: Sample, meter: Meter) -> Self {
         Self {
+            until_ms: meter.next_change_ms(first.time_ms),
+            meter,
+            has_whole_history: false,
             level: first,
             moved_ms: first.time_ms,
             last: first,
+            has_left_zero: first.value > 0.0,
             rises: RecentRises::default(),
             total: 0.0,
             needs_long_history: false,
             detour: None,
-            open_falls: Vec::new(),
+            open_falls: OpenFalls::default(),
         }
     }
 
@@ -125,19 +158,25 @@ impl Counter {
     }
 
     pub const fn heap_bytes(&self) -> usize {
-        self.open_falls.capacity() * size_of::<OpenFall>() + self.rises.heap_bytes()
+        self.meter.heap_bytes() + self.open_falls.heap_bytes() + self.rises.heap_bytes()
     }
 
     /// Takes the next reading. An ordinary step does not look at `later`.
     pub fn advance(&mut self, sample: Sample, later: &mut dyn Later) -> Step {
+        if sample.time_ms >= self.until_ms {
+            *self = Self { has_whole_history: true, ..Self::at(sample, std::mem::take(&mut self.meter)) };
+            return Step { remark: Some(Remark::MeterChange), ..Step::default() };
+        }
+
         let last = std::mem::replace(&mut self.last, sample);
         if sample.value == self.level.value {
             self.level = sample;
         }
         if sample.value == last.value {
-            return Step { is_irregular: self.detour.is_some(), ..Step::default() };
+            return Step::default().irregular_if(self.detour.is_some());
         }
 
+        let later = &mut OfSameMeter { later, until_ms: self.until_ms };
         let mut step = match self.follow_detour(last, sample) {
             Some(step) => step,
             None if sample.value > self.level.value => self.rise(sample, later),
@@ -145,12 +184,13 @@ impl Counter {
             None => Step::default(),
         };
         self.total += step.increase;
-        self.needs_long_history |= step.is_irregular;
+        self.needs_long_history |= step.remark.is_some();
 
-        // A judgement reaches as far back as an earlier one may have looked ahead. Twice that lets the counter
+        // A decision reaches as far back as an earlier one may have looked ahead. Twice that lets the counter
         // recover from a first value that was itself wrong.
         let is_far = self.needs_long_history || outlook::may_lead_back(step.increase, sample.value);
         step.lacks_history |= self.rises.count() < 2 * if is_far { FAR_VALUES } else { NEAR_VALUES };
+        step.lacks_history &= !self.has_whole_history;
         step
     }
 
@@ -161,16 +201,18 @@ impl Counter {
         detour.values_left -= 1;
 
         let rise = sample.value - detour.peak;
+        let duration_ms = sample.time_ms.abs_diff(last.time_ms);
         let is_jump = !self.rises.reach(rise.abs() / MAGNITUDE);
         if is_jump || rise > 0.0 {
             detour.peak = sample.value;
         }
-        if is_jump || rise <= 0.0 {
+        if is_jump || rise <= 0.0 || !self.meter.allows(rise, duration_ms) {
             return Some(Step::irregular(0.0));
         }
+
         let increase = rise.min(detour.level_max - self.level.value).max(0.0);
         self.level.value += increase;
-        self.rises.add(rise, sample.time_ms.abs_diff(last.time_ms));
+        self.rises.add(rise, duration_ms);
         Some(Step::irregular(increase))
     }
 
@@ -179,20 +221,24 @@ impl Counter {
         if self.rises.reach(rise / 2.0) {
             return self.count(sample, rise);
         }
+        if self.is_error_code(sample, later) {
+            return self.begin_detour(sample, 0, self.level.value);
+        }
 
         let pace = self.rises.pace();
         let is_jump = if pace.is_known() { pace } else { Pace::after(sample, later) }.is_jump(rise);
+        let is_known_load = rise <= self.rises.load_max();
+        // A jump may win back a fall of long ago.
         let lacks_history = is_jump && self.total < NEGLIGIBLE * rise;
         self.needs_long_history |= is_jump;
-        let is_known_load = rise <= self.rises.load_max();
 
         // Several high values are no spike if they are a sum that is whole again, or a day's count before the next.
-        let may_cycle = self.level.value <= MAGNITUDE * self.rises.load_max() && is_known_load;
-        let ends_fall = self.open_falls.last().is_some_and(|fall| is_near(rise, fall.depth));
-        let spike_values_max = match (is_jump && !may_cycle, ends_fall) {
-            (true, false) => NEAR_VALUES,
-            (true, true) => STEPS_MIN,
+        let may_cycle = is_known_load && self.level.value <= MAGNITUDE * self.rises.load_max();
+        let spike_values_max = match (is_jump && !may_cycle, self.open_falls.is_undone_by(rise)) {
             (false, _) => 1,
+            (true, true) => STEPS_MIN,
+            (true, false) if is_known_load => NEAR_VALUES,
+            (true, false) => FAR_VALUES,
         };
         let step = match outlook::spike(self.level.value, sample.value, pace, spike_values_max, later) {
             Some((values_left, end)) => self.begin_detour(sample, values_left, end),
@@ -203,81 +249,57 @@ impl Counter {
         Step { lacks_history, ..step }
     }
 
-    /// A rise beyond the pace after which the counter stays up.
-    fn jump(&mut self, sample: Sample, before: Pace, later: &mut dyn Later) -> Step {
+    /// Whether the counter jumps to the top of a register. One that counts on from there has a wider register.
+    fn is_error_code(&self, sample: Sample, later: &mut dyn Later) -> bool {
         let rise = sample.value - self.level.value;
+        let counts_on = |next: f64| next > sample.value && range_with_top(next).is_none();
+        range_with_top(sample.value).is_some_and(|range| rise > REGISTER_TOP * range)
+            && self.rises.pace().is_jump(rise)
+            && !later.value(0).is_some_and(counts_on)
+    }
+
+    /// A rise beyond the pace, of a size that the counter has not made lately, after which it stays up.
+    fn jump(&mut self, sample: Sample, before: Pace, later: &mut dyn Later) -> Step {
+        let from = self.level.value;
+        let rise = sample.value - from;
         let after = Pace::after(sample, later);
         let pace = before.or_faster(after);
         let unseen_ms = sample.time_ms.abs_diff(self.level.time_ms);
 
         // A few further jumps are no new pace: they may be the other meters of a sum.
-        let gained = self.win_back(rise, if after.is_settled() { pace } else { before }, unseen_ms);
+        let settled = if after.is_settled() { pace } else { before };
+        let (gained, away_since_ms) = self.open_falls.win_back(self.level, sample, settled, self.total);
+        let is_from_error_code = from < 0.0 && sample.value >= 0.0;
+        if is_from_error_code || self.leaves_leading_zeros(sample, pace, later) {
+            self.move_to(sample);
+            return Step::irregular(0.0);
+        }
+        if gained < rise {
+            // A meter that returns to a sum brings along what it has counted while it was away.
+            self.level.time_ms = away_since_ms;
+            return Step::irregular(self.take(sample, gained).increase);
+        }
 
-        let is_from_nothing = self.is_from_nothing(sample);
-        let is_believed = !pace.is_known() || self.is_load(sample, gained, pace, later);
-        if is_believed && gained == rise {
-            let is_irregular = pace.is_known() && rise > NEGLIGIBLE * pace.within(unseen_ms);
-            return Step { is_irregular, ..self.count_load(sample, rise) };
+        // The rise counts. It remains to tell the user, unless a declared rate has settled the question.
+        let is_unusual = pace.is_known() && rise > NEGLIGIBLE * pace.within(unseen_ms);
+        if !is_unusual || self.meter.rate_max.is_some() {
+            return self.count_load(sample, rise);
         }
-        if is_from_nothing && let Some(fall) = self.open_falls.last_mut().filter(|fall| fall.is_restart) {
-            // A total has come back, so the rest of the fall may follow.
-            *fall = OpenFall { depth: (fall.depth - gained).max(0.0), is_restart: false, ..*fall };
-        }
-        self.move_to(sample);
-        Step::irregular(if is_believed { gained } else { 0.0 })
+
+        // Loads recur, and meter changes do not. A single one must not make later faults look like ordinary steps.
+        let is_load = self.rises.note_unusual(rise) || !pace.is_total(from);
+        let step = if is_load { self.count_load(sample, rise) } else { self.take(sample, rise) };
+        Step { remark: Some(Remark::Jump { from }), ..step }
     }
 
-    /// A 0 may be what a device reports that has no value. A jump from there is then its total rather than its count.
-    fn is_from_nothing(&self, sample: Sample) -> bool {
-        self.level.value <= 0.0 && sample.value > 0.0
-    }
-
-    /// Whether a lasting jump is consumption. The less there is to vouch for it, the smaller it has to be.
-    fn is_load(&self, sample: Sample, jump: f64, pace: Pace, later: &mut dyn Later) -> bool {
-        let unseen = pace.within(sample.time_ms.abs_diff(self.level.time_ms));
-        let saved_up = MAGNITUDE * pace.within(sample.time_ms.abs_diff(self.moved_ms));
-        let load = LOAD_STEPS * pace.step;
-
-        let reach = if self.is_from_nothing(sample) {
-            if self.rises.count() == 0 {
-                // Further jumps vouch for nothing here: they may be the other meters of a sum.
-                return jump <= MAGNITUDE * unseen
-                    || (jump <= load && !outlook::drops_out(sample.value, later));
-            }
-            let may_be_part_of_total = self.open_falls.last().is_some_and(|fall| jump < fall.depth);
-            if may_be_part_of_total { NEGLIGIBLE * unseen } else { load.max(MAGNITUDE * unseen) }
-        } else if later.get(0).is_none() {
-            // The newest value may be misread.
-            load.max(NEGLIGIBLE * unseen)
-        } else {
-            (MAGNITUDE * load).max(saved_up).max(self.level.value.abs() / MAGNITUDE)
-        };
-
-        // Loads recur, and a change of meters does not.
-        let mut recurs =
-            || jump <= MAGNITUDE * self.rises.load_max() || outlook::recurs(jump, sample.value, later);
-        jump <= reach || (jump <= NEGLIGIBLE * load && recurs())
-    }
-
-    /// Sets a jump off against the open falls, and returns what is left of it.
-    fn win_back(&mut self, mut rise: f64, pace: Pace, unseen_ms: u64) -> f64 {
-        for fall in self.open_falls.iter_mut().rev() {
-            let counted_since = self.total - fall.total;
-            let is_return = if fall.is_restart {
-                is_near(rise, fall.depth) && MAGNITUDE * counted_since <= rise
-            } else {
-                let is_explained = MAGNITUDE * rise < fall.depth
-                    && (!pace.is_known() || rise <= 2.0 * pace.within(unseen_ms));
-                !is_explained && NEGLIGIBLE * rise >= fall.depth.max(counted_since)
-            };
-            if is_return && pace.is_jump(rise) {
-                let won = rise.min(fall.depth);
-                rise -= won;
-                fall.depth -= won;
-            }
+    /// Whether the counter's zeros so far only meant that the device had no value, and it now shows its total.
+    fn leaves_leading_zeros(&self, sample: Sample, pace: Pace, later: &mut dyn Later) -> bool {
+        let is_leading = !self.has_left_zero && self.level.value == 0.0;
+        if !is_leading || self.meter.rate_max.is_some() || !pace.is_known() {
+            return false;
         }
-        self.open_falls.retain(|fall| fall.depth > 0.0);
-        rise
+        sample.value > MAGNITUDE * pace.within(sample.time_ms.abs_diff(self.level.time_ms))
+            && (pace.is_total(sample.value) || outlook::drops_out(sample.value, later))
     }
 
     fn fall(&mut self, sample: Sample, later: &mut dyn Later) -> Step {
@@ -295,39 +317,28 @@ impl Counter {
         let pace = self.rises.pace().or_faster(Pace::after(sample, later));
         // A load of some time ago does not carry a counter that idles now over the top of a register.
         let adjacent_rise = later.value(0).map_or(0.0, |next| next - fall.low).max(self.rises.newest());
-        if let Some(increase) = wrapped(fall, pace.step.min(MAGNITUDE * adjacent_rise)) {
-            self.move_to(sample);
-            return Step::regular(increase);
+        if let Some(increase) = wrapped(fall, pace.at_most(MAGNITUDE * adjacent_rise)) {
+            return self.take(sample, increase);
         }
+
         let step = pace.within(sample.time_ms.abs_diff(self.level.time_ms));
         let is_from_zero = fall.is_near_zero(step.max(self.rises.load_max() / MAGNITUDE));
         if !is_from_zero && !pace.is_jump(fall.depth()) {
             return self.slip(sample, fall, later);
         }
         let is_restart = is_from_zero && course == Course::CountsOn;
-        self.settle(sample, fall, is_restart);
-        let increase = if is_from_zero { fall.low.max(0.0) } else { 0.0 };
-        Step { is_irregular: !is_restart, ..Step::regular(increase) }
+        self.open_falls.add(fall, sample.time_ms, self.total, is_restart);
+        self.take(sample, if is_from_zero { fall.low.max(0.0) } else { 0.0 }).irregular_if(!is_restart)
     }
 
     /// A small fall. The counter mostly makes up for it, and nothing counts until then.
     fn slip(&mut self, sample: Sample, fall: Fall, later: &mut dyn Later) -> Step {
         if outlook::counts_on_below(fall, later) {
-            self.settle(sample, fall, false);
+            self.open_falls.add(fall, sample.time_ms, self.total, false);
+            self.move_to(sample);
             return Step::irregular(0.0);
         }
-        Step { is_irregular: !self.rises.reach(fall.depth()), ..Step::default() }
-    }
-
-    /// Believes a fall.
-    fn settle(&mut self, sample: Sample, fall: Fall, is_restart: bool) {
-        if is_restart {
-            self.open_falls.clear();
-        } else if self.open_falls.len() == OPEN_FALLS_MAX {
-            self.open_falls.remove(0);
-        }
-        self.open_falls.push(OpenFall { depth: fall.depth(), total: self.total, is_restart });
-        self.move_to(sample);
+        Step::default().irregular_if(!self.rises.reach(fall.depth()))
     }
 
     fn begin_detour(&mut self, sample: Sample, values_left: usize, end: f64) -> Step {
@@ -337,23 +348,37 @@ impl Counter {
         Step::irregular(0.0)
     }
 
+    /// As [`Self::count`], and remembers that the counter makes such jumps.
     fn count_load(&mut self, sample: Sample, rise: f64) -> Step {
+        let unseen_ms = sample.time_ms.abs_diff(self.level.time_ms);
         // Catching up after a pause in the readings is no load.
-        if rise > 2.0 * self.rises.pace().within(sample.time_ms.abs_diff(self.level.time_ms)) {
+        if rise > 2.0 * self.rises.pace().within(unseen_ms) && self.meter.allows(rise, unseen_ms) {
             self.rises.add_load(rise);
         }
         self.count(sample, rise)
     }
 
+    /// As [`Self::take`], and lets the rise set the pace.
     fn count(&mut self, sample: Sample, rise: f64) -> Step {
-        self.rises.add(rise, sample.time_ms.abs_diff(self.moved_ms));
-        self.move_to(sample);
-        Step::regular(rise)
+        let duration_ms = sample.time_ms.abs_diff(self.moved_ms);
+        let step = self.take(sample, rise);
+        if step.remark.is_none() {
+            self.rises.add(rise, duration_ms);
+        }
+        step
     }
 
-    const fn move_to(&mut self, sample: Sample) {
+    /// Goes on from `sample`. The increase counts unless it exceeds the declared rate.
+    fn take(&mut self, sample: Sample, increase: f64) -> Step {
+        let is_allowed = self.meter.allows(increase, sample.time_ms.abs_diff(self.level.time_ms));
+        self.move_to(sample);
+        if is_allowed { Step::regular(increase) } else { Step::irregular(0.0) }
+    }
+
+    fn move_to(&mut self, sample: Sample) {
         self.level = sample;
         self.moved_ms = sample.time_ms;
+        self.has_left_zero |= sample.value > 0.0;
     }
 }
 
@@ -361,14 +386,19 @@ fn is_near(value: f64, target: f64) -> bool {
     MAGNITUDE * (value - target).abs() <= target.abs()
 }
 
+/// The number of values of the register whose highest value this is.
+fn range_with_top(value: f64) -> Option<f64> {
+    REGISTERS.into_iter().find(|(lowest, range)| lowest + range - 1.0 == value).map(|(_, range)| range)
+}
+
 /// The increase if a register has overflowed, which it has if a step reaches its top.
-fn wrapped(fall: Fall, step: f64) -> Option<f64> {
+fn wrapped(fall: Fall, pace: Pace) -> Option<f64> {
     let are_whole = fall.high.fract() == 0.0 && fall.low.fract() == 0.0;
     let fits = |(lowest, range): &(f64, f64)| {
         let room = lowest + range - fall.high;
-        let is_near_top = room > 0.0 && room <= (REGISTER_TOP * range).max(2.0 * step);
+        let is_near_top = room > 0.0 && room <= (REGISTER_TOP * range).max(2.0 * pace.step);
         // The top is also a common error code, after which a meter goes on from its total.
-        let is_near_bottom = fall.low >= *lowest && (step == 0.0 || fall.low - lowest <= LOAD_STEPS * step);
+        let is_near_bottom = fall.low >= *lowest && !pace.is_total(fall.low - lowest);
         is_near_top && is_near_bottom && fall.depth() > range / 2.0
     };
     REGISTERS.into_iter().filter(|_| are_whole).find(fits).map(|(_, range)| range - fall.depth())

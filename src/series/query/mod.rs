@@ -16,6 +16,7 @@ pub mod history;
 pub(crate) mod last_fields;
 pub(crate) mod memory;
 pub(crate) mod merge;
+pub(crate) mod meters;
 mod notices;
 pub(crate) mod order;
 pub(crate) mod permission;
@@ -279,6 +280,22 @@ impl CounterReport {
     pub fn take(scan: &mut Scan<'_>) -> Self {
         std::mem::take(&mut scan.0.counters)
     }
+
+    /// As [`Scan::buckets`]. `each` also learns whether a counter has left something out in that window and group.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn buckets(
+        scan: &mut Scan<'_>,
+        members: &[&Member],
+        query: &Query,
+        each: &mut dyn FnMut(&Bucket<'_>, bool) -> bool,
+    ) -> Result<(), QueryError> {
+        let windows = (query.span(), Windows::WithReadings);
+        buckets::run(&mut scan.0, members, query, windows, &mut |bucket, details| {
+            each(bucket, details.has_left_out)
+        })
+    }
 }
 
 /// Answers a query.
@@ -413,7 +430,9 @@ impl<'s> Scan<'s> {
         span: Range<ExactTime>,
         each: &mut dyn FnMut(&Bucket<'_>, Option<ExactTime>) -> bool,
     ) -> Result<(), QueryError> {
-        buckets::run(&mut self.0, members, query, (span, Windows::WithValues), each)
+        buckets::run(&mut self.0, members, query, (span, Windows::WithValues), &mut |bucket, details| {
+            each(bucket, details.picked_at)
+        })
     }
 }
 

@@ -1,11 +1,11 @@
-//! The notices of an answer: a limit has removed readings of its span, or a counter was irregular.
+//! The notices of an answer: a limit has removed readings of its span, or a counter was irregular or jumped.
 //!
-//! Unlike a gap, neither is a fault of the gateway. So a notice changes no body and no exit status.
+//! Unlike a gap, none is a fault of the gateway. So a notice changes no body and no exit status.
 
 use std::ops::Range;
 
 use gatewayd_base::sort::CollectTree;
-use gatewayd_documents::{ReadingsNotice, ReadingsNotices};
+use gatewayd_documents::{CounterJump, ReadingsNotice, ReadingsNotices};
 
 use crate::query::Query;
 use crate::query::aggregate::Function;
@@ -25,16 +25,23 @@ pub(super) struct Notice {
     origin: Option<Origin>,
     /// Its first and its last millisecond.
     times: (i64, i64),
+    /// The largest jump within these times.
+    jump: Option<CounterJump>,
 }
 
 impl Notice {
     pub fn irregular_counter(origin: &Origin, times: (i64, i64)) -> Self {
-        Self { kind: ReadingsNotice::IRREGULAR_COUNTER, origin: Some(origin.clone()), times }
+        Self { kind: ReadingsNotice::IRREGULAR_COUNTER, origin: Some(origin.clone()), times, jump: None }
+    }
+
+    pub fn counter_jump(origin: &Origin, jump: CounterJump) -> Self {
+        let times = (jump.at_ms, jump.at_ms);
+        Self { kind: ReadingsNotice::COUNTER_JUMP, origin: Some(origin.clone()), times, jump: Some(jump) }
     }
 
     /// About any series of the answer.
     pub const fn of_span(kind: &'static str, span: &Range<i64>) -> Self {
-        Self { kind, origin: None, times: (span.start, span.end.saturating_sub(1)) }
+        Self { kind, origin: None, times: (span.start, span.end.saturating_sub(1)), jump: None }
     }
 
     pub fn tell(&self, watchers: &[Gaps]) {
@@ -47,6 +54,10 @@ impl Notice {
             list.iter_mut().find(|known| (known.kind, &known.origin) == (self.kind, &self.origin))
         {
             known.times = (known.times.0.min(self.times.0), known.times.1.max(self.times.1));
+            let height = |jump: &Option<CounterJump>| jump.as_ref().map(|jump| jump.to - jump.from);
+            if height(&self.jump) > height(&known.jump) {
+                known.jump = self.jump;
+            }
         } else if list.len() < NAMED_MAX || self.origin.is_none() {
             list.push(self);
         } else {
@@ -62,6 +73,7 @@ impl Notice {
             tags: tags.map(|(name, value)| (name.to_string(), value.to_string())).collect_tree(),
             first_at_ms: Some(self.times.0).filter(|time_ms| *time_ms > i64::MIN),
             last_at_ms: self.times.1,
+            jump: self.jump.clone().filter(|_| self.origin.is_some()),
         }
     }
 }
@@ -88,7 +100,7 @@ pub(super) fn report_removals(snapshot: &Snapshot, query: &Query) {
 
     let tell = |kind, origin: Option<&Origin>, last_ms: Option<i64>| {
         if let Some(last_ms) = last_ms.filter(|_| query.since <= last_ms) {
-            Notice { kind, origin: origin.cloned(), times: (i64::MIN, last_ms) }
+            Notice { kind, origin: origin.cloned(), times: (i64::MIN, last_ms), jump: None }
                 .tell(&snapshot.file.watchers);
         }
     };

@@ -15,6 +15,7 @@ use gatewayd_store::StoreError;
 use crate::encoding::chunk::Row;
 use crate::query::condition::TagFilter;
 use crate::query::gaps::{GapBounds, GapCause, Gaps};
+use crate::query::meters::Meters;
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::database::{ReadView, SeriesFile};
 use crate::storage::registry::{Registered, Series, SeriesId};
@@ -53,6 +54,8 @@ pub(crate) struct FileState {
     expiry: Option<Expiry>,
     /// See [`Succession`](super::Succession).
     pub is_succession: bool,
+    /// See [`MeteredSource`](super::meters::MeteredSource).
+    pub meters: Option<Arc<dyn Meters>>,
 }
 
 impl FileState {
@@ -255,6 +258,7 @@ impl SeriesStore {
             watchers: Vec::new(),
             expiry: None,
             is_succession: false,
+            meters: None,
         })
     }
 

@@ -8,15 +8,19 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
+use gatewayd_documents::CounterJump;
+
 use crate::encoding::chunk::Moment;
 use crate::query::QueryError;
 use crate::query::aggregate::Cell;
 use crate::query::batch::{Batch, Group, Projection, group_bytes};
-use crate::query::counter::{Counter, Later, NEAR_VALUES, Sample, Step};
+use crate::query::counter::{Counter, Later, NEAR_VALUES, Remark, Sample, Step};
 use crate::query::merge::Merge;
+use crate::query::notices::Notice;
 use crate::query::order::Order;
 use crate::query::snapshot::Member;
 use crate::query::walk::Context;
+use crate::terms::captions::Meter;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 
@@ -42,8 +46,8 @@ struct Tracked {
 }
 
 impl Tracked {
-    fn new(first: Sample, history_values: Option<usize>) -> Self {
-        Self { counter: Counter::at(first), ahead: ReadAhead::default(), history_values }
+    fn new(first: Sample, meter: Meter, history_values: Option<usize>) -> Self {
+        Self { counter: Counter::at(first, meter), ahead: ReadAhead::default(), history_values }
     }
 
     fn heap_bytes(&self) -> usize {
@@ -151,13 +155,24 @@ impl<'q> Counters<'q> {
                 let then_ms = tracked.counter.last().time_ms;
                 let step = self.informed_step(context, here, sample, tracked)?;
                 cells[field].add_step(then_ms, sample.time_ms, step.increase);
-                if step.is_irregular {
-                    irregular.get_or_insert((sample.time_ms, 0)).1 = sample.time_ms;
+                match step.remark {
+                    None => {}
+                    Some(Remark::Jump { from }) => {
+                        let jump = CounterJump { at_ms: sample.time_ms, from, to: sample.value };
+                        Notice::counter_jump(&key.0, jump).tell(&context.file.watchers);
+                    }
+                    // The user has recorded it, and needs no notice.
+                    Some(Remark::MeterChange) => cells[field].has_left_out = true,
+                    Some(Remark::Irregular) => {
+                        irregular.get_or_insert((sample.time_ms, 0)).1 = sample.time_ms
+                    }
                 }
             }
 
             if let Some(times) = irregular {
-                context.note_irregular_counter(&key.0, times);
+                cells[field].has_left_out = true;
+                context.counters.is_irregular = true;
+                Notice::irregular_counter(&key.0, times).tell(&context.file.watchers);
             }
             if let Some(tracked) = slot {
                 if self.bytes > KEPT_BYTES_MAX {
@@ -185,7 +200,14 @@ impl<'q> Counters<'q> {
             false
         })?;
         context.ignores_gaps = ignored_gaps;
-        Ok(self.take_primed(here).unwrap_or_else(|| Tracked::new(before.unwrap_or(first), before.map(|_| 1))))
+        let new = || Tracked::new(before.unwrap_or(first), self.meter(context, here), before.map(|_| 1));
+        Ok(self.take_primed(here).unwrap_or_else(new))
+    }
+
+    /// What is declared about the counter.
+    fn meter(&self, context: &Context<'_>, here: Position<'_>) -> Meter {
+        let Some(meters) = &context.file.meters else { return Meter::default() };
+        meters.of(here.member.collection(), here.batch.origin(here.row), &self.projection.fields[here.field])
     }
 
     fn take_primed(&self, here: Position<'_>) -> Option<Tracked> {
@@ -204,8 +226,10 @@ impl<'q> Counters<'q> {
         let Some(sample) = sample_of(here.batch, here.row, here.field) else { return Ok(0) };
         let group = here.batch.group(here.row);
         let Some(tracked) = others.get_mut(group) else {
-            others.insert(group.clone(), Tracked::new(sample, has_older_values.then_some(1)));
-            return Ok(group_bytes(group) + size_of::<Tracked>());
+            let tracked = Tracked::new(sample, self.meter(context, here), has_older_values.then_some(1));
+            let bytes = group_bytes(group) + size_of::<Tracked>() + tracked.heap_bytes();
+            others.insert(group.clone(), tracked);
+            return Ok(bytes);
         };
 
         let is_new = sample.value != tracked.counter.last().value;
@@ -290,7 +314,8 @@ impl<'q> Counters<'q> {
                     continue;
                 }
                 let Some(sample) = sample_of(batch, row, here.field) else { continue };
-                let tracked = tracked.get_or_insert_with(|| Tracked::new(sample, history_values));
+                let tracked = tracked
+                    .get_or_insert_with(|| Tracked::new(sample, self.meter(context, here), history_values));
                 let step = self.advance(context, position, sample, tracked)?;
                 last_step = (batch.moment(row) == end).then_some(step);
             }

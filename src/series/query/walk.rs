@@ -16,14 +16,12 @@ use gatewayd_store::StoreError;
 use crate::encoding::chunk::{self, Chunk, Row};
 use crate::encoding::slots::{Needed, Slots};
 use crate::query::gaps::{GapBounds, SeriesGap};
-use crate::query::notices::Notice;
 use crate::query::order::{END, Key, OFFSET_MAX, Order, successor};
 use crate::query::snapshot::{FileState, Member};
 use crate::query::{CounterReport, QueryError, Report, Source};
 use crate::storage::database::{Marker, ReadView};
 use crate::storage::keys;
 use crate::storage::registry::{SeriesId, SeriesState};
-use crate::terms::origin::Origin;
 
 /// Bytes of chunks that one read transaction copies at most, beyond those that hold the next reading.
 const FETCH_BYTES_MAX: usize = 32 << 10;
@@ -64,11 +62,6 @@ impl<'c> Context<'c> {
 
     pub const fn is_succession(&self) -> bool {
         self.file.is_succession
-    }
-
-    pub fn note_irregular_counter(&mut self, origin: &Origin, times: (i64, i64)) {
-        self.counters.is_irregular = true;
-        Notice::irregular_counter(origin, times).tell(&self.file.watchers);
     }
 
     /// Runs `read`, whose gaps are not reported.

@@ -1,5 +1,6 @@
 //! Captions: what people call series and their fields, and which caption counts for a series.
 
+mod meters;
 mod points;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use crate::terms::document::unescape;
 use crate::terms::origin::{MEASUREMENT_TAG, Origin};
 use crate::terms::path::Path;
 
+pub use meters::{Meter, RateMax};
 pub use points::{
     LIMIT_TIME_MAX, NO_DATA_MIN, Sensor, check_limits, offset_at, origin_of, parse_time_ms, quantity_of,
     with_offset,
@@ -371,6 +373,7 @@ impl SeriesCaption {
             unit: all().find_map(|field| field.unit.clone()).or_else(|| self.unit_of_numbered(&key)),
             decimals: all().find_map(|field| field.decimals),
             counter: all().find_map(|field| field.counter),
+            rate_max: all().find_map(|field| field.rate_max.clone()),
             point: all().find_map(|field| field.point.clone()),
             group: all().find_map(|field| field.group.clone()),
             states: all().map(|field| &field.states).find(|all| !all.is_empty()).cloned().unwrap_or_default(),

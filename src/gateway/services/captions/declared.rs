@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_config::table::entries;
-use gatewayd_config::{DeclaredCalibration, DeclaredCaption, DeclaredSensor, Finite};
-use gatewayd_documents::{Calibration, Caption, PointLimits, ReplacedSensor};
+use gatewayd_config::{DeclaredCalibration, DeclaredCaption, DeclaredMeterChange, DeclaredSensor, Finite};
+use gatewayd_documents::{Calibration, Caption, MeterChange, PointLimits, ReplacedSensor};
+use gatewayd_series::captions::RateMax;
 use sha2::{Digest, Sha256};
 
 /// The part of a table's name that is taken from its topic or group.
@@ -37,6 +38,7 @@ pub(super) fn caption_of(declared: &DeclaredCaption) -> Caption {
         caption.fields.entry(field.clone()).or_default().counter = Some(true);
     }
     add_points(&mut caption, declared);
+    add_meters(&mut caption, declared);
 
     caption.replaces.extend(declared.replaces.iter().cloned().filter_map(|old| {
         let DeclaredSensor { topic, tags, since, until, by } = old;
@@ -45,6 +47,15 @@ pub(super) fn caption_of(declared: &DeclaredCaption) -> Caption {
     caption.replaces.compact_sort_by_key(|old| old.until_ms);
     caption.since_ms = declared.since.or_else(|| Some(caption.replaces.last()?.until_ms));
     caption
+}
+
+fn add_meters(caption: &mut Caption, declared: &DeclaredCaption) {
+    for (key, rate) in &declared.rate_max {
+        caption.fields.entry(key.clone()).or_default().rate_max = Some(rate.to_string());
+    }
+    let change = |DeclaredMeterChange { at, field, by }| Some(MeterChange { at_ms: at?, field, by });
+    caption.meter_changes.extend(declared.meter_changes.iter().cloned().filter_map(change));
+    caption.meter_changes.compact_sort_by_key(|change| change.at_ms);
 }
 
 fn add_points(caption: &mut Caption, declared: &DeclaredCaption) {
@@ -75,11 +86,24 @@ fn add_points(caption: &mut Caption, declared: &DeclaredCaption) {
 }
 
 fn declared_of(caption: Caption) -> DeclaredCaption {
-    let Caption { topic, tags, name, group, main, hidden, fields, in_group, replaces, since_ms, .. } =
-        caption;
+    let Caption {
+        topic,
+        tags,
+        name,
+        group,
+        main,
+        hidden,
+        fields,
+        in_group,
+        replaces,
+        since_ms,
+        meter_changes,
+        ..
+    } = caption;
     let replaces = replaces.into_iter().map(|ReplacedSensor { topic, tags, since_ms, until_ms, by }| {
         DeclaredSensor { topic, tags, since: since_ms, until: Some(until_ms), by }
     });
+    let change = |MeterChange { at_ms, field, by }| DeclaredMeterChange { at: Some(at_ms), field, by };
     let mut declared = DeclaredCaption {
         topic,
         tags,
@@ -90,6 +114,7 @@ fn declared_of(caption: Caption) -> DeclaredCaption {
         in_group,
         replaces: replaces.collect(),
         since: since_ms,
+        meter_changes: meter_changes.into_iter().map(change).collect(),
         ..DeclaredCaption::default()
     };
 
@@ -101,6 +126,8 @@ fn declared_of(caption: Caption) -> DeclaredCaption {
         declared.point_groups.extend(field.group.map(text));
         declared.decimals.extend(field.decimals.map(|decimals| (key.clone(), decimals)));
         declared.counters.extend((field.counter == Some(true)).then(|| key.clone()));
+        let rate = field.rate_max.and_then(|text| RateMax::parse(&text).ok());
+        declared.rate_max.extend(rate.map(|rate| (key.clone(), rate)));
         declared.states.extend((!field.states.is_empty()).then(|| (key.clone(), field.states)));
         declared.calibrations.extend(field.offsets.iter().map(|one| DeclaredCalibration {
             field: key.clone(),

@@ -1,7 +1,8 @@
 //! Where a counter goes on after a value that does not fit. Each search looks at a bounded number of later values.
 
+use super::falls::OPEN_FALLS_MAX;
 use super::pace::{Pace, STEPS_MIN};
-use super::{FAR_VALUES, Later, MAGNITUDE, NEAR_VALUES, NEGLIGIBLE, OPEN_FALLS_MAX, Sample, is_near};
+use super::{FAR_VALUES, Later, MAGNITUDE, NEAR_VALUES, NEGLIGIBLE, Sample, is_near};
 
 /// The values that vote on which of two levels is the counter's.
 const VOTES: usize = 8;
@@ -64,12 +65,15 @@ pub(super) fn spike(
         // After many values, only a landing that fits the pace is no coincidence.
         let slack = if at <= STEPS_MIN || !pace.is_known() { height / MAGNITUDE } else { 0.0 };
         let reach = slack.max(2.0 * pace.step * (at + 2) as f64);
+        // The counter may have been under load while it was misread, so the very next value need not be near.
+        let is_taken_back = at == 0 && values_max > 1 && has_total && MAGNITUDE * (high - value) > height;
+        let lands = value < middle && value - level <= reach && (value > 0.0 || has_total || is_absurd);
         if value < level {
             // After many high values, this is a new start rather than a second fault.
             if at > STEPS_MIN || !(pace.is_known() || is_absurd) {
                 return None;
             }
-        } else if value < middle && value - level <= reach && (value > 0.0 || has_total || is_absurd) {
+        } else if lands || is_taken_back {
             // This value may be the wrong one instead. Those that the counter can have reached by now abstain.
             let vote = |(after, next): (usize, f64)| {
                 let is_high = next >= high && next - value > 2.0 * pace.step * after as f64;
@@ -80,30 +84,6 @@ pub(super) fn spike(
         }
     }
     None
-}
-
-/// Whether the counter makes another lasting jump of this magnitude after `from`. One that leads back to where it
-/// has been does not count.
-pub(super) fn recurs(jump: f64, from: f64, later: &mut dyn Later) -> bool {
-    let (mut last, mut peak, mut fell_from) = (from, from, from);
-    for at in 0..FAR_VALUES {
-        let Some(value) = later.value(at) else { break };
-        let is_alike = (jump / MAGNITUDE..=jump * MAGNITUDE).contains(&(value - last));
-        let is_new_ground =
-            last >= peak || (last > 0.0 && MAGNITUDE * last < from && !is_near(value, fell_from));
-        if is_alike
-            && is_new_ground
-            && (at + 1..at + VOTES).map_while(|at| later.value(at)).all(|next| next > value)
-        {
-            return true;
-        }
-        if value < last {
-            fell_from = last;
-        }
-        last = value;
-        peak = peak.max(value);
-    }
-    false
 }
 
 /// Whether the counter's next 0 after `from` is a drop-out, after which it goes on from where it was.
@@ -147,9 +127,9 @@ pub(super) fn after_fall(fall: Fall, step: f64, later: &mut dyn Later) -> Course
             continue;
         }
         if value >= fall.high {
-            // After the counter has counted on, a jump to any other level is another meter.
+            // After the counter has counted on, a jump to any other level is a load, and so is one of a usual size.
             let has_counted = course == Course::CountsOn || way.counted > reach;
-            let is_one_jump = way.is_low && (!has_counted || is_near(value, fall.high));
+            let is_one_jump = way.is_low && (!has_counted || (is_near(value, fall.high) && rise > reach));
             let returns = is_one_jump || WayBack { values: at, ..way }.is_by_jumps(fall, value, step, later);
             return if returns { Course::Returns { values_left: at, end: value } } else { Course::CountsOn };
         }

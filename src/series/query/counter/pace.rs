@@ -9,6 +9,8 @@ const VALUES_AFTER: usize = 16;
 const RISES_PER_OUTLIER: usize = 12;
 /// The jumps that a counter remembers having counted.
 const LOADS_MAX: usize = 8;
+/// A value that lies so many steps above zero is the total of a meter, and not a count that has just begun.
+const TOTAL_STEPS: f64 = 1000.0;
 /// So many steps show that a counter counts.
 pub(super) const STEPS_MIN: usize = 3;
 
@@ -62,6 +64,14 @@ impl Pace {
         distance > MAGNITUDE * self.step
     }
 
+    pub fn is_total(self, value: f64) -> bool {
+        self.step > 0.0 && value > TOTAL_STEPS * self.step
+    }
+
+    pub const fn at_most(self, step: f64) -> Self {
+        Self { step: self.step.min(step), ..self }
+    }
+
     /// What the counter counts in so long a time, and at least one step.
     pub fn within(self, duration_ms: u64) -> f64 {
         self.step * (duration_ms as f64 / self.interval_ms.max(1.0)).max(1.0)
@@ -76,6 +86,8 @@ pub(super) struct RecentRises {
     count: usize,
     /// Jumps that were counted, each with [`Self::count`] at its time. Each is newer and smaller than the one before.
     loads: Vec<(usize, f64)>,
+    /// The last jump that may have been a meter change, likewise.
+    unusual: (usize, f64),
 }
 
 impl RecentRises {
@@ -91,6 +103,12 @@ impl RecentRises {
             self.loads.remove(0);
         }
         self.loads.push((self.count, rise));
+    }
+
+    /// Remembers a jump that may be a meter change. True if the one before was of the same magnitude.
+    pub fn note_unusual(&mut self, rise: f64) -> bool {
+        let (at, size) = std::mem::replace(&mut self.unusual, (self.count, rise));
+        self.count - at < FAR_VALUES && rise <= MAGNITUDE * size && size <= MAGNITUDE * rise
     }
 
     /// A device that idles for long still has its loads: a jump of up to this size is like one that it has made.

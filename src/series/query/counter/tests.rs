@@ -1,6 +1,9 @@
 //! Examples of each kind of fault. `tests/store/series_counters.rs` has the generated ones.
 
 use super::*;
+use crate::terms::captions::RateMax;
+
+const HOUR_MS: i64 = 3_600_000;
 
 /// Different values, and how often they were looked at.
 struct Listed<'l>(&'l [Sample], usize);
@@ -12,18 +15,38 @@ impl Later for Listed<'_> {
     }
 }
 
-/// The step of each value, and the number of looks ahead. The values have the times of their positions.
-fn judge(values: &[f64]) -> (Vec<Step>, usize) {
-    let samples: Vec<Sample> = (0..).zip(values).map(|(time_ms, &value)| Sample { time_ms, value }).collect();
+/// The step of each value, and the number of looks ahead. The values are an hour apart, from the time 0 on.
+fn follow(values: &[f64], meter: Meter) -> (Vec<Step>, usize) {
+    let sample = |(hour, &value): (i64, &f64)| Sample { time_ms: hour * HOUR_MS, value };
+    let samples: Vec<Sample> = (0..).zip(values).map(sample).collect();
     let mut different = samples.clone();
     different.dedup_by_key(|sample| sample.value);
     let mut later = Listed(&different, 0);
-    let mut counter = Counter::at(samples[0]);
+    let mut counter = Counter::at(samples[0], meter);
     let step = |sample: &Sample| {
         later.0 = &later.0[later.0.partition_point(|next| next.time_ms <= sample.time_ms)..];
         counter.advance(*sample, &mut later)
     };
     (samples.iter().map(step).collect(), later.1)
+}
+
+fn judge(values: &[f64]) -> (Vec<Step>, usize) {
+    follow(values, Meter::default())
+}
+
+/// The increase to the thousandth, and the remarks on the way.
+fn outcome(values: &[f64], meter: Meter) -> (f64, Vec<Remark>) {
+    let (steps, _) = follow(values, meter);
+    let total: f64 = steps.iter().map(|step| step.increase).sum();
+    ((total * 1000.0).round() / 1000.0, steps.iter().filter_map(|step| step.remark).collect())
+}
+
+fn with_rate(rate: &str) -> Meter {
+    Meter { rate_max: Some(RateMax::parse(rate).unwrap()), ..Meter::default() }
+}
+
+fn changed_at(hour: i64) -> Meter {
+    Meter { changes_ms: vec![hour * HOUR_MS], ..Meter::default() }
 }
 
 fn steps(values: &[f64]) -> Vec<f64> {
@@ -147,7 +170,11 @@ fn only_what_exceeds_the_old_level_counts_however_long_the_return_is() {
 #[test]
 fn a_meter_that_has_joined_a_sum_does_not_hide_later_returns() {
     let values = [run(20_000, 1, 9), run(52_000, 1, 600), run(30_000, 1, 100), run(52_700, 1, 2)].concat();
-    assert_eq!(increase(&values), 8.0 + 701.0, "the total that it brings along is no consumption");
+    assert_eq!(increase(&values), 32_701.0, "the total that it brings along counts, and the return does not");
+    assert_eq!(outcome(&values, changed_at(9)).0, 8.0 + 701.0);
+
+    let in_two_steps = [run(20_000, 1, 9), run(52_000, 1, 9), vec![0.0, 20_000.0], run(52_009, 1, 2)];
+    assert_eq!(increase(&in_two_steps.concat()), 32_010.0);
 }
 
 #[test]
@@ -187,46 +214,54 @@ fn a_daily_count_in_bursts_or_with_the_sun_is_no_return() {
 }
 
 #[test]
-fn one_wrong_value_anywhere_costs_at_most_the_step_at_an_end() {
+fn one_wrong_value_counts_nothing_unless_it_looks_like_a_rise_at_an_end() {
     for at in 0..40 {
         for error in [10_000.0, 1000.0, -1000.0, -10_000.0, 4_294_915_295.0] {
             let mut values = run(52_000, 1, 40);
             values[at] += error;
-            assert!(judge(&values).0.iter().any(|step| step.is_irregular), "{error} at {at}");
-            // A first value that is a little low cannot be told from a load.
-            if (at, error) != (0, -1000.0) {
-                let expected = if at == 0 || at == 39 { 38.0 } else { 39.0 };
-                assert_eq!(increase(&values), expected, "{error} at {at}");
-            }
+            let at_an_end = at == 0 || at == 39;
+            let expected = if at_an_end { 38.0 } else { 39.0 };
+            assert_eq!(outcome(&values, with_rate("10/h")).0, expected, "{error} at {at}");
+
+            // Nothing contradicts a first value that is too low, or a last one that is too high.
+            let (found, remarks) = outcome(&values, Meter::default());
+            let expected = if values.is_sorted() { values[39] - values[0] } else { expected };
+            assert!(found == expected && !remarks.is_empty(), "{error} at {at}: {found}");
         }
     }
 }
 
 #[test]
-fn of_two_possible_results_the_smaller_is_taken_and_called_irregular() {
+fn a_rise_that_is_left_out_is_called_irregular() {
     let meter = run(52_000, 1, 40);
     let cases = [
         ("a night before the first total", [vec![0.0; 8], meter.clone()].concat(), 39.0),
         ("a short night", vec![0.0, 0.0, 52_000.0, 52_001.0, 52_003.0], 3.0),
-        ("a young series of two meters", vec![52_000.0, 52_001.0, 90_000.0, 90_002.0], 3.0),
         ("a return in two jumps", vec![52_000.0, 52_001.0, 0.0, 20_000.0, 52_003.0], 3.0),
         ("a meter with a little less", vec![52_000.0, 50_000.0, 50_003.0], 3.0),
         ("a meter that is away", [run(52_000, 1, 2), run(30_000, 1, 501), vec![52_502.0]].concat(), 502.0),
         ("a restart from a saved total", [run(10, 1, 3), run(10, 1, 4)].concat(), 3.0),
-        ("a meter with a higher total", [meter.clone(), run(90_000, 1, 4)].concat(), 42.0),
+        ("a misreading under load", [meter.clone(), vec![90_000.0], run(70_000, 1, 2)].concat(), 18_001.0),
+        ("a long misreading", [meter.clone(), run(952_040, 1, 600), run(52_640, 1, 3)].concat(), 642.0),
+        ("an error code at the end", [meter.clone(), vec![65_535.0; 3]].concat(), 39.0),
+        ("two error codes", vec![100.0, 101.0, 65_535.0, 4_294_967_295.0], 1.0),
+        ("a signed error code", vec![52_000.0, 2_147_483_647.0], 0.0),
+        ("an error code before a reset", [meter.clone(), vec![65_535.0], run(0, 1, 5)].concat(), 43.0),
+        ("an error code before the first total", [vec![-1.0; 2], meter.clone()].concat(), 39.0),
+        ("an error code before the only total", vec![-9999.0, 12.0], 0.0),
         ("a meter with a lower total", [meter.clone(), run(20_000, 1, 4)].concat(), 42.0),
         ("a digit that stays misread", [meter, run(53_040, 1, 20), run(52_060, 1, 3)].concat(), 62.0),
     ];
     for (what, values, expected) in cases {
         assert_eq!(increase(&values), expected, "{what}");
-        assert!(judge(&values).0.iter().any(|step| step.is_irregular), "{what}");
+        assert!(outcome(&values, Meter::default()).1.contains(&Remark::Irregular), "{what}");
     }
 }
 
 #[test]
 fn a_daily_count_and_a_load_are_regular() {
     for values in [run(0, 2, 24).repeat(5), [run(500, 1, 40), run(600, 60, 3), run(721, 1, 40)].concat()] {
-        assert!(judge(&values).0.iter().all(|step| !step.is_irregular));
+        assert!(judge(&values).0.iter().all(|step| step.remark.is_none()));
     }
 }
 
@@ -291,4 +326,99 @@ fn a_jump_at_either_end_counts_unless_its_zero_proves_to_be_a_drop_out() {
 fn a_daily_count_that_ends_idle_below_the_top_of_a_register_does_not_wrap() {
     let values = [run(0, 4000, 16), run(60_001, 1, 5), run(0, 1, 9)].concat();
     assert_eq!(increase(&values), 60_013.0);
+}
+
+#[test]
+fn the_rows_of_the_manual_have_their_results() {
+    let sum = [run(52_000, 1, 2), run(30_000, 1, 501), vec![52_502.0]].concat();
+    let rows: [(&[f64], f64); 13] = [
+        (&[52_000.0, 52_001.0, 52_000.99, 52_003.0], 3.0),
+        (&[52_000.0, 52_001.0, 62_002.0, 52_003.0], 3.0),
+        (&[52_000.0, 4_294_967_295.0, 52_003.0], 3.0),
+        (&[52_000.0, 52_001.0, 0.0, 0.0, 52_003.0], 3.0),
+        (&[52_000.0, 52_001.0, 0.0, 20_000.0, 52_003.0], 3.0),
+        (&[0.0, 0.0, 52_000.0, 52_001.0, 52_003.0], 3.0),
+        (&[0.0, 0.0, 5.0, 9.0], 9.0),
+        (&sum, 502.0),
+        (&[52_000.0, 50_000.0, 50_003.0], 3.0),
+        (&[52_000.0, 52_001.0, 90_000.0, 90_002.0], 38_002.0),
+        (&[10.0, 11.0, 12.0, 10.0, 11.0, 12.0, 13.0], 3.0),
+        (&[52_000.0, 52_001.0, 0.0, 1.0, 2.0], 3.0),
+        (&[65_534.0, 65_535.0, 1.0], 3.0),
+    ];
+    for (values, expected) in rows {
+        assert_eq!(outcome(values, Meter::default()).0, expected, "{values:?}");
+    }
+}
+
+#[test]
+fn a_rise_that_the_counter_keeps_counts_whatever_its_size() {
+    let thousandths = |values: &[Vec<f64>]| values.concat().iter().map(|value| value / 1000.0).collect();
+    let bytes = [run(400_000_000, 600, 9), run(490_004_800, 600, 9), run(520_009_600, 600, 9)];
+    let cases: [(&str, Vec<f64>, f64); 10] = [
+        ("a car charger", thousandths(&[run(52_000, 1, 6), run(63_005, 1, 6)]), 11.01),
+        ("a leak", thousandths(&[run(812_345, 1, 5), run(814_149, 0, 3)]), 1.804),
+        ("one large day", thousandths(&[run(120_000, 2, 7), run(165_012, 2, 8)]), 45.026),
+        ("a delivery", thousandths(&[run(3_000_000, 100, 6), run(5_500_500, 100, 7)]), 2501.1),
+        ("two downloads", bytes.concat(), 120_014_400.0),
+        ("a wall box", thousandths(&[run(50_001, 1, 5), run(61_005, 1, 3)]), 11.006),
+        ("a burst pipe", thousandths(&[run(12_001, 1, 5), run(27_000, 1, 3)]), 15.001),
+        (
+            "parts",
+            vec![435_066.0, 435_068.0, 435_071.0, 435_074.0, 483_078.0, 483_079.0, 483_082.0],
+            48_016.0,
+        ),
+        ("a pipe that has just burst", vec![120.001, 120.003, 120.004, 120.006, 120.007, 123.1], 3.099),
+        (
+            "a jump through the top of a narrower register",
+            [run(100, 1, 5), run(65_535, 1, 3)].concat(),
+            65_437.0,
+        ),
+    ];
+    for (what, values, expected) in cases {
+        let (found, remarks) = outcome(&values, Meter::default());
+        assert_eq!(found, expected, "{what}");
+        assert!(matches!(remarks[..], [Remark::Jump { .. }, ..]), "{what}: {remarks:?}");
+        assert!(!remarks.contains(&Remark::Irregular), "{what}");
+    }
+}
+
+#[test]
+fn a_daily_count_with_the_same_large_load_every_day_loses_none() {
+    let day = [run(0, 1, 8), run(11_007, 1, 8)].concat();
+    assert_eq!(increase(&day.repeat(10)), 110_140.0);
+}
+
+#[test]
+fn a_recorded_meter_change_leaves_out_one_step_and_nothing_else() {
+    let higher = [52_000.0, 52_001.0, 90_000.0, 90_002.0];
+    assert_eq!(outcome(&higher, Meter::default()), (38_002.0, vec![Remark::Jump { from: 52_001.0 }]));
+    assert_eq!(outcome(&higher, changed_at(2)), (3.0, vec![Remark::MeterChange]));
+    assert_eq!(outcome(&higher, changed_at(0)).0, 38_002.0, "a change before the first reading");
+
+    // No load of the new meter wins back the fall, and none of its values contradicts the old meter.
+    let lower = [run(52_000, 1, 40), run(50_000, 1, 40), run(51_000, 1, 2)].concat();
+    assert_eq!(outcome(&lower, changed_at(40)).0, 39.0 + 1001.0);
+    let back = [run(52_000, 1, 4), run(60_000, 1, 2), run(52_005, 1, 3)].concat();
+    assert_eq!(outcome(&back, changed_at(6)).0, 8001.0 + 2.0);
+}
+
+#[test]
+fn a_declared_rate_leaves_out_only_the_rises_that_exceed_it() {
+    let charger = [run(52_000, 1, 6), run(63_005, 1, 6), run(900_000, 1, 3)].concat();
+    assert_eq!(outcome(&charger, with_rate("22000/h")), (11_012.0, vec![Remark::Irregular]));
+    assert_eq!(outcome(&charger, with_rate("11000/h")).0, 11_012.0, "the rate itself is allowed");
+    assert_eq!(outcome(&charger, with_rate("100/m")).0, 12.0);
+
+    // The rate also decides what leading zeros mean.
+    let new_charger = [vec![0.0; 3], run(11_000, 1, 6)].concat();
+    assert_eq!(increase(&new_charger), 5.0);
+    assert_eq!(outcome(&new_charger, with_rate("22000/h")), (11_005.0, vec![]));
+    assert_eq!(outcome(&new_charger, with_rate("10/h")).0, 5.0);
+
+    // What was used during a drop-out has had all that time.
+    let night = [run(52_000, 5, 3), vec![0.0; 20], run(52_115, 5, 2)].concat();
+    assert_eq!(outcome(&night, with_rate("6/h")).0, 120.0);
+    let away = [run(52_000, 2, 3), run(30_000, 1, 3000), run(58_006, 2, 2)].concat();
+    assert_eq!(outcome(&away, with_rate("3/h")).0, 6008.0);
 }

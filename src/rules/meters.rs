@@ -1,0 +1,118 @@
+//! The largest rates and the meter changes that apply to a counter, also where it is read from kept summaries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use gatewayd_base::sort::CompactSort;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::Broker;
+use gatewayd_series::captions::{Captions, Meter, RateMax, field_key};
+use gatewayd_series::{FieldRef, Meters, Origin};
+
+use crate::rule::Machine;
+use crate::summary::Windows;
+use crate::turn::Turn;
+use crate::{ArchiveRule, Rules};
+
+/// What is declared about all counters at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct DeclaredMeters {
+    captions: Arc<Captions>,
+    archives: Vec<ArchiveRule>,
+    /// The rate of a query, for all its counters. It takes the place of those of the points.
+    pub query_rate: Option<RateMax>,
+    /// The same for a rule, by the key of the field.
+    pub(crate) rule_rates: BTreeMap<String, RateMax>,
+}
+
+impl DeclaredMeters {
+    #[must_use]
+    pub fn new(rules: &Rules) -> Self {
+        Self { captions: Arc::clone(&rules.captions), archives: ArchiveRule::all(rules), ..Self::default() }
+    }
+
+    /// What the captions say of a counter. Summaries of its values inherit that.
+    fn of_point(&self, collection: &str, origin: &Origin, key: &str) -> Meter {
+        let mut meter = self.captions.of(origin).meter(key);
+        let Some(rule) = self.archives.iter().find(|rule| rule.collection() == collection) else {
+            return meter;
+        };
+        let Some((source, key)) = self.source_of(rule, origin).zip(rule.summarised_field(key)) else {
+            return meter;
+        };
+
+        // The configuration has no cycles of rules, so this ends.
+        let inherited = self.of_point(rule.source_collection(), &source, &key);
+        meter.rate_max = meter.rate_max.or(inherited.rate_max);
+        for change_ms in inherited.changes_ms {
+            // The summary of that window may have the values of either meter, or a mean of both.
+            let window = rule.window(change_ms);
+            meter.changes_ms.push(window.start);
+            meter.changes_ms.extend((change_ms > window.start).then_some(window.end));
+        }
+        meter.changes_ms.compact_sort();
+        meter
+    }
+
+    /// The series that was summarised. A topic of the rule's own choice cannot be read backwards, so then it is
+    /// looked for among the series that have a declaration.
+    fn source_of(&self, rule: &ArchiveRule, summaries: &Origin) -> Option<Origin> {
+        rule.source_of(summaries).or_else(|| {
+            let declared = self.captions.exact().filter(|caption| {
+                !caption.meter_changes.is_empty() || caption.fields.values().any(|one| one.rate_max.is_some())
+            });
+            declared
+                .map(|caption| Origin { topic: caption.topic.as_str().into(), tags: summaries.tags.clone() })
+                .find(|source| rule.summaries_of(source).as_ref() == Some(summaries))
+        })
+    }
+
+    /// Has the summaries of a series' counters revised from a time on, after a meter change was recorded or removed.
+    /// The later ones may have counted a rise that the change explains, or have left one out.
+    pub fn revise_summaries(
+        rules: &mut Rules,
+        now: Now,
+        broker: &mut Broker,
+        (collection, origin): (&str, &Origin),
+        since_ms: i64,
+    ) {
+        let turn = &mut Turn::new(now, rules.uptime.ms(now.mono), broker);
+        for reader in rules.readers.iter_mut().filter(|reader| *reader.collection == *collection) {
+            reader.wake(turn);
+            for at in 0..reader.rules.len() {
+                reader.with_rule(turn, at, |rule, around| {
+                    if let (Machine::Summaries(summaries), mut step) = rule.step(around)
+                        && step.plan.takes_series(origin)
+                        && !Windows::of(step.plan).counters.is_empty()
+                    {
+                        summaries.revise_since(&mut step, origin, since_ms);
+                    }
+                });
+            }
+            reader.save(turn.broker, now);
+            rules.due = Some(Mono::ZERO);
+        }
+
+        // Further rules may count what these have kept.
+        for rule in ArchiveRule::all(rules).iter().filter(|rule| rule.source_collection() == collection) {
+            if let Some(kept) = rule.summaries_of(origin) {
+                Self::revise_summaries(
+                    rules,
+                    now,
+                    broker,
+                    (rule.collection(), &kept),
+                    rule.window(since_ms).start,
+                );
+            }
+        }
+    }
+}
+
+impl Meters for DeclaredMeters {
+    fn of(&self, collection: &str, origin: &Origin, field: &FieldRef) -> Meter {
+        let key = field_key(&field.to_string());
+        let meter = self.of_point(collection, origin, &key);
+        let own_rate = self.query_rate.or_else(|| self.rule_rates.get(&key).copied());
+        Meter { rate_max: own_rate.or(meter.rate_max), ..meter }
+    }
+}

@@ -1,0 +1,44 @@
+//! Brings what users have declared about counters to the queries that count them.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use crate::query::condition::FieldRef;
+use crate::query::memory::Charge;
+use crate::query::snapshot::Snapshot;
+use crate::query::{Query, QueryError, Source};
+use crate::terms::captions::Meter;
+use crate::terms::origin::Origin;
+
+/// Finds what is declared about a counter.
+pub trait Meters: Debug + Send + Sync {
+    fn of(&self, collection: &str, origin: &Origin, field: &FieldRef) -> Meter;
+}
+
+/// A source in whose snapshots `increase` and `rate` honour largest rates and meter changes.
+pub struct MeteredSource<'s> {
+    source: &'s mut dyn Source,
+    meters: Arc<dyn Meters>,
+}
+
+impl<'s> MeteredSource<'s> {
+    pub fn new(source: &'s mut dyn Source, meters: impl Meters + 'static) -> Self {
+        Self { source, meters: Arc::new(meters) }
+    }
+}
+
+impl Source for MeteredSource<'_> {
+    fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+        let Some(mut snapshot) = self.source.snapshot(query)? else { return Ok(None) };
+        snapshot.file.meters = Some(Arc::clone(&self.meters));
+        Ok(Some(snapshot))
+    }
+
+    fn check(&mut self) -> Result<(), QueryError> {
+        self.source.check()
+    }
+
+    fn charge(&self) -> Charge {
+        self.source.charge()
+    }
+}
