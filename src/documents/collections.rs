@@ -117,6 +117,16 @@ documents! {
         pub last_at_ms: Option<i64>,
         /// The result of `compare`; null without that.
         pub overlap: Option<ImportOverlap>,
+        /// The rules that match a reading of the body, and skip it because it is history.
+        pub skipped_by: Vec<SkippingRule>,
+    }
+
+    /// A rule that skips imported readings.
+    pub struct SkippingRule {
+        /// The name of its table in the configuration.
+        pub name: String,
+        /// filter, deadband or alarm.
+        pub kind: String,
     }
 
     /// The settings of a route that an import follows.

@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::Cursor;
+use std::ops::Range;
 
 use gatewayd_base::time::zone;
 use gatewayd_ingest::import::{self, DateOrder, FileOptions};
@@ -25,6 +26,7 @@ const DAY_S: i64 = 24 * HOUR_S;
 const SPRING_S: i64 = 1_743_296_400;
 const AUTUMN_S: i64 = 1_761_440_400;
 const MAY_S: i64 = 1_746_050_400;
+const SENSOR_COLUMNS: [&str; 3] = ["place", "entity_id", "tags"];
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Reading {
@@ -44,6 +46,8 @@ enum Layout {
     Sensors,
     HomeAssistant,
     Flux,
+    /// The CSV of InfluxDB 1's client, with a header above each series.
+    Influx,
     JsonLines,
 }
 
@@ -56,6 +60,8 @@ enum Clock {
     Ends(&'static str),
     /// With the column's name and its hours east of UTC.
     Named(&'static str, i8),
+    /// With the column's name and the zone that it gives.
+    Zoned(&'static str, &'static str),
     Offset,
     Unix,
 }
@@ -75,6 +81,8 @@ enum Order {
     NewestFirst,
     BySensor,
     Shuffled,
+    /// Sorted by the time as it is written, which puts the two passes of the autumn hour side by side.
+    ByLocalTime,
 }
 
 #[derive(Debug)]
@@ -89,7 +97,17 @@ struct Style {
     is_regular: bool,
     /// The rows lie on both sides of this time.
     middle_s: i64,
+    /// The rows of each sensor, counted from `middle_s`.
+    steps: Range<i64>,
 }
+
+const ZONED: [Clock; 5] = [
+    Clock::Zoned("Timestamp (America/Chicago)", "America/Chicago"),
+    Clock::Zoned("Date/Time Europe/Berlin", "Europe/Berlin"),
+    Clock::Zoned("time_europe/london", "Europe/London"),
+    Clock::Zoned("Time [America/New York]", "America/New_York"),
+    Clock::Zoned("Time (Etc/GMT+5)", "Etc/GMT+5"),
+];
 
 fn pick<T: Copy>(random: &mut Random, choices: &[T]) -> T {
     choices[usize::try_from(random.below(choices.len() as u64)).unwrap()]
@@ -103,24 +121,31 @@ impl Style {
     fn new(random: &mut Random) -> Self {
         use Clock::{Ends, Interval, Local, Named, Offset, TwelveHours, Unix};
         use DateOrder::{DayFirst, MonthFirst, YearFirst};
-        use Layout::{EasyLog, Events, Flux, HomeAssistant, JsonLines, Plain, Sensors, Settings, Toa5};
+        use Layout::{
+            EasyLog, Events, Flux, HomeAssistant, Influx, JsonLines, Plain, Sensors, Settings, Toa5,
+        };
         use Numbers::{Comma, Point, ScaledUnit, Thousands, Unit};
 
         let layout = pick(
             random,
-            &[Plain, Plain, Settings, EasyLog, Toa5, Events, Sensors, HomeAssistant, Flux, JsonLines],
+            &[Plain, Plain, Settings, EasyLog, Toa5, Events, Sensors, HomeAssistant, Flux, Influx, JsonLines],
         );
-        let order = pick(random, &[Order::OldestFirst, Order::NewestFirst, Order::BySensor, Order::Shuffled]);
-        let order = if layout == Sensors && order == Order::Shuffled { Order::BySensor } else { order };
+        let order = pick(
+            random,
+            &[Order::OldestFirst, Order::NewestFirst, Order::BySensor, Order::Shuffled, Order::ByLocalTime],
+        );
+        let is_by_sensor = layout == Influx || (layout == Sensors && order == Order::Shuffled);
+        let order = if is_by_sensor { Order::BySensor } else { order };
         let is_regular = !matches!(layout, Events | HomeAssistant);
         let step_s = pick(random, &[600, 900, 1800, HOUR_S, DAY_S]);
 
         let mut clocks = vec![Local, Local, TwelveHours, Offset, Unix];
         clocks.extend([Named("UTC Time", 0), Named("Date-Time (CDT)", -5), Named("Time GMT+09:00", 9)]);
+        clocks.extend([pick(random, &ZONED), pick(random, &ZONED)]);
         if is_regular && order != Order::Shuffled && step_s < DAY_S {
             clocks.extend([Interval("-"), Interval(" - "), Ends("00:00"), Ends("24:00")]);
         }
-        let is_for_programs = matches!(layout, Flux | HomeAssistant);
+        let is_for_programs = matches!(layout, Flux | Influx | HomeAssistant);
         let clock = if is_for_programs { Offset } else { pick(random, &clocks) };
 
         let mut dates = vec![("%Y-%m-%d", YearFirst), ("%d.%m.%Y", DayFirst), ("%d.%m.%y", DayFirst)];
@@ -131,7 +156,7 @@ impl Style {
         } else {
             midnight_s
         };
-        if middle_s == midnight_s && !matches!(clock, Named(..)) {
+        if middle_s == midnight_s && !matches!(clock, Named(..) | Clock::Zoned(..)) {
             dates.push(("%y.%m.%d", YearFirst));
         }
 
@@ -152,16 +177,64 @@ impl Style {
             step_s,
             is_regular,
             middle_s,
+            steps: -8 - below(random, 8)..9 + below(random, 8),
         }
+    }
+
+    /// A few rows, which show little of the logger's rate: two or three of each sensor, or just enough to have one time
+    /// of the autumn hour in both passes.
+    fn short(random: &mut Random) -> Self {
+        let step_s = pick(random, &[600, 900, 1800]);
+        let plain = Self {
+            layout: pick(random, &[Layout::Plain, Layout::Sensors, Layout::Influx, Layout::JsonLines]),
+            clock: pick(random, &[Clock::Local, Clock::Local, ZONED[1]]),
+            date: pick(random, &[("%Y-%m-%d", DateOrder::YearFirst), ("%d.%m.%Y", DateOrder::DayFirst)]),
+            numbers: Numbers::Point,
+            order: pick(random, &[Order::OldestFirst, Order::NewestFirst, Order::BySensor]),
+            separator: ",",
+            step_s,
+            is_regular: true,
+            middle_s: MAY_S + below(random, 120 * 24) * HOUR_S,
+            steps: 0..2 + below(random, 2),
+        };
+        if plain.layout == Layout::Influx {
+            return Self { order: Order::BySensor, steps: 0..1 + below(random, 3), ..plain };
+        }
+        if random.one_in(2) {
+            return plain;
+        }
+
+        let hour = HOUR_S / step_s;
+        let doubled = below(random, hour);
+        let order = pick(random, &[Order::ByLocalTime, Order::ByLocalTime, plain.order]);
+        let steps = match (plain.layout, order) {
+            // Only the rows outside the hour can show that there are two sensors.
+            (Layout::Sensors, _) => -hour - 3..hour + 3 + below(random, 3),
+            (_, Order::ByLocalTime) => doubled - hour - below(random, 5)..doubled + 1 + below(random, 5),
+            // `02:30, 02:00, 02:30` would read the same in both directions.
+            _ => doubled - hour - 2..doubled + 1 + below(random, 5),
+        };
+        Self { order, middle_s: AUTUMN_S, steps, ..plain }
+    }
+
+    /// The zone of the file's local times.
+    fn zone(&self) -> TimeZone {
+        zone::named(if let Clock::Zoned(_, zone) = self.clock { zone } else { "Europe/Berlin" }).unwrap()
+    }
+
+    /// Whether the row of this time has a label that the autumn gives to two times.
+    fn is_in_repeated_hour(&self, time_s: i64) -> bool {
+        let is_end = matches!(self.clock, Clock::Ends(_));
+        (AUTUMN_S - HOUR_S..AUTUMN_S + HOUR_S).contains(&(time_s - i64::from(is_end)))
     }
 
     /// The readings in the order of the file.
     fn readings(&self, random: &mut Random) -> Vec<Reading> {
-        let has_sensors = matches!(self.layout, Layout::Sensors | Layout::HomeAssistant | Layout::Flux);
-        let steps = -8 - below(random, 8)..9 + below(random, 8);
+        let has_sensors =
+            matches!(self.layout, Layout::Sensors | Layout::HomeAssistant | Layout::Flux | Layout::Influx);
         let mut readings = Vec::new();
         for sensor in if has_sensors { &["attic", "hall"][..] } else { &[""] } {
-            for step in steps.clone() {
+            for step in self.steps.clone() {
                 let jitter_s = if self.is_regular { 0 } else { 60 * below(random, self.step_s / 20) };
                 let value = match self.numbers {
                     Numbers::Thousands | Numbers::ScaledUnit => {
@@ -178,31 +251,40 @@ impl Style {
             Order::NewestFirst => readings.sort_by(|one, other| other.cmp(one)),
             Order::BySensor => {}
             Order::Shuffled => readings.sort_by_cached_key(|_| random.next()),
+            Order::ByLocalTime => {
+                let is_fixed = matches!(self.clock, Clock::Named(..) | Clock::Offset | Clock::Unix);
+                let zone = if is_fixed { TimeZone::UTC } else { self.zone() };
+                let is_end = matches!(self.clock, Clock::Ends(_));
+                readings.sort();
+                readings.sort_by_key(|reading| {
+                    zone.to_datetime(Timestamp::from_second(reading.time_s - i64::from(is_end)).unwrap())
+                });
+            }
         }
         readings
     }
 
-    fn time(&self, time_s: i64, berlin: &TimeZone) -> String {
+    fn time(&self, time_s: i64, zone: &TimeZone) -> String {
         let at = |time_s| Timestamp::from_second(time_s).unwrap();
         let fixed = |hours| jiff::tz::Offset::from_hours(hours).unwrap().to_datetime(at(time_s));
         let write = |local: jiff::civil::DateTime, rest: &str| {
             local.strftime(&format!("{} {rest}", self.date.0)).to_string()
         };
-        let local = berlin.to_datetime(at(time_s));
+        let local = zone.to_datetime(at(time_s));
         match self.clock {
-            Clock::Local => write(local, "%H:%M"),
+            Clock::Local | Clock::Zoned(..) => write(local, "%H:%M"),
             Clock::TwelveHours => write(local, "%I:%M:%S %p"),
             Clock::Named(_, hours) => write(fixed(hours), "%H:%M:%S"),
             Clock::Offset => fixed(-5).strftime("%Y-%m-%d %H:%M-05:00").to_string(),
             Clock::Unix => time_s.to_string(),
             Clock::Interval(dash) => write(
                 local,
-                &format!("%H:%M{dash}{}", berlin.to_datetime(at(time_s + self.step_s)).strftime("%H:%M")),
+                &format!("%H:%M{dash}{}", zone.to_datetime(at(time_s + self.step_s)).strftime("%H:%M")),
             ),
             Clock::Ends(midnight) => {
                 let end =
-                    berlin.to_offset(at(time_s - 1)).to_datetime(at(time_s)).strftime("%H:%M").to_string();
-                write(berlin.to_datetime(at(time_s - 1)), &end.replace("00:00", midnight))
+                    zone.to_offset(at(time_s - 1)).to_datetime(at(time_s)).strftime("%H:%M").to_string();
+                write(zone.to_datetime(at(time_s - 1)), &end.replace("00:00", midnight))
             }
         }
     }
@@ -218,8 +300,8 @@ impl Style {
         }
     }
 
-    fn file(&self, readings: &[Reading], berlin: &TimeZone, random: &mut Random) -> String {
-        let name = if let Clock::Named(name, _) = self.clock { name } else { "Time" };
+    fn file(&self, readings: &[Reading], zone: &TimeZone, random: &mut Random) -> String {
+        let name = if let Clock::Named(name, _) | Clock::Zoned(name, _) = self.clock { name } else { "Time" };
         let mut lines = vec![match self.layout {
             Layout::Plain => format!("{name}|v"),
             Layout::Settings => format!("Meter|From|To\n4711|16/07/2025|17/07/2025\n{name}|v|"),
@@ -231,10 +313,13 @@ impl Style {
             Layout::Flux => "#datatype|string|long|dateTime:RFC3339|double|string|string|string\n\
                              |result|table|_time|_value|_field|_measurement|place"
                 .to_owned(),
-            Layout::JsonLines => String::new(),
+            Layout::Influx | Layout::JsonLines => String::new(),
         }];
         for (row, Reading { time_s, sensor, value }) in readings.iter().enumerate() {
-            let (time, value) = (self.time(*time_s, berlin), self.number(value));
+            let (time, value) = (self.time(*time_s, zone), self.number(value));
+            if self.layout == Layout::Influx && (row == 0 || readings[row - 1].sensor != *sensor) {
+                lines.push(format!("name|tags|{name}|v"));
+            }
             lines.push(match self.layout {
                 Layout::Plain => format!("{time}|{value}"),
                 Layout::Settings => format!("{time}|{value}|"),
@@ -244,6 +329,7 @@ impl Style {
                 Layout::Sensors => format!("{time}|{sensor}|{value}"),
                 Layout::HomeAssistant => format!("{sensor}|{value}|{time}"),
                 Layout::Flux => format!("||0|{time}|{value}|v|air|{sensor}"),
+                Layout::Influx => format!("air|room={sensor}|{time}|{value}"),
                 Layout::JsonLines => format!(r#"{{"{name}":"{time}","v":{value}}}"#),
             });
         }
@@ -252,7 +338,7 @@ impl Style {
 
     /// Gives the option that a refusal names, as a user who knows the file would. False if the question is needless.
     fn answer(&self, why: &str, options: &mut FileOptions) -> bool {
-        let tag = ["place", "entity_id"].into_iter().find(|name| why.contains(&format!("--tags '{name}'")));
+        let tag = SENSOR_COLUMNS.into_iter().find(|name| why.contains(&format!("--tags '{name}'")));
         let has_open_dates = self.date.0.contains('/') || self.date.0.starts_with("%y");
         if has_open_dates && why.contains(&format!("--dates {}", self.date.1.name())) {
             options.date_order = Some(self.date.1);
@@ -278,11 +364,11 @@ fn imported(file: &str, options: &FileOptions, is_partial: bool) -> Result<Vec<R
     }
     let mut readings = Vec::new();
     import::read(open, options, &survey, &mut |reading| {
-        let sensor = reading.origin.tag("place").or_else(|| reading.origin.tag("entity_id"));
+        let sensor = SENSOR_COLUMNS.into_iter().find_map(|name| reading.origin.tag(name));
         let value = serde_json::from_slice::<serde_json::Value>(&reading.payload).unwrap()["v"].to_string();
         readings.push(Reading {
             time_s: reading.time_ms / 1000,
-            sensor: sensor.unwrap_or_default().to_owned(),
+            sensor: sensor.unwrap_or_default().trim_start_matches("room=").to_owned(),
             value,
         });
         Ok(())
@@ -291,36 +377,46 @@ fn imported(file: &str, options: &FileOptions, is_partial: bool) -> Result<Vec<R
     Ok(readings)
 }
 
+/// Writes a file in a style, and imports it with the options that the refusals name.
+fn check(style: &Style, random: &mut Random) {
+    let mut truth = style.readings(random);
+    let file = style.file(&truth, &style.zone(), random);
+    truth.sort();
+
+    // A file that names its zone is imported on a machine in another one.
+    let zone = if matches!(style.clock, Clock::Zoned(..)) { TimeZone::UTC } else { style.zone() };
+    let mut options = FileOptions { zone, now_ms: NOW_MS, ..FileOptions::default() };
+    let mut is_partial = false;
+    let is_reordered = matches!(style.order, Order::Shuffled | Order::ByLocalTime);
+    // A style leaves at most four things open.
+    for _ in 0..=4 {
+        match imported(&file, &options, is_partial) {
+            Ok(found) => return assert_eq!(found, truth, "wrong: {style:?}\n{file}"),
+            // Sorting or shuffling has destroyed what told the passes apart.
+            Err(why) if is_reordered && why.contains("comes twice") && !why.contains("--decimal") => {
+                is_partial = true;
+                style.answer("--decimal ,", &mut options);
+                truth.retain(|reading| !style.is_in_repeated_hour(reading.time_s));
+            }
+            Err(why) => assert!(style.answer(&why, &mut options), "refused: {style:?} {why}\n{file}"),
+        }
+    }
+    panic!("the options do not help: {style:?}\n{file}");
+}
+
 #[test]
 fn an_import_is_exact_or_names_the_option_with_which_it_is() {
-    let berlin = zone::named("Europe/Berlin").unwrap();
     Seeds::new(0..effort(40, 1000)).run(|seed| {
         let mut random = Random::new(seed);
-        let style = Style::new(&mut random);
-        let mut truth = style.readings(&mut random);
-        let file = style.file(&truth, &berlin, &mut random);
-        truth.sort();
+        check(&Style::new(&mut random), &mut random);
+    });
+}
 
-        let mut options = FileOptions { zone: berlin.clone(), now_ms: NOW_MS, ..FileOptions::default() };
-        let mut is_partial = false;
-        // A style leaves at most four things open.
-        for _ in 0..=4 {
-            match imported(&file, &options, is_partial) {
-                Ok(found) => return assert_eq!(found, truth, "wrong: {style:?}\n{file}"),
-                // Shuffling has destroyed what told the passes apart.
-                Err(why)
-                    if style.order == Order::Shuffled
-                        && why.contains("comes twice")
-                        && !why.contains("--decimal") =>
-                {
-                    is_partial = true;
-                    style.answer("--decimal ,", &mut options);
-                    truth.retain(|reading| !(AUTUMN_S - HOUR_S..AUTUMN_S + HOUR_S).contains(&reading.time_s));
-                }
-                Err(why) => assert!(style.answer(&why, &mut options), "refused: {style:?} {why}\n{file}"),
-            }
-        }
-        panic!("the options do not help: {style:?}\n{file}");
+#[test]
+fn so_is_the_import_of_a_few_rows() {
+    Seeds::new(0..effort(100, 1000)).run(|seed| {
+        let mut random = Random::new(seed);
+        check(&Style::short(&mut random), &mut random);
     });
 }
 
@@ -363,6 +459,53 @@ fn a_name_of_a_zone_with_summer_time_is_no_fixed_offset() {
     for name in ["GMT/BST", "UTC+0/+1", "GMT Standard Time"] {
         let file = format!("Time ({name}),v\n2025-04-30 23:00,1");
         assert_eq!(imported(&file, &options, false).unwrap()[0].time_s, MAY_S, "{name}");
+    }
+}
+
+#[test]
+fn a_zone_in_the_header_is_not_overruled_in_silence() {
+    // The hours from noon in UTC to the reading of a row at noon.
+    let hours = |name: &str, day: &str, given: Option<&str>| {
+        let zone = zone::named(given.unwrap_or("UTC")).unwrap();
+        let options =
+            FileOptions { zone, has_zone: given.is_some(), now_ms: NOW_MS, ..FileOptions::default() };
+        let readings = imported(&format!("Time ({name});v\n2025-{day} 12:00;1"), &options, false)?;
+        Ok::<_, String>(readings[0].time_s % DAY_S / HOUR_S - 12)
+    };
+    let asks = |found: Result<i64, String>, option: &str| found.is_err_and(|why| why.contains(option));
+
+    assert_eq!(hours("America/Chicago", "07-16", Some("America/Chicago")), Ok(5));
+    assert_eq!(hours("America/Chicago", "07-16", Some("Etc/GMT+6")), Ok(6));
+    assert!(asks(hours("America/Chicago", "07-16", Some("Europe/Berlin")), "--zone America/Chicago"));
+
+    assert_eq!(hours("Europe/Berlin, UTC+01:00", "01-16", None), Ok(-1));
+    assert!(asks(hours("Europe/Berlin, UTC+01:00", "07-16", None), "Europe/Berlin, or --zone Etc/GMT-1"));
+    assert_eq!(hours("Europe/Berlin, UTC+01:00", "07-16", Some("Europe/Berlin")), Ok(-2));
+    assert_eq!(hours("Europe/Berlin, UTC+01:00", "07-16", Some("Etc/GMT-1")), Ok(-1));
+
+    assert!(asks(hours("Europe/Berln", "07-16", None), "--zone"));
+    assert_eq!(hours("Europe/Berln", "07-16", Some("Europe/Berlin")), Ok(-2));
+    for name in ["US/EU", "date/time", "Status/Bus/Etcetera"] {
+        assert_eq!(hours(name, "07-16", None), Ok(0), "{name}");
+    }
+}
+
+#[test]
+fn events_with_one_time_are_neither_sensors_nor_passes_of_an_hour() {
+    let pairs = [0, 7, 9, 30].into_iter().flat_map(|minute| [(minute, "stop", "1"), (minute, "start", "2")]);
+    assert_eq!(values_of(&pairs.collect::<Vec<_>>()).unwrap().len(), 8);
+
+    let options =
+        FileOptions { zone: zone::named("Europe/Berlin").unwrap(), now_ms: NOW_MS, ..FileOptions::default() };
+    for times in [
+        "00:12 00:14 01:03 01:35 02:07 02:07 02:31",
+        "01:30 02:00 02:30 02:30 02:00 02:30 03:00",
+        "01:30 02:00 02:30 02:00 02:30 03:00 03:00 03:30",
+        "01:30 01:30 02:00 02:00 02:30 02:30",
+    ] {
+        let rows: Vec<_> = times.split(' ').map(|time| format!("2025-10-26 {time},1")).collect();
+        let readings = imported(&format!("time,v\n{}", rows.join("\n")), &options, false);
+        assert_eq!(readings.map(|readings| readings.len()), Ok(rows.len()), "{times}");
     }
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod mosquitto_db;
 pub(crate) mod overlap;
 mod rabbitmq;
 pub(crate) mod readings;
+mod skipping_rules;
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};

@@ -13,6 +13,7 @@ use gatewayd_series::{Path, Twins};
 use serde::de::DeserializeOwned;
 
 use super::overlap::{OnConflict, Overlap};
+use super::skipping_rules::SkippingRules;
 use crate::local_time;
 use crate::progress::Progress;
 use gatewayd_host::terminal::{Exit, Io};
@@ -28,8 +29,6 @@ pub struct ReadingsImport {
     pub(crate) file: PathBuf,
     /// Without what the gateway knows.
     pub(crate) options: FileOptions,
-    /// `--zone` was given, and wins over the route's.
-    pub(crate) has_zone: bool,
     pub(crate) on_conflict: Option<OnConflict>,
     /// Rows that cannot be read or are too old are left out, and do not stop the import.
     pub(crate) is_partial: bool,
@@ -105,8 +104,12 @@ impl ReadingsImport {
         }
 
         let before = self.collection(request)?;
-        let split_ms =
-            self.store(request, &options, &survey, &overlap, (file.len(), terms.body_bytes_max))?;
+        let mut skipping = SkippingRules::default();
+        let sizes = (file.len(), terms.body_bytes_max);
+        let stored = self.store(request, &options, &survey, &overlap, sizes, &mut skipping);
+        // An import that has failed halfway has stored readings too.
+        notes.extend(skipping.notes((first_ms, last_ms)));
+        let split_ms = stored?;
         notes.extend(split_ms.map(|ms| {
             format!("note: the rows of {} do not fit one message, so equal ones may count as one", show(ms))
         }));
@@ -146,7 +149,7 @@ impl ReadingsImport {
         options.route_tags = route.tag_fields.iter().filter_map(|path| Path::parse(path)).collect();
 
         let (name, time_zone) = (&route.name, &route.time_zone);
-        if !self.has_zone && options.topic.is_some() && time_zone != "local" {
+        if !options.has_zone && options.topic.is_some() && time_zone != "local" {
             let unknown = |_| {
                 (
                     format!("this machine lacks the zone {time_zone} of route {name}: give --zone"),
@@ -205,6 +208,7 @@ impl ReadingsImport {
         survey: &Survey,
         overlap: &Overlap,
         (file_bytes, body_bytes_max): (u64, usize),
+        skipping: &mut SkippingRules,
     ) -> Result<Option<i64>, Failure> {
         let all = survey.tally.readings.saturating_sub(overlap.left_out());
         if all == 0 {
@@ -216,7 +220,9 @@ impl ReadingsImport {
         let mut exit = Exit::Failed;
         let mut send = |message: String| {
             let answer = self.send(request, &[], &message).inspect_err(|(_, status)| exit = *status);
-            stored += answer.map_err(|(why, _)| why)?.readings;
+            let answer = answer.map_err(|(why, _)| why)?;
+            stored += answer.readings;
+            skipping.add(answer.skipped_by);
             Ok(())
         };
         let bytes_max = MESSAGE_BYTES.min(body_bytes_max);

@@ -92,7 +92,6 @@ fn readings(given: Given<'_>) -> Command {
             let import = ReadingsImport {
                 file,
                 options,
-                has_zone: given.text("zone").is_some(),
                 on_conflict: given.text("on-conflict").map(|name| match name {
                     "skip" => OnConflict::Skip,
                     "replace" => OnConflict::Replace,
@@ -137,6 +136,7 @@ fn file_options(given: Given<'_>) -> Result<FileOptions, String> {
         time_format,
         date_order: given.text("dates").and_then(DateOrder::named),
         zone,
+        has_zone: given.text("zone").is_some(),
         decimal: match given.text("decimal") {
             None => Decimal::Auto,
             Some(",") => Decimal::Comma,

@@ -3,6 +3,7 @@
 
 use gatewayd_base::hash_map::{Map, Set, fingerprint};
 
+use super::passes::Passes;
 use super::sensors::Sensors;
 use super::steps::Steps;
 use super::timeline::STEP_BACK_MS_MIN;
@@ -64,6 +65,7 @@ impl Hour {
 #[derive(Debug, Default)]
 struct Series {
     steps: Steps,
+    passes: Passes,
     repeated: Hour,
     skipped: Hour,
     /// Two rows have the same local time of the repeated hour.
@@ -71,9 +73,10 @@ struct Series {
 }
 
 impl Series {
-    const fn has_mixed_passes(&self) -> bool {
-        // A spreadsheet that sorts by local time puts the passes side by side.
-        let is_interleaved = self.repeated.zeros > 1 && self.repeated.zeros == self.steps.zeros;
+    fn has_mixed_passes(&self) -> bool {
+        // Whatever the steps are, it is no chance if several times are doubled, and all lie in that hour.
+        let is_only_hour_doubled = self.repeated.zeros > 1 && self.repeated.zeros == self.steps.zeros;
+        let is_interleaved = is_only_hour_doubled || self.passes.are_side_by_side(&self.steps);
         self.has_both_passes && (self.repeated.is_disordered() || self.steps.is_unsorted() || is_interleaved)
     }
 }
@@ -109,6 +112,7 @@ impl Audit {
             self.first_reversal_line.get_or_insert(line);
         }
 
+        series.passes.add(moment, reading.time_ms);
         series.repeated.add(matches!(moment, Moment::Twice { .. }), step_ms);
         series.skipped.add(matches!(moment, Moment::Skipped(_)), step_ms);
         if let Moment::Twice { first, .. } = moment {
@@ -129,10 +133,12 @@ impl Audit {
         is_proven.then_some(column)
     }
 
-    pub fn unplaced(&self) -> Unplaced {
+    /// The hours that this walk has left out as `known`, and those that its own rows show.
+    pub fn unplaced(&self, known: Unplaced) -> Unplaced {
         Unplaced {
-            repeated_hour: self.series.values().any(Series::has_mixed_passes),
-            skipped_hour: self.series.values().any(|series| series.skipped.is_disordered()),
+            repeated_hour: known.repeated_hour || self.series.values().any(Series::has_mixed_passes),
+            skipped_hour: known.skipped_hour
+                || self.series.values().any(|series| series.skipped.is_disordered()),
         }
     }
 

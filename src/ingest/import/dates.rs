@@ -114,8 +114,20 @@ impl Dates {
 
         let candidates = Labels::ALL.into_iter().zip(&self.timelines);
         let repairing = candidates.filter(|(_, timeline)| timeline.steps.repair(&plain.steps));
-        let best = repairing.min_by_key(|(_, timeline)| timeline.steps.faults());
-        Ok(TimeStyle { labels: best.map(|(labels, _)| labels).unwrap_or_default(), ..style })
+        let best = repairing.min_by_key(|(_, timeline)| (timeline.steps.faults(), timeline.steps.uneven));
+        let mut labels = best.map(|(labels, _)| labels).unwrap_or_default();
+
+        // With the passes side by side, the steps through that hour mean nothing. The audit will refuse its rows, and
+        // the right labels are those that leave none of the doubled times outside it.
+        let [_, _, ends, _] = &self.timelines;
+        let is_side_by_side = |timeline: &Timeline| timeline.passes.are_side_by_side(&timeline.steps);
+        if (is_side_by_side(plain) || is_side_by_side(ends))
+            && !plain.passes.are_apart()
+            && !ends.passes.are_apart()
+        {
+            labels.ends_at_clock_change = ends.passes.repeats_outside() < plain.passes.repeats_outside();
+        }
+        Ok(TimeStyle { labels, ..style })
     }
 
     pub fn remarks(&self, options: &FileOptions) -> Vec<String> {

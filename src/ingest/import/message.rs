@@ -16,7 +16,7 @@ use bytes::Bytes;
 use gatewayd_base::topic::TopicName;
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::Payload;
-use gatewayd_series::{Origin, Reading, Twins, members};
+use gatewayd_series::{Item, Origin, Reading, Twins, members};
 use serde_json::{Map, Value, json};
 
 use crate::collector::{Taken, origin_of};
@@ -225,6 +225,15 @@ pub(crate) fn readings<'t>(
         origin.tags.dedup_by(|one, other| one.0 == other.0);
         (taken.reading(origin, payload, Some(time_ms)), fraction_ns)
     })
+}
+
+/// Calls `each` with the readings of a message that was checked, as rules will see them, until it returns false.
+pub fn each_item(taken: &Taken, routes: &[RouteSettings], each: &mut dyn FnMut(&Item<'_>) -> bool) {
+    for (reading, _) in readings(taken, routes) {
+        if !each(&reading.item()) {
+            break;
+        }
+    }
 }
 
 /// The tags in a row of an export that the route makes of the first gateway.

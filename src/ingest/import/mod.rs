@@ -8,7 +8,7 @@
 //! | `pass`, `rows`, `flux` | one walk through the file, which makes a reading of each row |
 //! | `time_fields`, `zones`, `dates` | finding and reading a row's time |
 //! | `date_order`, `intervals`, `timeline` | the interpretations of times, which their `steps` decide between |
-//! | `audit`, `sensors` | the check of the resulting series |
+//! | `audit`, `passes`, `sensors` | the check of the resulting series |
 //! | `overlap` | the gateway's comparison with stored readings |
 
 mod audit;
@@ -19,6 +19,7 @@ mod intervals;
 mod message;
 mod overlap;
 mod pass;
+mod passes;
 mod pieces;
 mod rows;
 mod sensors;
@@ -33,7 +34,7 @@ use gatewayd_series::Twins;
 use jiff::tz::TimeZone;
 
 pub use date_order::DateOrder;
-pub use message::{Imported, MESSAGE_BYTES, MessageWriter, TOPICS, check, is_message, mark};
+pub use message::{Imported, MESSAGE_BYTES, MessageWriter, TOPICS, check, each_item, is_message, mark};
 pub(crate) use message::{is_import, readings, twins};
 pub use overlap::{Candidates, route_of};
 pub use pieces::FileFormat;
@@ -64,6 +65,8 @@ pub struct FileOptions {
     pub date_order: Option<DateOrder>,
     /// The zone of times without an offset.
     pub zone: TimeZone,
+    /// `--zone` has given it, and neither a route nor the machine.
+    pub has_zone: bool,
     pub decimal: Decimal,
     /// Names for the columns of CSV.
     pub columns: Vec<String>,
@@ -90,6 +93,7 @@ impl Default for FileOptions {
             time_format: TimeFormat::Auto,
             date_order: None,
             zone: TimeZone::UTC,
+            has_zone: false,
             decimal: Decimal::Auto,
             columns: Vec::new(),
             tags: Vec::new(),

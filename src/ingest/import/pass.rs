@@ -125,7 +125,7 @@ impl<'p> Pass<'p> {
                     tags.join(",")
                 ));
             }
-            best.unplaced = audit.unplaced();
+            best.unplaced = audit.unplaced(self.known.unplaced);
         }
         let is_confirmed = best.unplaced == self.known.unplaced;
         Ok((best, is_confirmed))
@@ -155,9 +155,7 @@ impl<'p> Pass<'p> {
         } else if !self.rows.time_fields.is_empty() {
             remarks.push(format!("times are read from {}", self.rows.time_fields.join(", ")));
         }
-        if self.rows.has_named_zone() {
-            remarks.push("times are read in the zone that the name of their field gives".to_owned());
-        }
+        remarks.extend(self.rows.zone_remark());
         if self.rows.ignores_tags() && self.tally.readings > 0 {
             remarks.push("the rows bring their own tags, so --tags has no effect".to_owned());
         }
@@ -254,12 +252,13 @@ impl<'p> Pass<'p> {
             }
         };
 
-        if let Some((audit, moment)) = self.audit.as_mut().zip(moment) {
-            audit.add(line, &reading, moment, self.options);
-        }
+        // Rows that cannot be placed stay out of the audit, where their steps would hide what the others show.
         if let Some(why) = moment.and_then(|moment| self.known.unplaced.mistake(moment)) {
             tally.note_mistake(line, why);
             return Ok(());
+        }
+        if let Some((audit, moment)) = self.audit.as_mut().zip(moment) {
+            audit.add(line, &reading, moment, self.options);
         }
 
         let time_ms = reading.time_ms;

@@ -11,6 +11,7 @@ use gatewayd_series::{MEASUREMENT_TAG, Origin, Path, members};
 
 use super::dates::{Dates, is_local, is_rounded};
 use super::flux::FluxPoint;
+use super::zones::HeaderZone;
 use super::{DEFAULT_COLLECTION, DEFAULT_TOPIC, FileOptions, Imported, time_fields, zones};
 use crate::line_protocol::Line;
 use crate::route::{Decimal, TimeFormat};
@@ -71,8 +72,7 @@ pub(super) struct Rows<'o> {
     pub may_have_decimal_commas: bool,
     /// All times have lost their last digits.
     rounding: Doubt,
-    /// The options with the zone that the name of a time field gives, if one does.
-    zoned: Option<FileOptions>,
+    header_zone: HeaderZone,
     /// The time of the first row that had one.
     first_ms: Option<i64>,
     /// Those of `--tags` that no row has had; `None` before the first row to which they apply.
@@ -92,7 +92,7 @@ impl<'o> Rows<'o> {
             time_apart: Doubt::default(),
             may_have_decimal_commas: false,
             rounding: Doubt::default(),
-            zoned: zoned(options, &options.time),
+            header_zone: HeaderZone::of(&options.time, options),
             missing_tags: None,
         }
     }
@@ -108,9 +108,12 @@ impl<'o> Rows<'o> {
         missing.map_or(Ok(()), |name| Err(format!("no row has a field {name}, which --tags names")))
     }
 
-    /// Whether the name of a time field gives the zone.
-    pub const fn has_named_zone(&self) -> bool {
-        self.zoned.is_some()
+    /// What a person should know of a zone in the name of a time field.
+    pub fn zone_remark(&self) -> Option<String> {
+        if self.header_zone.options.is_some() {
+            return Some("times are read in the zone that the name of their field gives".to_owned());
+        }
+        self.time_fields.iter().find_map(|name| zones::remark(name)).filter(|_| !self.options.has_zone)
     }
 
     /// Whether `--tags` was given for rows that bring their own tags.
@@ -266,7 +269,7 @@ impl<'o> Rows<'o> {
         if self.time_fields.is_empty() {
             let found = time_fields::find(fields);
             self.time_fields = found.inspect_err(|question| self.question = Some(question.clone()))?;
-            self.zoned = zoned(self.options, &self.time_fields);
+            self.header_zone = HeaderZone::of(&self.time_fields, self.options);
         }
         let names: Vec<_> = fields.iter().map(|(name, _)| name.as_str()).take(8).collect();
         if self.time_fields.is_empty() {
@@ -290,7 +293,12 @@ impl<'o> Rows<'o> {
         let text = parts.join(" ");
         let (time_ms, fraction_ns) = self.time_of(&text)?;
 
-        if self.first_ms.is_none() && self.zoned.is_none() && is_local(&text, self.options) {
+        // Two zones may agree in winter and differ in summer, so every row is looked at.
+        if self.question.is_none() {
+            let question = self.header_zone.question(self.options, time_ms);
+            self.question = question.filter(|_| is_local(&text, self.options));
+        }
+        if self.first_ms.is_none() && self.header_zone.options.is_none() && is_local(&text, self.options) {
             let ask = |name: &String| zones::question(name, &self.options.zone, time_ms);
             self.question = self.question.take().or_else(|| self.time_fields.iter().find_map(ask));
         }
@@ -301,7 +309,7 @@ impl<'o> Rows<'o> {
     fn time_of(&mut self, text: &str) -> Result<(i64, u32), String> {
         let is_guessed = self.options.time_format == TimeFormat::Auto;
         self.rounding.note(|| is_guessed && is_rounded(text), || Some(rounded(text)));
-        self.dates.read(text, self.zoned.as_ref().unwrap_or(self.options)).ok_or_else(|| {
+        self.dates.read(text, self.header_zone.options.as_ref().unwrap_or(self.options)).ok_or_else(|| {
             let order = self.dates.style.order.map(|order| format!(" in the order {}", order.name())).unwrap_or_default();
             format!(
                 "{text:.40} is no time{order}, or is more than 31 days ahead; --time-format takes a pattern such as \
@@ -317,11 +325,6 @@ impl<'o> Rows<'o> {
         tags.dedup_by(|one, other| one.0 == other.0);
         Origin { topic: topic.unwrap_or_else(|| DEFAULT_TOPIC.to_owned()).into(), tags }
     }
-}
-
-fn zoned(options: &FileOptions, names: &[String]) -> Option<FileOptions> {
-    let zone = names.iter().find_map(|name| zones::fixed_in(name))?;
-    Some(FileOptions { zone, ..options.clone() })
 }
 
 /// The question about a row whose time of day is not read, if it seems to have one.

@@ -10,8 +10,13 @@ use super::steps::Steps;
 /// The columns that are followed, and the sensors that one may have.
 const COLUMNS_MAX: usize = 16;
 const SENSORS_MAX: usize = 7000;
+/// The times of which it is remembered whether a second row has them.
+const TIMES_MAX: usize = 14_000;
 /// Home Assistant's column. Its sensors report when they change, so their steps show nothing.
 const ENTITY: &str = "entity_id";
+/// The columns in which the client of InfluxDB 1 writes a series: its measurement, and tags such as `room=a`.
+const INFLUX_NAME: &str = "name";
+const INFLUX_TAGS: &str = "tags";
 /// Names of such columns, in lower case and without a last `id` or `name`.
 const SENSOR_NAMES: [&str; 14] = [
     "", "sensor", "device", "meter", "channel", "station", "node", "probe", "logger", "room", "site",
@@ -22,6 +27,8 @@ const SENSOR_NAMES: [&str; 14] = [
 #[derive(Debug)]
 struct Column {
     is_named: bool,
+    /// The file's format says that it names series.
+    is_declared: bool,
     /// By series and cell. `None` once there are too many.
     sensors: Option<Map<u64, Steps>>,
 }
@@ -33,17 +40,32 @@ pub(super) struct Sensors {
     /// A file without measured values is a log of events.
     has_numbers: bool,
     rows: u64,
+    /// By series and time, whether several rows have it.
+    times: Map<u64, bool>,
 }
 
 impl Sensors {
     pub fn add(&mut self, series: u64, time_ms: i64, json: &str) {
         self.rows += 1;
+        let time = fingerprint((series, time_ms));
+        if let Some(is_shared) = self.times.get_mut(&time) {
+            *is_shared = true;
+        } else if self.times.len() < TIMES_MAX {
+            self.times.insert(time, false);
+        }
+
         for (name, value) in members(json).into_iter().flatten() {
             // Every row names its sensor, so the first row shows the candidates.
             if self.rows == 1 && self.columns.len() < COLUMNS_MAX {
                 let is_named = is_sensor_name(&name);
                 if is_named || value.starts_with('"') {
-                    self.columns.insert(name.clone(), Column { is_named, sensors: Some(Map::default()) });
+                    let is_influx =
+                        name == INFLUX_TAGS && value.contains('=') && self.columns.contains_key(INFLUX_NAME);
+                    let is_declared = name == ENTITY || is_influx;
+                    self.columns.insert(
+                        name.clone(),
+                        Column { is_named, is_declared, sensors: Some(Map::default()) },
+                    );
                 }
             }
 
@@ -61,6 +83,8 @@ impl Sensors {
     /// The column that splits the file's `series`, whose steps are `joined`, into sensors, and whether the file proves
     /// that. Otherwise only the column's name suggests it.
     pub fn column(&self, series: usize, joined: &Steps) -> Option<(&str, bool)> {
+        let are_times_shared =
+            2 * self.times.values().filter(|is_shared| **is_shared).count() > self.times.len();
         let candidates = self.columns.iter().filter_map(|(name, column)| {
             let sensors = column.sensors.as_ref().filter(|sensors| sensors.len() > series)?;
             let split = Steps::total(sensors.values());
@@ -75,7 +99,11 @@ impl Sensors {
                 && (column.is_named || are_concurrent(sensors, joined));
             let takes_turns =
                 column.is_named && split.zeros < joined.zeros && 2 * joined.zeros >= joined.rows;
-            let is_proven = name == ENTITY || (is_key && (is_steady || takes_turns));
+            // Parts that have the same times need not show a rate, which two rows cannot. But irregular rows that stand
+            // in the order of their times may be events that come in pairs.
+            let has_same_times =
+                are_times_shared && split.faults() == 0 && (joined.reversals > 0 || split.uneven == 0);
+            let is_proven = column.is_declared || (is_key && (is_steady || takes_turns || has_same_times));
             (is_proven || (is_key && column.is_named)).then_some((
                 is_proven,
                 column.is_named,

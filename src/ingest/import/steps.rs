@@ -20,6 +20,8 @@ pub(super) struct Steps {
     /// Steps that are as long as the one before.
     pub even: u64,
     pub zeros: u64,
+    /// Steps that are longer or shorter than the one before. The first of a sequence is neither that nor even.
+    pub uneven: u64,
     /// Changes of direction.
     pub reversals: u64,
 }
@@ -50,6 +52,7 @@ impl Steps {
         let is_even = length_ms.abs_diff(before_ms) <= length_ms.unsigned_abs() / JITTER_DIVISOR;
         let is_reversal = length_ms.signum() == -before_ms.signum();
         self.even += u64::from(is_even);
+        self.uneven += u64::from(!is_even && before_ms != 0);
         self.reversals += u64::from(is_reversal);
         Some(Step { length_ms, is_even, is_reversal })
     }
@@ -62,6 +65,11 @@ impl Steps {
     /// Shuffled rows change direction at two of three steps.
     pub const fn is_unsorted(&self) -> bool {
         4 * self.reversals > self.rows
+    }
+
+    /// Whether the rows show that they have no steady rate. A few rows cannot, since one gap makes two uneven steps.
+    pub const fn is_irregular(&self) -> bool {
+        self.uneven > self.even + 2
     }
 
     /// Whether these steps repair those of another interpretation of the same rows.
@@ -79,6 +87,7 @@ impl Steps {
             span_ms: total.span_ms.saturating_add(one.span_ms),
             rows: total.rows + one.rows,
             even: total.even + one.even,
+            uneven: total.uneven + one.uneven,
             zeros: total.zeros + one.zeros,
             reversals: total.reversals + one.reversals,
             ..total

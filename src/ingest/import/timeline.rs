@@ -5,6 +5,7 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
 use super::dates::{HOUR_MS, earlier};
+use super::passes::Passes;
 use super::steps::Steps;
 use crate::time::{Moment, in_zone};
 
@@ -55,6 +56,7 @@ impl Labels {
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
     pub steps: Steps,
+    pub passes: Passes,
     /// By how many the steps forward outnumber those back.
     pub forward_lead: i64,
     /// The rows of the hour that comes twice.
@@ -76,6 +78,7 @@ impl Timeline {
     pub fn add(&mut self, moment: Moment, is_newest_first: bool) -> i64 {
         let time_ms = self.place(moment, is_newest_first);
         self.steps.add(time_ms);
+        self.passes.add(moment, time_ms);
         time_ms
     }
 

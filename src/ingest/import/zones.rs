@@ -1,8 +1,45 @@
-//! The zone that the name of a time field gives: `Time (UTC)`, `Date Time, GMT-05:00` or `Date-Time (CDT)`.
+//! The zone that the name of a time field gives: `Time (UTC)`, `Date Time, GMT-05:00`, `Time (Europe/Berlin)` or
+//! `Date-Time (CDT)`.
 
-use gatewayd_base::time::date;
-use jiff::tz::TimeZone;
+use gatewayd_base::time::{date, zone};
+use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
+
+use super::FileOptions;
+
+/// How the identifiers of the time zone database begin, in lower case.
+const AREAS: [&str; 16] = [
+    "africa/",
+    "america/",
+    "antarctica/",
+    "arctic/",
+    "asia/",
+    "atlantic/",
+    "australia/",
+    "brazil/",
+    "canada/",
+    "chile/",
+    "etc/",
+    "europe/",
+    "indian/",
+    "mexico/",
+    "pacific/",
+    "us/",
+];
+/// No identifier is longer.
+const IDENTIFIER_BYTES_MAX: usize = 40;
+/// Parts of the zones that are spelled out, in lower case. Several regions use each of these names.
+const SPELLED: [&str; 9] = [
+    "standard time",
+    "daylight time",
+    "summer time",
+    "eastern",
+    "central",
+    "mountain",
+    "pacific",
+    "european",
+    "atlantic",
+];
 
 /// Abbreviations, each with its minutes east of UTC and a zone that uses it. Some have several meanings.
 const ABBREVIATIONS: [(&str, i32, &str); 32] = [
@@ -41,8 +78,118 @@ const ABBREVIATIONS: [(&str, i32, &str); 32] = [
 ];
 const QUARTER_YEAR: SignedDuration = SignedDuration::from_hours(91 * 24);
 
+/// What the names of a file's time fields say of its zone.
+#[derive(Debug, Default)]
+pub(super) struct HeaderZone {
+    /// The options with the zone that a name gives, if the times are read in that.
+    pub options: Option<FileOptions>,
+    /// The zone that a name identifies, if the times are read in another: that of `--zone`, or an offset beside it.
+    rival: Option<Identified>,
+    /// An identifier that no zone has.
+    unknown: Option<String>,
+}
+
+/// A zone of the time zone database, with its identifier.
+type Identified = (String, TimeZone);
+
+impl HeaderZone {
+    pub fn of(names: &[String], options: &FileOptions) -> Self {
+        let (identified, unknown) = match names.iter().find_map(|name| identified_in(name)) {
+            Some(Ok(identified)) => (Some(identified), None),
+            Some(Err(unknown)) => (None, Some(unknown)),
+            None => (None, None),
+        };
+        let fixed = names.iter().find_map(|name| fixed_in(name));
+
+        let (zone, rival) = match identified {
+            // `Etc/GMT+5` is a fixed offset too, but its sign is the opposite of that in `GMT+5`.
+            Some((identifier, zone)) if identifier.to_ascii_lowercase().starts_with("etc/") => {
+                (Some(zone), None)
+            }
+            Some(identified) if options.has_zone => (None, Some(identified)),
+            Some((_, zone)) if fixed.is_none() => (Some(zone), None),
+            rival => (fixed, rival),
+        };
+        let unknown = unknown.filter(|_| zone.is_none() && !options.has_zone);
+        Self { options: zone.map(|zone| FileOptions { zone, ..options.clone() }), rival, unknown }
+    }
+
+    /// The question about a local time that was read as `time_ms`, if the names leave that in doubt.
+    pub fn question(&self, options: &FileOptions, time_ms: i64) -> Option<String> {
+        if let Some(unknown) = &self.unknown {
+            return Some(format!(
+                "the name of the time field has {unknown}, which is no known zone: say --zone"
+            ));
+        }
+        let (identifier, rival) = self.rival.as_ref()?;
+        let zone = &self.options.as_ref().unwrap_or(options).zone;
+        let time = Timestamp::from_millisecond(time_ms).ok()?;
+        let offset = zone.to_offset(time);
+        if offset == rival.to_offset(time) {
+            return None;
+        }
+
+        // A fixed `--zone` with one of the zone's offsets says that the device never changes its clock.
+        let is_fixed_at_rival = seasons(time).all(|time| zone.to_offset(time) == offset)
+            && seasons(time).any(|time| rival.to_offset(time) == offset);
+        if options.has_zone && is_fixed_at_rival {
+            return None;
+        }
+        let other = if options.has_zone { "--zone" } else { "the offset beside it" };
+        let standard = seasons(time).map(|time| rival.to_offset(time)).min()?;
+        let fixed = fixed_choice(if options.has_zone { standard } else { offset });
+        Some(format!(
+            "the name of the time field has the zone {identifier}, which differs from {other}: say --zone \
+             {identifier}{fixed}"
+        ))
+    }
+}
+
+/// The zone whose identifier a name holds, or else the unknown identifier. Spaces may stand for its underscores.
+fn identified_in(name: &str) -> Option<Result<Identified, String>> {
+    let lower = name.to_ascii_lowercase();
+    let starts = AREAS.iter().flat_map(|area| lower.match_indices(area)).map(|(start, _)| start);
+    let start = starts.filter(|start| !lower[..*start].ends_with(char::is_alphabetic)).min()?;
+    let signs =
+        name[start..].chars().take_while(|sign| sign.is_ascii_alphanumeric() || "/_+- ".contains(*sign));
+    let text: String =
+        signs.take(IDENTIFIER_BYTES_MAX).map(|sign| if sign == ' ' { '_' } else { sign }).collect();
+
+    // Further words may follow, so the longest known beginning counts.
+    let ends = text.rmatch_indices(['/', '_', '-']).map(|(end, _)| end);
+    let mut beginnings = std::iter::once(text.len()).chain(ends).map(|end| &text[..end]);
+    let known = beginnings.find_map(|identifier| {
+        let zone = identifier.contains('/').then(|| zone::named(identifier).ok())??;
+        Some((identifier.to_owned(), zone))
+    });
+    // `Date (US/EU)` is about the order of day and month.
+    let is_meant_as_zone = !lower[start..].starts_with("us/");
+    known.map(Ok).or_else(|| is_meant_as_zone.then(|| Err(text.trim_end_matches('_').to_owned())))
+}
+
+/// The remark about a name that spells a zone out, as in `Time (Central Standard Time)`.
+pub(super) fn remark(name: &str) -> Option<String> {
+    let lower = name.to_ascii_lowercase();
+    (SPELLED.iter().any(|part| lower.contains(part)) && identified_in(name).is_none()).then(|| {
+        format!("the zone in the name {name:.60} is not used; if the times lie in another zone than shown, give --zone")
+    })
+}
+
+/// A time, and the same time in the three seasons before.
+fn seasons(time: Timestamp) -> impl Iterator<Item = Timestamp> {
+    (0..4).filter_map(move |quarter| time.checked_sub(QUARTER_YEAR * quarter).ok())
+}
+
+/// The end of a question, which offers the zone that always has this offset. There is one for each whole hour.
+fn fixed_choice(offset: Offset) -> String {
+    if offset.seconds() % 3600 != 0 {
+        return String::new();
+    }
+    format!(", or --zone Etc/GMT{:+} if the device never changes its clock", -offset.seconds() / 3600)
+}
+
 /// UTC, or an offset from it, anywhere in a name.
-pub(super) fn fixed_in(name: &str) -> Option<TimeZone> {
+fn fixed_in(name: &str) -> Option<TimeZone> {
     let name = name.to_ascii_lowercase().replace('−', "-");
     let (before, after) = name.split_once("utc").or_else(|| name.split_once("gmt"))?;
 
@@ -71,21 +218,15 @@ pub(super) fn question(name: &str, zone: &TimeZone, time_ms: i64) -> Option<Stri
         english.split(|sign: char| !sign.is_alphabetic()).find(|word| meanings(*word).next().is_some())?;
 
     let time = Timestamp::from_millisecond(time_ms).ok()?;
-    let seasons = || (0..4).filter_map(|quarter| time.checked_sub(QUARTER_YEAR * quarter).ok());
-    let has_word = seasons().any(|time| zone.to_offset_info(time).abbreviation() == word);
+    let has_word = seasons(time).any(|time| zone.to_offset_info(time).abbreviation() == word);
     let has_offset = meanings(word)
-        .any(|(_, minutes, _)| seasons().all(|time| zone.to_offset(time).seconds() == minutes * 60));
+        .any(|(_, minutes, _)| seasons(time).all(|time| zone.to_offset(time).seconds() == minutes * 60));
     if has_word || has_offset {
         return None;
     }
 
     let choices: Vec<_> = meanings(word).map(|(.., zone)| format!("--zone {zone}")).collect();
     let (_, minutes, _) = meanings(word).next()?;
-    let fixed = (minutes % 60 == 0)
-        .then(|| format!(", or --zone Etc/GMT{:+} if the device never changes its clock", -minutes / 60));
-    Some(format!(
-        "{name:.40} is not in the zone of the import: say {}{}",
-        choices.join(" or "),
-        fixed.unwrap_or_default()
-    ))
+    let fixed = fixed_choice(Offset::from_seconds(minutes * 60).ok()?);
+    Some(format!("{name:.40} is not in the zone of the import: say {}{fixed}", choices.join(" or ")))
 }
