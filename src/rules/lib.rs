@@ -12,6 +12,7 @@
 //! | `reader`, `resumption`, `clock` | the place of a collection's rules in its readings and in time |
 //! | `turn` | publishing, and the bound on the work of one call |
 //! | `trial` | the same state machines on stored readings |
+//! | `skipped_history` | which rules leave out the readings of an import |
 //! | `presence` | messages about clients that come and go |
 //!
 //! A rule's messages, the state that they change and the offset of their reading reach flash in one batch.
@@ -38,6 +39,7 @@ mod redeliveries;
 mod resumption;
 mod retirement;
 mod rule;
+mod skipped_history;
 mod status;
 mod step;
 mod summary;
@@ -74,6 +76,7 @@ use reader::Reader;
 use redeliveries::Redeliveries;
 use retirement::Retirement;
 use rule::{Machine, Rule, identity};
+pub use skipped_history::SkippedHistory;
 pub use status::{AlarmFilter, awaiting_fields, awaiting_topics, history_complete_after_ms};
 pub use step::Output;
 pub use summary::{SummaryJob, SummaryPage};

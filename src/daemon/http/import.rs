@@ -11,11 +11,12 @@ use super::response::ok;
 use super::state::HttpState;
 use crate::spawn::spawn_blocking;
 use crate::stores::collections::flush_received;
-use gatewayd_documents::ImportedReadings;
+use gatewayd_documents::{ImportedReadings, SkippingRule};
 use gatewayd_gateway::{PublishRefused, forwards_imports};
 use gatewayd_http::Response;
 use gatewayd_http::routes::Call;
 use gatewayd_ingest::{Taken, import};
+use gatewayd_rules::SkippedHistory;
 use gatewayd_series::check_collection_name;
 
 /// The answer waits for the flash as a PUBACK does. A body without readings does not make the collection.
@@ -38,6 +39,10 @@ pub(super) async fn readings(
     if is_comparison && body.len() > core.gateway().lines_bytes_max() {
         return Err(PublishRefused::TooLarge.into());
     }
+    let message =
+        Taken { collection: name.into(), received_at: now_ms, payload: body.clone(), ..Taken::default() };
+    let skipped_by = if readings > 0 { skipping_rules(state, &message).await? } else { Vec::new() };
+
     if readings > 0 && !is_comparison {
         core.series().admit(name, now_ms).await?;
         let user = caller.user.as_deref();
@@ -54,11 +59,25 @@ pub(super) async fn readings(
         flush_received(&state.rounds, name).await?;
     }
 
-    let message = Taken { collection: name.into(), received_at: now_ms, payload: body, ..Taken::default() };
     let mut prospect = core.series().prospect(message, is_comparison).await?;
     if let Some(overlap) = &mut prospect.overlap {
         overlap.redundant &= !core.with_gateway(|gateway, _| forwards_imports(gateway, name));
     }
     let body_bytes_max = core.gateway().lines_bytes_max();
-    Ok(ok(&ImportedReadings { readings, body_bytes_max, ..prospect }))
+    Ok(ok(&ImportedReadings { readings, body_bytes_max, skipped_by, ..prospect }))
+}
+
+async fn skipping_rules(state: &HttpState, message: &Taken) -> Result<Vec<SkippingRule>, ApiError> {
+    let skipped = SkippedHistory::of(state.core().gateway().rules(), &message.collection);
+    let Some(mut skipped) = skipped else { return Ok(Vec::new()) };
+
+    // A rule's `where` may name the tags that a route adds.
+    let (_, config) = state.reloader()?.loaded();
+    let routes: Vec<_> = config.route_settings().collect();
+    let message = message.clone();
+    let found = spawn_blocking(move || {
+        import::each_item(&message, &routes, &mut |item| skipped.add(item));
+        skipped.into_rules()
+    });
+    found.await.map_err(ApiError::unavailable)
 }
