@@ -485,19 +485,94 @@ fn links_lead_to_files_and_headings() {
         let words = heading.trim_start_matches('#').trim().to_lowercase();
         words.replace(' ', "-").replace(|c| !is_name(c) && c != '-', "")
     };
-    let others = ["CONTRIBUTING.md", "tests/README.md", "board/README.md", "docs/decisions/README.md"];
-    for document in documents().into_iter().chain(others.map(PathBuf::from)) {
+    let folders = ["bench", "board", "cross", "docs", "examples", "tests"];
+    let in_folders = folders.into_iter().flat_map(files_below).filter(|path| is_markdown(path));
+    let in_root =
+        fs::read_dir(".").unwrap().map(|entry| entry.unwrap().path()).filter(|path| is_markdown(path));
+    for document in in_root.chain(in_folders) {
         let text = fs::read_to_string(&document).unwrap();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
             let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { document.clone() } else { document.with_file_name(file) };
             let page = fs::read_to_string(&target).unwrap_or_default();
-            let has_heading = page.lines().any(|line| line.starts_with('#') && anchor(line) == wanted);
+            let has_heading = prose(&page).any(|line| line.starts_with('#') && anchor(line) == wanted);
             assert!(
                 target.exists() && (wanted.is_empty() || has_heading),
                 "{}: {link} leads nowhere",
                 document.display()
+            );
+        }
+    }
+}
+
+#[test]
+fn code_and_packaging_name_only_pages_that_exist() {
+    let folders = [".github", "config", "examples", "packaging", "scripts", "src", "systemd"];
+    // The device profiles cite the documents of other projects.
+    let files =
+        folders.into_iter().flat_map(files_below).filter(|path| !path.starts_with("src/config/profiles"));
+    for file in files {
+        let text = fs::read_to_string(&file).unwrap_or_default();
+        let words = text.split(|c| !is_name(c) && !"/.-".contains(c)).map(|word| word.trim_end_matches('.'));
+        for page in words.filter(|word| word.starts_with("docs/") && is_markdown(Path::new(word))) {
+            assert!(Path::new(page).exists(), "{} names {page}, which does not exist", file.display());
+        }
+    }
+}
+
+#[test]
+fn the_index_lists_every_page() {
+    let index = fs::read_to_string("docs/README.md").unwrap();
+    for (page, _) in manual() {
+        let link = page.strip_prefix("docs/").map_or_else(|| format!("../{page}"), str::to_owned);
+        let is_listed =
+            link.trim_start_matches("../") == "README.md" || index.contains(&format!("]({link})"));
+        assert!(is_listed, "{page} is missing from the index: add it to docs/README.md");
+    }
+}
+
+#[test]
+fn only_the_glossary_explains_the_terms() {
+    let mut complaints = String::new();
+    for (page, text) in manual() {
+        let links = text.matches("glossary.md").count();
+        assert!(links <= 1, "{page} links to the glossary {links} times: keep the first link");
+
+        // A generated page repeats help texts, which must also make sense without the manual.
+        if page == "docs/glossary.md" || text.contains("<!-- Generated") {
+            continue;
+        }
+        for term in prose(&text).filter_map(explained_term) {
+            writeln!(complaints, "{page} explains `{term}`: just use the term, since the glossary has it")
+                .unwrap();
+        }
+    }
+    assert!(complaints.is_empty(), "\n{complaints}");
+}
+
+#[test]
+fn pages_name_no_earlier_release() {
+    let changelog = fs::read_to_string("CHANGELOG.md").unwrap();
+    let headings = changelog.lines().filter_map(|line| line.strip_prefix("## "));
+    let earlier: Vec<_> =
+        headings.filter(|name| !["Unreleased", env!("CARGO_PKG_VERSION")].contains(name)).collect();
+    assert!(earlier.contains(&"0.1.0"), "the headings of CHANGELOG.md are no longer its versions");
+
+    for (page, text) in manual() {
+        // These pages may name earlier releases from the given heading on.
+        let history = match page.as_str() {
+            "docs/upgrade.md" => Some("# Upgrade gatewayd\n"),
+            "docs/disk-format.md" => Some("\n## Versions\n"),
+            "docs/reference/compatibility.md" => Some("\n## Conflicts between releases\n"),
+            _ => None,
+        };
+        let present = history.map_or(&*text, |heading| text.split_once(heading).unwrap().0);
+        let mut numbers =
+            present.split(|c: char| !c.is_ascii_digit() && c != '.').map(|word| word.trim_matches('.'));
+        if let Some(release) = numbers.find(|number| earlier.contains(number)) {
+            panic!(
+                "{page} names the release {release}: describe today's product, and move the rest to docs/upgrade.md"
             );
         }
     }
@@ -538,6 +613,14 @@ fn the_checks_see_what_they_look_for() {
         paths_in(line).collect::<Vec<_>>(),
         ["src/broker/mod.rs", "tests/no-such", "docs/reference/durability.md"]
     );
+    let lines = [
+        "An *uplink* forwards messages.",
+        "with the spools (outbound buffers) of",
+        "a [collection](collections.md) (time-series database)",
+        "the [spool](uplink.md) of an uplink (`[uplink.NAME]`), and **uplinks** or *Uplinks*",
+    ];
+    assert_eq!(lines.map(explained_term), [Some("uplink"), Some("spool"), Some("collection"), None]);
+    assert_eq!(prose("# a\n```sh\n# b\n```\nc").collect::<Vec<_>>(), ["# a", "c"]);
 }
 
 struct Source {
@@ -652,6 +735,57 @@ fn documents() -> Vec<PathBuf> {
         }
     }
     all
+}
+
+/// The path and the text of each page for users.
+fn manual() -> Vec<(String, String)> {
+    let pages = documents().into_iter().filter(|page| page.starts_with("docs"));
+    let pages = pages.chain(["README.md", "board/README.md"].map(PathBuf::from));
+    pages.map(|page| (page.display().to_string(), fs::read_to_string(page).unwrap())).collect()
+}
+
+/// The lines of a page outside its blocks of code.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("\n```").step_by(2).flat_map(str::lines).filter(|line| !line.is_empty())
+}
+
+/// A term of the glossary that `line` introduces in italics, or follows with words in brackets.
+fn explained_term(line: &str) -> Option<&'static str> {
+    let terms =
+        ["caption", "collection", "loss receipt", "parked", "route", "spool", "summaries", "tile", "uplink"];
+    terms.into_iter().find(|term| {
+        line.match_indices(term).any(|(at, _)| {
+            let (before, behind) = (&line[..at], line[at + term.len()..].trim_start_matches('s'));
+            let is_italic = before.ends_with('*') && !before.ends_with("**") && behind.starts_with('*');
+
+            // The term may be the text of a link.
+            let link_end = behind.strip_prefix("](").and_then(|link| link.split_once(')'));
+            let in_brackets = link_end.map_or(behind, |(_, rest)| rest).strip_prefix(" (");
+            is_italic || in_brackets.is_some_and(|words| words.starts_with(char::is_lowercase))
+        })
+    })
+}
+
+fn is_markdown(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "md")
+}
+
+/// The files in `folder` and in the folders below it, without hidden folders and those of other people's tools.
+fn files_below(folder: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    let mut folders = vec![PathBuf::from(folder)];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(&folder).unwrap() {
+            let entry = entry.unwrap();
+            let name = entry.file_name().into_string().unwrap();
+            if !entry.file_type().unwrap().is_dir() {
+                found.push(entry.path());
+            } else if !name.starts_with('.') && !["node_modules", "target"].contains(&name.as_str()) {
+                folders.push(entry.path());
+            }
+        }
+    }
+    found
 }
 
 /// Whether `path` is one of `parts`, or lies inside one.
