@@ -3,11 +3,13 @@
 //! The parser gives the released keys of a table and its later ones apart. They are joined here, so that the code which
 //! runs a table holds one value, and compares that at a reload.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::time::Duration;
 
 use gatewayd_ingest::binary::Layout;
 use gatewayd_ingest::route::RouteSettings;
+use gatewayd_series::captions::RateMax;
 
 use super::rules::{OnCall, Rule};
 use super::uplink::{BatchForm, Uplink, Webhook};
@@ -50,6 +52,8 @@ pub struct RuleSettings {
     pub on_call: OnCall,
     /// It republishes imported and replayed readings too.
     pub include_history: bool,
+    /// The largest rates of its counters, by the key of the field.
+    pub rate_max: BTreeMap<String, RateMax>,
 }
 
 impl SiteConfig {
@@ -90,6 +94,7 @@ impl SiteConfig {
                 base: rule.clone(),
                 on_call: self.on_call.of(name).clone(),
                 include_history: self.republishing.of(name).include_history,
+                rate_max: self.counting.of(name).rate_max.clone(),
             };
             (name.as_str(), settings)
         })
@@ -125,7 +130,7 @@ impl From<Uplink> for UplinkSettings {
 /// The later keys have their defaults.
 impl From<Rule> for RuleSettings {
     fn from(base: Rule) -> Self {
-        Self { base, on_call: OnCall::default(), include_history: false }
+        Self { base, on_call: OnCall::default(), include_history: false, rate_max: BTreeMap::new() }
     }
 }
 

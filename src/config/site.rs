@@ -96,6 +96,8 @@ later_sections! {
     on_call as "rule": ByName<OnCall>;
     /// Which readings a filter or deadband rule republishes.
     republishing as "rule": ByName<rules::Republishing>;
+    /// What a summary rule declares about its counters.
+    counting as "rule": ByName<rules::Counting>;
     /// How each uplink writes line protocol.
     lines as "uplink": ByName<UplinkLines>;
     /// The form of each uplink's batches.
@@ -128,6 +130,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     uplink::check_webhooks,
     rules::check_on_call,
     rules::check_republishing,
+    rules::check_counting,
     lines::check,
     uplink::check_batching,
     sites::check,

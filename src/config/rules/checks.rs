@@ -8,7 +8,8 @@ use gatewayd_base::time::zone;
 use gatewayd_base::topic::matches_text;
 use gatewayd_base::units::{DAY, show_duration};
 use gatewayd_ingest::route::{Filter, Path, Route, TimeFormat, Zone};
-use gatewayd_series::{Alignment, FieldRef};
+use gatewayd_series::captions::field_key;
+use gatewayd_series::{Aggregate, Alignment, FieldRef, Function};
 
 use super::collisions::{self, hides_id_tag};
 use super::cycles::cycles;
@@ -121,6 +122,29 @@ pub(crate) fn check_republishing(config: &mut SiteConfig, findings: &mut Finding
             Some(RuleKind::Filter | RuleKind::Deadband) | None => continue,
         };
         findings.refuse(&key(name, "include_history"), why.to_owned());
+    }
+}
+
+/// Refuses a `rate_max` for a field that the rule does not count.
+pub(crate) fn check_counting(config: &mut SiteConfig, findings: &mut Findings) {
+    for (name, counting) in config.counting.iter() {
+        let prefix = format!("{}.", join("rule", name));
+        let is_sound = !findings.unsound.iter().any(|key| key.starts_with(&prefix));
+        let Some(rule) = config.rules.get(name).filter(|_| is_sound) else { continue };
+
+        let aggregates = rule.fields.values().filter_map(|formula| Aggregate::parse(&formula.text, None));
+        let counted: Vec<String> = aggregates
+            .filter(|one| {
+                rule.every_ms.is_some() && matches!(one.function, Function::Increase | Function::Rate)
+            })
+            .map(|one| field_key(&one.field.unwrap_or_else(FieldRef::default_field).to_string()))
+            .collect();
+        if let Some(field) = counting.rate_max.keys().find(|field| !counted.contains(field)) {
+            let why = format!(
+                "has no effect on {field}: that needs every, and increase({field}) or rate({field}) in fields"
+            );
+            findings.refuse(&key(name, "rate_max"), why);
+        }
     }
 }
 

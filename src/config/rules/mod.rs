@@ -16,9 +16,11 @@ use std::time::Duration;
 use gatewayd_base::units::{DAY, MINUTE, SECOND};
 use gatewayd_ingest::route::{Filter, Zone};
 use gatewayd_series::Condition;
+use gatewayd_series::captions::RateMax;
 
 pub(super) use checks::{
-    add_summary_collections, check, check_on_call, check_republishing, unknown_placeholder, warnings,
+    add_summary_collections, check, check_counting, check_on_call, check_republishing, unknown_placeholder,
+    warnings,
 };
 pub(super) use forms::TOPIC;
 pub use forms::{Band, Formula, Parsed};
@@ -28,6 +30,7 @@ pub use template::Template;
 pub use topics::{feeds_rule, has_payload_tags, is_written_topic, relayed_topics, takes_payload_tags};
 pub use typos::{corrected_filter, is_typo};
 
+use super::captions::RATES;
 use super::form::{COLLECTION, Flag, List, OrEmpty, TEXT, Text, Time, Words};
 use super::ingest::{BUILT_IN_ROUTE, FILTER, ZONE};
 use super::table::table;
@@ -105,6 +108,15 @@ table! {
     pub struct Republishing {
         /// A filter or deadband rule also publishes imported and replayed readings. No deadband applies to them.
         include_history: bool = false, Flag;
+    }
+}
+
+table! {
+    /// The later keys of a `[rule.NAME]` that summarises counters.
+    pub struct Counting {
+        /// The most that counters can count in a time, in their own unit: `{ kwh = "22/h" }`. `increase` and `rate`
+        /// leave out a larger rise. It takes the place of the caption's `rate_max`.
+        rate_max: BTreeMap<String, RateMax> = BTreeMap::new(), RATES;
     }
 }
 

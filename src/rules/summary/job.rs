@@ -128,7 +128,9 @@ impl SummaryJob {
     pub fn run(&self, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
         let gaps = Gaps::default();
         let settings = &self.plan.settings;
-        let source = &mut MeteredSource::new(source, self.meters.clone());
+        let mut meters = self.meters.clone();
+        meters.rule_rates.clone_from(&settings.rate_max);
+        let source = &mut MeteredSource::new(source, meters);
         let source = &mut gaps.watch(source);
         let windows = Windows::of(&self.plan);
         let mut query = Query {
