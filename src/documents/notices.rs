@@ -28,7 +28,7 @@ documents! {
         pub jump: Option<CounterJump>,
     }
 
-    /// An unusually large rise of a counter, which was counted in full.
+    /// An unusually large rise of a counter, which was counted as consumption.
     pub struct CounterJump {
         /// The time of the first reading after the jump.
         pub at_ms: i64,

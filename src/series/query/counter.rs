@@ -73,8 +73,8 @@ pub(super) enum Remark {
     Irregular,
     /// It is the first of a new meter, so what was used since the reading before is unknown.
     MeterChange,
-    /// Its rise from this value has counted in full, but is so unusual that it may be an unrecorded meter change.
-    Jump { from: f64 },
+    /// Its rise has counted, apart from what wins back a fall, but is so unusual that it may be a meter change.
+    Jump { from: f64, wins_back: bool },
 }
 
 /// What one reading adds.
@@ -264,32 +264,36 @@ impl Counter {
         let rise = sample.value - from;
         let after = Pace::after(sample, later);
         let pace = before.or_faster(after);
-        let unseen_ms = sample.time_ms.abs_diff(self.level.time_ms);
 
         // A few further jumps are no new pace: they may be the other meters of a sum.
         let settled = if after.is_settled() { pace } else { before };
-        let (gained, away_since_ms) = self.open_falls.win_back(self.level, sample, settled, self.total);
+        let recurs = self.rises.repeats_unusual(rise);
+        let (gained, since_ms) = if recurs && self.open_falls.is_after_restart() {
+            (rise, self.level.time_ms)
+        } else {
+            self.open_falls.win_back(self.level, sample, settled, self.total)
+        };
         let is_from_error_code = from < 0.0 && sample.value >= 0.0;
         if is_from_error_code || self.leaves_leading_zeros(sample, pace, later) {
             self.move_to(sample);
             return Step::irregular(0.0);
         }
-        if gained < rise {
-            // A meter that returns to a sum brings along what it has counted while it was away.
-            self.level.time_ms = away_since_ms;
-            return Step::irregular(self.take(sample, gained).increase);
-        }
 
-        // The rise counts. It remains to tell the user, unless a declared rate has settled the question.
-        let is_unusual = pace.is_known() && rise > NEGLIGIBLE * pace.within(unseen_ms);
-        if !is_unusual || self.meter.rate_max.is_some() {
-            return self.count_load(sample, rise);
-        }
+        // The rest counts. A meter that returns to a sum has had all the time of its absence for it.
+        self.level.time_ms = since_ms;
+        let wins_back = gained < rise;
+        let is_unusual = self.meter.rate_max.is_none()
+            && pace.is_known()
+            && gained > NEGLIGIBLE * pace.within(sample.time_ms.abs_diff(since_ms));
 
         // Loads recur, and meter changes do not. A single one must not make later faults look like ordinary steps.
-        let is_load = self.rises.note_unusual(rise) || !pace.is_total(from);
-        let step = if is_load { self.count_load(sample, rise) } else { self.take(sample, rise) };
-        Step { remark: Some(Remark::Jump { from }), ..step }
+        let is_load = !wins_back && (recurs || !is_unusual);
+        let step = if is_load { self.count_load(sample, rise) } else { self.take(sample, gained) };
+        if !is_unusual {
+            return step.irregular_if(wins_back);
+        }
+        self.rises.note_unusual(gained);
+        Step { remark: Some(Remark::Jump { from, wins_back }), ..step }
     }
 
     /// Whether the counter's zeros so far only meant that the device had no value, and it now shows its total.
@@ -309,7 +313,7 @@ impl Counter {
         }
 
         self.needs_long_history = true;
-        let course = outlook::after_fall(fall, self.rises.largest(), later);
+        let course = outlook::after_fall(fall, &self.rises, later);
         if let Course::Returns { values_left, end } = course {
             return self.begin_detour(sample, values_left, end);
         }

@@ -156,16 +156,16 @@ impl<'q> Counters<'q> {
                 let step = self.informed_step(context, here, sample, tracked)?;
                 cells[field].add_step(then_ms, sample.time_ms, step.increase);
                 match step.remark {
-                    None => {}
-                    Some(Remark::Jump { from }) => {
+                    Some(Remark::Jump { from, .. }) => {
                         let jump = CounterJump { at_ms: sample.time_ms, from, to: sample.value };
                         Notice::counter_jump(&key.0, jump).tell(&context.file.watchers);
                     }
                     // The user has recorded it, and needs no notice.
                     Some(Remark::MeterChange) => cells[field].has_left_out = true,
-                    Some(Remark::Irregular) => {
-                        irregular.get_or_insert((sample.time_ms, 0)).1 = sample.time_ms
-                    }
+                    None | Some(Remark::Irregular) => {}
+                }
+                if matches!(step.remark, Some(Remark::Irregular | Remark::Jump { wins_back: true, .. })) {
+                    irregular.get_or_insert((sample.time_ms, 0)).1 = sample.time_ms;
                 }
             }
 

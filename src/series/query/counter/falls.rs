@@ -63,6 +63,10 @@ impl OpenFalls {
         (rise, since_ms)
     }
 
+    pub fn is_after_restart(&self) -> bool {
+        self.0.last().is_some_and(|fall| fall.is_restart)
+    }
+
     /// Whether a rise has about the size of the newest fall.
     pub fn is_undone_by(&self, rise: f64) -> bool {
         self.0.last().is_some_and(|fall| is_near(rise, fall.depth))

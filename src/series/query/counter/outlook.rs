@@ -1,7 +1,7 @@
 //! Where a counter goes on after a value that does not fit. Each search looks at a bounded number of later values.
 
 use super::falls::OPEN_FALLS_MAX;
-use super::pace::{Pace, STEPS_MIN};
+use super::pace::{Pace, RecentRises, STEPS_MIN};
 use super::{FAR_VALUES, Later, MAGNITUDE, NEAR_VALUES, NEGLIGIBLE, Sample, is_near};
 
 /// The values that vote on which of two levels is the counter's.
@@ -112,8 +112,9 @@ pub(super) fn may_lead_back(rise: f64, value: f64) -> bool {
     rise * FAR_VALUES as f64 >= value.abs()
 }
 
-/// Follows a counter whose steps were at most `step`, or 0 if none is known, until it is back where it fell from.
-pub(super) fn after_fall(fall: Fall, step: f64, later: &mut dyn Later) -> Course {
+/// Follows a counter until it is back where it fell from.
+pub(super) fn after_fall(fall: Fall, rises: &RecentRises, later: &mut dyn Later) -> Course {
+    let step = rises.largest();
     let reach = MAGNITUDE * step;
     let mut way = WayBack { last: fall.low, lowest: fall.low, counted: 0.0, values: 0, is_low: true };
     let mut falls = 0;
@@ -127,9 +128,13 @@ pub(super) fn after_fall(fall: Fall, step: f64, later: &mut dyn Later) -> Course
             continue;
         }
         if value >= fall.high {
-            // After the counter has counted on, a jump to any other level is a load, and so is one of a usual size.
+            // A count that has started again may well reach its old level by the same load as before.
+            if course == Course::CountsOn && (rise <= rises.load_max() || rises.repeats_unusual(rise)) {
+                return course;
+            }
+            // After the counter has counted on, a jump to any other level is a load.
             let has_counted = course == Course::CountsOn || way.counted > reach;
-            let is_one_jump = way.is_low && (!has_counted || (is_near(value, fall.high) && rise > reach));
+            let is_one_jump = way.is_low && (!has_counted || is_near(value, fall.high));
             let returns = is_one_jump || WayBack { values: at, ..way }.is_by_jumps(fall, value, step, later);
             return if returns { Course::Returns { values_left: at, end: value } } else { Course::CountsOn };
         }

@@ -105,10 +105,15 @@ impl RecentRises {
         self.loads.push((self.count, rise));
     }
 
-    /// Remembers a jump that may be a meter change. True if the one before was of the same magnitude.
-    pub fn note_unusual(&mut self, rise: f64) -> bool {
-        let (at, size) = std::mem::replace(&mut self.unusual, (self.count, rise));
-        self.count - at < FAR_VALUES && rise <= MAGNITUDE * size && size <= MAGNITUDE * rise
+    /// Remembers a jump that may be a meter change.
+    pub const fn note_unusual(&mut self, rise: f64) {
+        self.unusual = (self.count, rise);
+    }
+
+    /// Whether a rise is between half and twice the last such jump.
+    pub fn repeats_unusual(&self, rise: f64) -> bool {
+        let (at, size) = self.unusual;
+        self.count - at < FAR_VALUES && (size / 2.0..=size * 2.0).contains(&rise)
     }
 
     /// A device that idles for long still has its loads: a jump of up to this size is like one that it has made.

@@ -392,7 +392,10 @@ fn a_daily_count_with_the_same_large_load_every_day_loses_none() {
 #[test]
 fn a_recorded_meter_change_leaves_out_one_step_and_nothing_else() {
     let higher = [52_000.0, 52_001.0, 90_000.0, 90_002.0];
-    assert_eq!(outcome(&higher, Meter::default()), (38_002.0, vec![Remark::Jump { from: 52_001.0 }]));
+    assert_eq!(
+        outcome(&higher, Meter::default()),
+        (38_002.0, vec![Remark::Jump { from: 52_001.0, wins_back: false }])
+    );
     assert_eq!(outcome(&higher, changed_at(2)), (3.0, vec![Remark::MeterChange]));
     assert_eq!(outcome(&higher, changed_at(0)).0, 38_002.0, "a change before the first reading");
 
