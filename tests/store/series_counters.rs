@@ -1,9 +1,11 @@
 //! Properties of `increase`, on readings in chunks and in the tail.
 
 use gatewayd_base::random::Random;
-use gatewayd_series::{Condition, FieldRef, Gaps, Query, SeriesStore, run};
+use gatewayd_series::captions::{self, RateMax};
+use gatewayd_series::{Condition, FieldRef, Gaps, MeteredSource, Meters, Origin, Query, SeriesStore, run};
 use gatewayd_test_support::disk::SimDisk;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::meters::rising_values;
 use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{Lines, NOW, aggregates, ask, flush, open, reading};
@@ -13,6 +15,26 @@ use crate::series_support::{Lines, NOW, aggregates, ask, flush, open, reading};
 struct Meter {
     sent: Vec<u64>,
     counted: Vec<u64>,
+    /// The times at which it was replaced, if each reading takes a second.
+    changes_ms: Vec<i64>,
+}
+
+/// Declares the same about all counters.
+#[derive(Clone, Debug, Default)]
+struct Declared(captions::Meter);
+
+impl Meters for Declared {
+    fn of(&self, _: &str, _: &Origin, _: &FieldRef) -> captions::Meter {
+        self.0.clone()
+    }
+}
+
+impl Declared {
+    fn numbers(&self, store: &SeriesStore, query: &Query, gaps: &Gaps) -> Vec<u64> {
+        let mut lines = Lines::default();
+        run(query, &mut gaps.watch(&mut MeteredSource::new(&mut &*store, self.clone())), &mut lines).unwrap();
+        lines.0.iter().map(|line| line.parse().expect("a whole number")).collect()
+    }
 }
 
 impl Meter {
@@ -119,6 +141,7 @@ fn field_meter(random: &mut Random) -> Meter {
             6 => {
                 // One that begins where an earlier meter has ended would be that meter coming back.
                 value = if has_total && few == 1 { third } else { 13_000_000 << fault };
+                meter.changes_ms.push(NOW + meter.sent.len() as i64 * 1000);
                 meter.send(value, total);
             }
             _ => (0..many).for_each(|_| meter.send(0, total)),
@@ -128,7 +151,7 @@ fn field_meter(random: &mut Random) -> Meter {
 }
 
 fn numbers(store: &SeriesStore, query: &Query) -> Vec<u64> {
-    ask(store, query).0.iter().map(|line| line.parse().expect("a whole number")).collect()
+    Declared::default().numbers(store, query, &Gaps::default())
 }
 
 /// Checks the total, every window, and a span that may begin and end within a fault.
@@ -238,7 +261,8 @@ fn store_of(values: &[u64]) -> SeriesStore {
 }
 
 /// Asks for some windows one by one, and compares each with its part of the whole.
-fn check_parts(store: &SeriesStore, random: &mut Random) {
+fn check_parts(store: &SeriesStore, declared: &Declared, random: &mut Random) {
+    let numbers = |store, query: &Query| declared.numbers(store, query, &Gaps::default());
     let windows = numbers(store, &Query { every_ms: Some(10_000), ..aggregates("increase") });
     assert_eq!(numbers(store, &aggregates("increase")), [windows.iter().sum::<u64>()]);
     let stride = windows.len() as u64 / 12 + 1;
@@ -249,24 +273,55 @@ fn check_parts(store: &SeriesStore, random: &mut Random) {
     }
 }
 
-#[test]
-fn increase_is_the_true_consumption_or_else_less_with_a_notice() {
+/// `declare` says how a user tells the meter changes from loads, which the values cannot.
+fn check_field_meters(declare: fn(&Meter) -> captions::Meter) {
     let exact = Seeds::new(0..effort(10, 300)).run(|seed| {
         let mut random = Random::new(seed);
         let meter = field_meter(&mut random);
         let store = store_of(&meter.sent);
+        let declared = Declared(declare(&meter));
         let gaps = Gaps::default();
-        let mut lines = Lines::default();
-        run(&aggregates("increase"), &mut gaps.watch(&mut &store), &mut lines).unwrap();
+        let found = declared.numbers(&store, &aggregates("increase"), &gaps)[0];
 
-        let found: u64 = lines.0[0].parse().unwrap();
         let truth = *meter.counted.last().unwrap();
         assert!(found == truth || (found < truth && gaps.notices().is_some()), "{found} for {truth}");
-        check_parts(&store, &mut random);
+        check_parts(&store, &declared, &mut random);
         found == truth
     });
     let inexact = exact.iter().filter(|is_exact| !**is_exact).count();
     assert!(inexact <= exact.len().div_ceil(50), "{inexact} of {} results are too small", exact.len());
+}
+
+#[test]
+fn with_its_changes_recorded_increase_is_the_true_consumption_or_else_less_with_a_notice() {
+    check_field_meters(|meter| captions::Meter { changes_ms: meter.changes_ms.clone(), rate_max: None });
+}
+
+#[test]
+fn with_a_declared_rate_increase_is_the_true_consumption_or_else_less_with_a_notice() {
+    check_field_meters(|_| captions::Meter { changes_ms: Vec::new(), rate_max: RateMax::parse("40/s").ok() });
+}
+
+#[test]
+fn without_a_declaration_increase_is_the_true_consumption_or_else_has_a_notice() {
+    Seeds::new(0..effort(10, 300)).run(|seed| {
+        let meter = field_meter(&mut Random::new(seed));
+        let gaps = Gaps::default();
+        let found = Declared::default().numbers(&store_of(&meter.sent), &aggregates("increase"), &gaps)[0];
+
+        // Only the totals that new meters bring along can be too much, and the notice says so. Two such
+        // jumps may look like a recurring load, which then changes what the counter's falls mean.
+        let truth = *meter.counted.last().unwrap();
+        let first_of_new =
+            meter.changes_ms.iter().map(|time_ms| usize::try_from((time_ms - NOW) / 1000).unwrap());
+        let brought: Vec<u64> =
+            first_of_new.filter(|at| meter.sent[*at] > meter.sent[at - 1]).map(|at| meter.sent[at]).collect();
+        let kinds: Vec<String> =
+            gaps.notices().into_iter().flat_map(|all| all.notices).map(|one| one.kind).collect();
+        assert!(found == truth || !kinds.is_empty(), "{found} for {truth}");
+        assert!(brought.len() > 1 || found <= truth + brought.iter().sum::<u64>(), "{found} for {truth}");
+        assert!(found <= truth || kinds.iter().any(|kind| kind == "counter_jump"), "{found} for {truth}");
+    });
 }
 
 #[test]
@@ -278,7 +333,7 @@ fn parts_add_up_to_the_whole_in_a_long_history_and_in_noise() {
         } else {
             (0..effort(500, 12_000)).map(|_| random.below(100_000) >> random.below(12)).collect()
         };
-        check_parts(&store_of(&values), &mut random);
+        check_parts(&store_of(&values), &Declared::default(), &mut random);
     });
 }
 
@@ -332,5 +387,44 @@ fn meters_that_share_a_series_count_as_they_do_alone() {
             )[0]
         });
         assert_eq!(numbers(&store, &Query { by: Vec::from_iter(FieldRef::parse("id")), ..span }), alone);
+    });
+}
+
+#[test]
+fn a_counter_that_never_falls_counts_its_last_value_less_its_first_over_any_split() {
+    Seeds::new(0..effort(40, 1000)).run(|seed| {
+        let mut random = Random::new(seed);
+        let values = rising_values(&mut random, 300);
+
+        // Readings come at uneven times, and some are still in memory.
+        let mut store = open(&SimDisk::new(seed), None);
+        let mut times = Vec::new();
+        let mut time_ms = NOW;
+        for value in &values {
+            time_ms += 1000 << (random.below(4) * random.below(4));
+            times.push(time_ms);
+            store.push(reading(time_ms, "meter", value));
+            if random.below(100) == 0 {
+                flush(&mut store, None);
+            }
+        }
+        let last_before = |end_ms: i64| values[times.partition_point(|time_ms| *time_ms < end_ms).max(1) - 1];
+        let truth = |since_ms: i64, until_ms: i64| last_before(until_ms) - last_before(since_ms);
+        assert_eq!(numbers(&store, &aggregates("increase")), [values[values.len() - 1] - values[0]]);
+
+        let every_ms = 1000 + random.below(600_000).cast_signed();
+        let mut starts: Vec<i64> = times.iter().map(|time_ms| time_ms - time_ms % every_ms).collect();
+        starts.dedup();
+        let expected: Vec<u64> = starts.iter().map(|start| truth(*start, start + every_ms)).collect();
+        assert_eq!(numbers(&store, &Query { every_ms: Some(every_ms), ..aggregates("increase") }), expected);
+
+        // Separate queries see different parts of the series.
+        let mut borders = vec![times[0]];
+        borders.extend(times[1..].iter().filter(|_| random.below(30) == 0));
+        borders.push(time_ms + 1);
+        for (&since, &until) in borders.iter().zip(&borders[1..]) {
+            let part = Query { since: Some(since), until: Some(until), ..aggregates("increase") };
+            assert_eq!(numbers(&store, &part), [truth(since, until)], "{since} to {until}");
+        }
     });
 }

@@ -15,6 +15,7 @@ mod effort;
 pub mod frames;
 pub mod frames10;
 pub mod live_pages;
+pub mod meters;
 pub mod model;
 pub mod packet;
 pub mod packet5;

@@ -4,8 +4,12 @@ use std::collections::BTreeMap;
 
 use gatewayd_base::random::Random;
 use gatewayd_base::time::zone;
-use gatewayd_series::{Aggregate, Alignment, Bucket, FieldRef, Item, Query, Sink, run};
+use gatewayd_documents::{Caption, MeterChange};
+use gatewayd_rules::DeclaredMeters;
+use gatewayd_series::{Aggregate, Alignment, Bucket, FieldRef, Item, Origin, Query, Sink, run};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::meters::rising_values;
+use gatewayd_test_support::seeds::Seeds;
 use serde_json::{Value, json};
 
 use super::{HOUR, HOUR_MS, MINUTE, Site};
@@ -263,7 +267,7 @@ fn the_summary_of_a_counter_is_revised_when_later_readings_decide() {
     let stories: [Story<'_>; 4] = [
         (&[[52_000, 52_002, u32::MAX], [52_003, 52_004, 52_005]], &[2, 3], 0),
         (&[[52_000, 52_001, 52_050], [52_003, 52_004, 52_005]], &[1, 4], 2),
-        (&[[52_000, 52_001, 55_500], [55_500; 3], [55_501, 55_502, 55_503]], &[3500, 0, 3], 3),
+        (&[[52_000, 52_001, 55_500], [55_500; 3], [55_501, 55_502, 55_503]], &[3500, 0, 3], 0),
         (&[[52_000, 52_001, 7], [7; 3], [7; 3], [52_002, 52_003, 52_004]], &[1, 0, 0, 3], 4),
     ];
     for (hours, expected, revisions) in stories {
@@ -284,9 +288,128 @@ fn the_summary_of_a_counter_is_revised_when_later_readings_decide() {
     }
 }
 
+/// The fields `used` and `left_out` of the kept summaries of `hourly`, after one value in each hour.
+fn hourly_use(keys: &str, values: &[u32]) -> Value {
+    let rule = "[rule.hourly]\nevery = '1h'\nkeep = '9d'\nfields = { used = 'increase(value)' }";
+    let mut site = Site::new(&format!("{rule}\n{keys}"));
+    site.world.pass(MINUTE);
+    for value in values {
+        site.temperature("a", value);
+        site.world.pass(HOUR);
+    }
+    site.world.pass(2 * HOUR);
+    let shown = |one: &Value| match one.get("left_out") {
+        Some(left_out) => json!([one["used"], left_out]),
+        None => one["used"].clone(),
+    };
+    site.stored("hourly").iter().map(shown).collect()
+}
+
+#[test]
+fn a_summary_says_that_it_has_left_something_out_for_as_long_as_that_is_true() {
+    let replaced = [52_000, 52_001, 90_000, 90_002];
+    assert_eq!(hourly_use("", &replaced), json!([0, 1, 37_999, 2]));
+    let point = "[caption.a]\ntopic = 'sensors/+/temp'\nrate_max = { value = '22/h' }";
+    assert_eq!(hourly_use(point, &replaced), json!([0, 1, [0, true], 2]));
+    assert_eq!(hourly_use("rate_max = { value = '22/h' }", &replaced), json!([0, 1, [0, true], 2]));
+    assert_eq!(hourly_use(&format!("rate_max = {{ value = '11/s' }}\n{point}"), &replaced)[2], 37_999);
+    assert_eq!(hourly_use("", &[52_000, 52_001, 62_002, 52_003]), json!([0, 1, [0, true], 2]));
+
+    // The 0 is in doubt until the counter has counted on from there.
+    assert_eq!(hourly_use("", &[52_000, 52_001, 0]), json!([0, 1, [0, true]]));
+    assert_eq!(hourly_use("", &[52_000, 52_001, 0, 1, 2, 3]), json!([0, 1, [0, null], 1, 1, 1]));
+}
+
+#[test]
+fn a_rule_refuses_a_rate_that_could_not_take_effect() {
+    for (keys, advice) in [
+        ("every = '1h'\nrate_max = { kwh = '22/h' }", "has no effect on kwh"),
+        (
+            "every = '1h'\nfields = { used = 'increase(kwh)' }\nrate_max = { used = '22/h' }",
+            "has no effect on used",
+        ),
+        ("every = '1h'\nfields = { used = 'increase(kwh)' }\nrate_max = { kwh = '22' }", "such as 22/h"),
+        ("every = '1h'\nfields = { used = 'increase(kwh)' }\nrate_max = '22/h'", "a table by field"),
+    ] {
+        let refused = gatewayd_test_support::setup::parse_config(&format!("[rule.a]\n{keys}")).err();
+        assert!(format!("{refused:?}").contains(advice), "{keys}: {refused:?}");
+    }
+}
+
+#[test]
+fn a_meter_change_that_is_recorded_later_revises_the_summaries_across_a_power_cut() {
+    let mut site = Site::new(
+        "[rule.hourly]\nevery = '1h'\nkeep = '9d'\nfields = { used = 'increase(value)', total = 'last(value)' }\n\
+         [rule.again]\ncollection = 'hourly'\nevery = '2h'\nwait = '5m'\nkeep = '9d'\nfields = { used = 'increase(total)' }",
+    );
+    let first_ms = site.now_ms();
+    site.world.pass(MINUTE);
+    for value in [52_000, 52_001, 90_000, 90_002] {
+        site.temperature("a", value);
+        site.world.pass(HOUR);
+    }
+    site.world.pass(3 * HOUR);
+    let totals = |site: &Site| {
+        ["hourly", "again"]
+            .map(|rule| site.stored(rule).iter().filter_map(|one| one["used"].as_u64()).sum::<u64>())
+    };
+    assert_eq!(totals(&site), [38_002; 2]);
+
+    let change = MeterChange { at_ms: first_ms + 2 * HOUR_MS, ..MeterChange::default() };
+    let origin = Origin { topic: "sensors/a/temp".into(), tags: Vec::new() };
+    site.world.gateway.with_services(site.world.now, |services, context| {
+        let series = ("readings", &origin);
+        DeclaredMeters::revise_summaries(
+            &mut services.rules.rules,
+            context.now,
+            context.broker,
+            series,
+            change.at_ms,
+        );
+        let caption =
+            Caption { topic: origin.topic.to_string(), meter_changes: vec![change], ..Caption::default() };
+        services.set_caption(context, caption).unwrap();
+        context.commit();
+    });
+    site.world.settle();
+    site.power_off(0);
+    site.world.pass(10 * MINUTE);
+    assert_eq!(totals(&site), [3; 2]);
+}
+
+#[test]
+fn the_kept_summaries_of_a_counter_that_never_falls_are_its_differences() {
+    Seeds::new(0..effort(4, 100)).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut site =
+            Site::new("[rule.used]\nevery = '5m'\nkeep = '9d'\nfields = { used = 'increase(value)' }");
+        // Every other meter uploads after its window has closed.
+        let delay_ms = (seed % 2).cast_signed() * HOUR_MS;
+        let values = rising_values(&mut random, 40);
+        let mut expected = BTreeMap::new();
+        let mut last = values[0];
+        for value in values {
+            let time_ms = site.now_ms() - delay_ms;
+            *expected.entry(time_ms - time_ms % 300_000).or_insert(0) += value - last;
+            last = value;
+            site.publish("timed/a", &json!({"ts": time_ms, "value": value}).to_string());
+            site.world.pass(2 * MINUTE);
+            if random.below(30) == 0 {
+                site.power_off(0);
+            }
+        }
+        site.world.pass(20 * MINUTE);
+
+        let kept = site.stored("used");
+        let used = kept.iter().map(|one| (one["time"].as_i64().unwrap(), one["used"].as_u64().unwrap()));
+        assert_eq!(used.collect::<BTreeMap<_, _>>(), expected);
+        assert!(kept.iter().all(|one| one.get("left_out").is_none()), "{kept:?}");
+    });
+}
+
 #[test]
 fn summaries_of_a_faulty_counter_equal_the_query() {
-    gatewayd_test_support::seeds::Seeds::new(0..effort(2, 60)).run(|seed| {
+    Seeds::new(0..effort(2, 60)).run(|seed| {
         let mut random = Random::new(seed);
         let mut site =
             Site::new("[rule.used]\nevery = '5m'\nkeep = '9d'\nfields = { used = 'increase(value)' }");

@@ -8,6 +8,7 @@ mod guards;
 mod health;
 mod inventory;
 mod login;
+mod meters;
 mod metrics;
 mod monitoring;
 mod operations;
