@@ -53,7 +53,8 @@ impl ReplayScope {
 }
 
 /// The first offset of the readings that have arrived at this time.
-fn offset_of(arrival_ms: i64) -> i64 {
+#[must_use]
+pub fn offset_of(arrival_ms: i64) -> i64 {
     arrival_ms.max(0).saturating_mul(1 << RANK_BITS)
 }
 

@@ -11,7 +11,7 @@ use gatewayd_series::{
     Allowed, ExactPage, Gaps, Origin, Query, QueryError, Source as _, StreamPage, StreamStart,
 };
 use gatewayd_uplink::Replay;
-use gatewayd_uplink::replay::{ReplayScope, leaves_out_everything, spool_page};
+use gatewayd_uplink::replay::{ReplayScope, leaves_out_everything, offset_of, spool_page};
 
 const PAGE_READINGS: u64 = 1000;
 const RETRY_AFTER: Duration = Duration::from_secs(30);
@@ -44,8 +44,24 @@ pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
 /// Reads by offset, to the end of the collection: a reading of the wanted time may have arrived late.
 pub(crate) async fn read(core: &Core, replay: &Replay, limit: u64) -> Result<ExactPage, QueryError> {
     let query = Query { limit: Some(limit), ..series_of(replay) };
-    let start = replay.offset.map_or(StreamStart::Time(replay.from_ms), StreamStart::Offset);
+    let start = match replay.offset {
+        Some(offset) => StreamStart::Offset(offset),
+        None => first_start(core, replay).await?,
+    };
     core.series().read_exact_stream(query, start).await
+}
+
+/// Where the first page begins. A start by time is at the oldest reading of the span, but newer ones may have arrived
+/// before that, as after an import. A start by arrival alone would miss the readings of a clock that is ahead.
+async fn first_start(core: &Core, replay: &Replay) -> Result<StreamStart, QueryError> {
+    let first_offset = async |start| {
+        let query = Query { limit: Some(1), ..series_of(replay) };
+        let page = core.series().read_exact_stream(query, start).await?.0;
+        Ok::<_, QueryError>(page.readings.first().map_or(page.next, |reading| reading.offset))
+    };
+    let by_time = StreamStart::Time(replay.from_ms);
+    let arrived = first_offset(StreamStart::Offset(offset_of(replay.from_ms).cast_unsigned())).await?;
+    Ok(if arrived < first_offset(by_time).await? { StreamStart::Offset(arrived) } else { by_time })
 }
 
 /// The gaps that are known within a replay, in the series that `allowed` takes.
