@@ -82,6 +82,23 @@ fn an_open_alarm_is_shown_everywhere_outlives_a_kill_and_can_be_forgotten() {
 }
 
 #[test]
+fn the_history_can_be_asked_for_past_alarms() {
+    let daemon = Daemon::started("rules-past", &format!("{TIMED}{WARM}"));
+    let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
+    let mut sensor = Client::new(&daemon);
+    // The present value, then a buffered warm spell, and an alarm of another device.
+    for (room, minutes, value) in [("a", 0, -20), ("a", 30, -10), ("a", 20, -20), ("b", 0, -10)] {
+        sensor.publish(
+            &format!("sensors/{room}"),
+            json!({"ts": now_ms - minutes * 60_000, "value": value}).to_string(),
+        );
+    }
+    wait_until("both alarms are recorded", || document(&daemon, "alarm history")[1].is_object());
+    let past = document(&daemon, "alarm history --state past");
+    assert!(past[0]["state"] == "past" && past[0]["topic"] == "sensors/a" && past[1].is_null(), "{past}");
+}
+
+#[test]
 fn a_rule_is_tested_before_it_is_loaded_and_replayed_after() {
     let daemon = Daemon::started("rule-test", TIMED);
     let first_ms = store_three_hours(&daemon);

@@ -3,6 +3,7 @@
 
 mod far_gateway;
 mod recipes;
+mod replays;
 mod trial;
 
 use std::fs;
