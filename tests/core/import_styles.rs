@@ -498,7 +498,7 @@ fn events_with_one_time_are_neither_sensors_nor_passes_of_an_hour() {
     let options =
         FileOptions { zone: zone::named("Europe/Berlin").unwrap(), now_ms: NOW_MS, ..FileOptions::default() };
     for times in [
-        "00:12 00:14 01:03 01:35 02:07 02:07 02:31",
+        "00:12 00:14 01:03 01:20 02:07 02:07 02:31",
         "01:30 02:00 02:30 02:30 02:00 02:30 03:00",
         "01:30 02:00 02:30 02:00 02:30 03:00 03:00 03:30",
         "01:30 01:30 02:00 02:00 02:30 02:30",
