@@ -13,7 +13,8 @@ const MEMORY_SHARE: u64 = 4;
 /// The state of Redis' protocol that belongs to no single connection.
 #[derive(Debug, Default)]
 pub struct Shared {
-    /// The number of subscribers of each channel, and of each pattern.
+    /// The number of subscribers of each channel, and of each pattern. `PUBSUB CHANNELS` lists them in this
+    /// sorted order, where Redis has the order of its hash table.
     channels: BTreeMap<Rc<[u8]>, u64>,
     patterns: BTreeMap<Rc<[u8]>, u64>,
     /// The memory of the messages and copies that wait for slow subscribers.
