@@ -61,6 +61,8 @@ export class Charted {
   hasNamesake = false;
   #tileAt = 0;
   #edition = -1;
+  /** The edition in which its bars were loaded. A meter change alters old ones too. */
+  #barsEdition = -1;
   /** @type {Loaded | null} */
   #loaded = null;
   /** @type {{answer: Api.TileAlarms, rules: Api.RuleConditions[], span: Span} | null} */
@@ -250,10 +252,10 @@ export class Charted {
   async #bars(span, period) {
     const whole = { from: Math.max(0, periodStart(span.from, period)), to: periodStart(span.to - 1, period, 1) };
     const old = this.#loaded;
-    const goesOn = old?.step === period && old.span.from === whole.from && old.span.to === whole.to;
+    const goesOn = old?.step === period && old.span.from === whole.from && old.span.to === whole.to && this.#barsEdition === edition;
     if (goesOn && (now() < old.loadedAt + MINUTE || whole.to < old.loadedAt)) return old.points;
     const since = goesOn ? Math.max(whole.from, periodStart(old.loadedAt - HOUR, period)) : whole.from;
-    if (!goesOn) [this.#gaps, this.#notices, this.#loaded] = [[], [], null];
+    if (!goesOn) [this.#gaps, this.#notices, this.#loaded, this.#barsEdition] = [[], [], null, edition];
     const { timeZone: zone } = Intl.DateTimeFormat().resolvedOptions();
     const rows = await this.#query({ agg: "increase", since: isoTime(since), until: isoTime(whole.to), every: period === "day" ? "1d" : "1mo", zone });
     const bars = rows.flatMap(({ time, results: [value] }) => (typeof value === "number" ? { time, value, until: periodStart(time, period, 1) } : []));

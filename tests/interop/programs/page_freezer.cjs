@@ -76,6 +76,18 @@ async function alarmAndNote(page, report) {
   await go(page, "Plant");
 }
 
+async function meterChange(page) {
+  await press(page, `Edit ${NAME}`);
+  await press(page, "Replace sensor");
+  await input(page, "Replaced at (default: now)").fill("2020-02-03T04:05:06");
+  await press(page, "New meter, same topic");
+  const answer = page.waitForResponse(/\/replace\?/);
+  await press(page, "Record");
+  const { caption } = await (await answer).json();
+  assert.deepEqual(caption.meter_changes.map(change => change.at_ms), [await page.evaluate(() => Date.parse("2020-02-03T04:05:06"))]);
+  await page.locator("dialog[open]").waitFor({ state: "detached" });
+}
+
 async function replacement(page, report) {
   report(NEW, { temperature: -19, battery: 100 });
   await seeTile(page, NEW, "−19");
@@ -196,7 +208,7 @@ async function main(browser) {
   const sensor = await device("sensor");
   const report = (topic, fields) => sensor.publish(topic, JSON.stringify({ at: Date.now(), ...fields }));
   const page = await open(browser, screen, "ada");
-  for (const task of [unstoredTopics, nameAndLimit, alarmAndNote, replacement, monthlyRecord, wordsAndProbes, groupLimits, secondTab]) await task(page, report);
+  for (const task of [unstoredTopics, nameAndLimit, alarmAndNote, meterChange, replacement, monthlyRecord, wordsAndProbes, groupLimits, secondTab]) await task(page, report);
   assert.deepEqual(faults, []);
 }
 
