@@ -234,16 +234,15 @@ pub mod gateway {
     #[doc(hidden)]
     pub use gatewayd_gateway::ConnectionInfo as Entrance;
     pub use gatewayd_gateway::compat::{
-        End, Figures, Output, Protocol, ProtocolFamily, Tally, recover_broker,
+        End, Figures, Output, Protocol, ProtocolFamily, SeriesRequest, Tally, recover_broker,
     };
     pub use gatewayd_gateway::{
         Accept, CertificateFacts, ClassFigures, ConnectionInfo, Declaration, DirectPublish, Facts, Gateway,
         GatewayCounters, GatewayPolicy, Inspector, ListenerFacts, Listing, LogState, LoginCheck, LoginPolicy,
-        LossReport, PendingPeek, PublishRefused, RecoveredBroker, Refusal, SeriesRequest, ServiceEvent,
-        StoreCondition, StoreFigures, TakeId, Ticket, Undeclared, Verdict, WorkRefused, WorkSource,
-        add_series, age_ms, broker_policy, check_series_transaction, check_topology, collection_rules,
-        default_limits, fill, followed_json, full_in_s, reconcile_series, reconcile_series_age,
-        series_options,
+        LossReport, PendingPeek, PublishRefused, RecoveredBroker, Refusal, ServiceEvent, StoreCondition,
+        StoreFigures, TakeId, Ticket, Undeclared, Verdict, WorkRefused, WorkSource, add_series, age_ms,
+        broker_policy, check_series_transaction, check_topology, collection_rules, default_limits, fill,
+        followed_json, full_in_s, reconcile_series, reconcile_series_age, series_options,
     };
     pub mod mosquitto_db {
         pub use gatewayd_gateway::mosquitto_db::read;
@@ -310,11 +309,11 @@ pub mod influx {
 }
 
 pub mod ingest {
-    pub use gatewayd_ingest::{
-        Collector, DATABASE_TOPICS, Decoded, Durability, Fault, Forwarded, Lane, Route, Taken, fault,
-    };
+    pub use gatewayd_ingest::compat::{Decoded, Forwarded, Taken};
+    pub use gatewayd_ingest::{Collector, DATABASE_TOPICS, Durability, Fault, Lane, Route, fault};
     pub mod collector {
-        pub use gatewayd_ingest::collector::{Collector, Example, Lane, Taken, fault};
+        pub use gatewayd_ingest::collector::{Collector, Example, Lane, fault};
+        pub use gatewayd_ingest::compat::Taken;
     }
     pub mod last_values {
         pub use gatewayd_ingest::last_values::Latest;
@@ -407,20 +406,21 @@ pub mod random {
 }
 
 pub mod rules {
+    pub use gatewayd_rules::compat::Feed;
     pub use gatewayd_rules::{
-        AlarmFilter, Feed, Output, Presence, ReplayRefused, Rules, SummaryJob, SummaryPage, Trial, Visitor,
+        AlarmFilter, Output, Presence, ReplayRefused, Rules, SummaryJob, SummaryPage, Trial, Visitor,
     };
 }
 
 pub mod series {
+    pub use gatewayd_series::compat::{Reading, StreamPage, StreamReading};
     pub use gatewayd_series::{
         Account, Aggregate, Alignment, Allowed, Bucket, Cause, Charge, Condition, ConditionError,
         DefaultLimits, Dialect, EstimatedBy, Extent, Field, FieldRef, FieldType, FlushTo, Format, Function,
         Item, Limit, MEASUREMENT_TAG, Member, OpenReport, Origin, Out, Outlook, Path, Query, QueryError,
-        Reading, Removal, Report, Rules, Scan, Series, SeriesCounters, SeriesId, SeriesOptions, SeriesStore,
-        Sink, Snapshot, Source, Start, StreamPage, StreamReading, StreamStart, Twins, UNCONFIGURED_MAX,
-        Value, Writer, check_collection_name, elements, field_types, gauges, line_name, members, put_json,
-        put_label_value, run, wants,
+        Removal, Report, Rules, Scan, Series, SeriesCounters, SeriesId, SeriesOptions, SeriesStore, Sink,
+        Snapshot, Source, Start, StreamStart, Twins, UNCONFIGURED_MAX, Value, Writer, check_collection_name,
+        elements, field_types, gauges, line_name, members, put_json, put_label_value, run, wants,
     };
     #[doc(hidden)]
     pub use gatewayd_series::{FieldRef as Place, OpenReport as Found};
@@ -490,9 +490,10 @@ pub mod store {
 }
 
 pub mod stream {
+    pub use gatewayd_protocols::compat::MessageForms;
     pub use gatewayd_protocols::stream::{
-        FILTER_VALUE, MessageFilter, MessageForms, Operand, PageRequest, ReaderId, ReaderRefused,
-        START_FORMS, Selector, StreamStart, Streams, exists, is_collection, means_collection, parse_start,
+        FILTER_VALUE, MessageFilter, Operand, PageRequest, ReaderId, ReaderRefused, START_FORMS, Selector,
+        StreamStart, Streams, exists, is_collection, means_collection, parse_start,
     };
 }
 

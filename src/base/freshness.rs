@@ -16,6 +16,10 @@ pub enum Freshness {
     Delayed = 1,
     /// Somebody has imported or replayed it.
     History = 2,
+    /// It is live, but may as well be from the buffer of a clock that is ahead. So it raises an alarm and ends none.
+    Tentative = 3,
+    /// It is the first live one since the clock of its device was set back.
+    SetBack = 4,
 }
 
 impl Freshness {
@@ -25,7 +29,18 @@ impl Freshness {
         match code {
             0 => Self::Live,
             1 => Self::Delayed,
+            3 => Self::Tentative,
+            4 => Self::SetBack,
             _ => Self::History,
+        }
+    }
+
+    /// One of the three marks that a sender can declare.
+    #[must_use]
+    pub const fn plain(self) -> Self {
+        match self {
+            Self::Live | Self::Tentative | Self::SetBack => Self::Live,
+            Self::Delayed | Self::History => self,
         }
     }
 
@@ -33,7 +48,7 @@ impl Freshness {
     #[must_use]
     pub const fn header(self) -> Option<&'static str> {
         match self {
-            Self::Live => None,
+            Self::Live | Self::Tentative | Self::SetBack => None,
             Self::Delayed => Some(DELAYED_HEADER),
             Self::History => Some(REPLAYED_HEADER),
         }

@@ -26,6 +26,7 @@ mod listeners;
 pub mod modbus;
 mod model;
 mod mqtt;
+mod old_timestamps;
 pub mod profiles;
 mod queues;
 mod reader;
@@ -66,6 +67,7 @@ pub use model::{
     LoopbackAdmin, MESSAGE_BYTES, OnCorrupt, SECTIONS, STATE_PATH, Storage,
 };
 pub use mqtt::{Mqtt, Overlap};
+pub use old_timestamps::RouteClock;
 pub use queues::{Overflow, QueueBounds, QueueClasses};
 pub use reader::{Reader, Written};
 pub use schema::{Schema, schemas};

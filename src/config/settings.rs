@@ -109,6 +109,7 @@ impl SiteConfig {
                 layout: (*layout != Layout::default()).then(|| layout.clone()),
                 is_summary: route.collection == route.name
                     && self.rules.get(&route.name).is_some_and(|rule| rule.keep.is_some()),
+                old_timestamps: self.route_clocks.of(&route.name).old_timestamps,
             }
         })
     }

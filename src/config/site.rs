@@ -114,6 +114,8 @@ later_sections! {
     group_commit as "storage": super::GroupCommit;
     /// How often stored data is verified.
     scrub as "storage": super::Scrub;
+    /// What the old timestamps of each route mean.
+    route_clocks as "ingest": ByName<super::RouteClock>;
     /// How each route decodes binary payloads.
     binary as "ingest": ByName<Layout>;
     /// The protocols that are newer than `ListenerKind`.
@@ -134,6 +136,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     lines::check,
     uplink::check_batching,
     sites::check,
+    super::old_timestamps::check,
     super::binary::check,
     listener_protocols::resolve,
 ];

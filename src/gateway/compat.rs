@@ -4,6 +4,7 @@
 #![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
 
 mod connections;
+mod series_request;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,11 +19,14 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{BrokerStatus, Policy, QueueKind, RecoverySummary};
 use gatewayd_config::Config;
 use gatewayd_documents::{self as documents, Page, QueuedMessage, Selection, UplinkStatus};
+use gatewayd_protocols::stream::ReaderId;
 use gatewayd_rules::{ReplayRefused, Trial};
+use gatewayd_series::compat::StreamPage;
 use gatewayd_store::{Recovery, Store, StoreError};
 use gatewayd_uplink::Order;
 
 pub use connections::{End, Output, Protocol};
+pub use series_request::SeriesRequest;
 
 use crate::insight::kind_of;
 use crate::services::Service;
@@ -30,8 +34,8 @@ use crate::services::readings::unflushed;
 use crate::stores::recovery::recover_broker_on;
 use crate::{
     CertificateFacts, ClassFigures, ConnectionInfo, Declaration, Facts, Gateway, GatewayCounters,
-    RecoveredBroker, SeriesRequest, SiteSettings, StoreFigures, TakeId, Ticket, UplinkMode, Verdict,
-    WorkRefused, WorkSource, apply_settings,
+    RecoveredBroker, SiteSettings, StoreFigures, TakeId, Ticket, UplinkMode, Verdict, WorkRefused,
+    WorkSource, apply_settings,
 };
 
 /// A protocol with all its versions, as counters and lists name it.
@@ -415,7 +419,12 @@ impl Gateway {
 
     /// The requests to the series store. The driver calls this after every round.
     pub fn series_requests(&mut self, now: Now) -> Vec<SeriesRequest> {
-        self.series_batch(now).into_requests().map(|(request, _)| request).collect()
+        self.series_batch(now).into_requests().filter_map(SeriesRequest::of).collect()
+    }
+
+    /// Takes the page for a reader; `None` when it cannot be read now.
+    pub fn stream_answered(&mut self, now: Now, reader: ReaderId, page: Option<StreamPage>) {
+        crate::deliver_page(self, now, reader, page.map(Into::into));
     }
 
     /// A test of a rule of any configuration on stored readings. `None` when it has no such rule.

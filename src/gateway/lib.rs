@@ -106,7 +106,7 @@ use gatewayd_broker::{Broker, Client, Event, FlashFaults, RecoverySummary, Share
 use gatewayd_config::Overlap;
 use gatewayd_protocols::amqp::ReservePool;
 use gatewayd_protocols::endpoint::Cause;
-use gatewayd_protocols::stream::Streams;
+use gatewayd_protocols::stream::{ReadingPages, Streams};
 use gatewayd_store::Salvaged;
 use gatewayd_store::batch::{Batch, Persisted};
 
@@ -209,7 +209,7 @@ impl Gateway {
             awaiting_rows: Vec::new(),
             awaiting_store: BTreeSet::new(),
             reply_deadlines: BTreeSet::new(),
-            streams: Streams::new(protocols::streams::FORMS),
+            streams: Streams::with_forms(protocols::streams::FORMS),
             replied: Vec::new(),
             system_topics: SystemTopics::default(),
             tickets: Tickets::default(),

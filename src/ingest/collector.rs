@@ -8,15 +8,15 @@ use bytes::Bytes;
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::hash_map::{Map, fingerprint};
 use gatewayd_series::{
-    ESTIMATED_ELSEWHERE, EstimatedBy, Intake, Origin, Provenance, Reading, SeriesStore, Twins,
+    EstimatedBy, ExactTime, Intake, OldTimestamps, Origin, Reading, SeriesStore, Timestamp, Twins,
 };
 
 use super::binary::Layouts;
-use super::clocks::WrongClocks;
+use super::clocks::{DeviceClocks, Outlet};
 pub use super::decoder::fault;
-use super::decoder::{Decoded, Decoder, Outcome};
+use super::decoder::{Decoder, Outcome};
 use super::faults::{Fault, Noted, is_remark};
-use super::forwarded::{self, Declared, Forwarded, Undated};
+use super::forwarded::{Forwarded, Undated};
 use super::lane::Record;
 pub use super::lane::{Example, Lane};
 use super::merged_sites::MergedSites;
@@ -46,6 +46,10 @@ pub struct Taken {
     pub tag: Option<(&'static str, Box<str>)>,
     /// Set for a message that another gateway has forwarded.
     pub forwarded: Option<Forwarded>,
+    /// The name of the first gateway, if the message was forwarded.
+    pub gateway: Option<Arc<str>>,
+    /// What the headers say of its readings.
+    pub freshness: Freshness,
     pub payload: Bytes,
 }
 
@@ -58,13 +62,17 @@ impl Taken {
         }
     }
 
-    pub(super) fn reading(&self, origin: Origin, payload: Bytes, measured_at: Option<i64>) -> Reading {
+    /// One of its readings, with the time that the payload names.
+    pub(super) fn reading(&self, origin: Origin, payload: Bytes, time: Option<ExactTime>) -> Reading {
         Reading {
             collection: Arc::clone(&self.collection),
             sequence: self.sequence,
-            time: self.received_at,
+            received_at: self.received_at,
             estimated: self.estimated,
-            measured_at,
+            first_received_at: self.first_received_at(),
+            timestamp: time.map_or_else(|| self.arrival_timestamp(), Timestamp::Device),
+            freshness: self.freshness,
+            old_timestamps: OldTimestamps::Auto,
             replayed: self.replayed,
             origin,
             payload,
@@ -88,7 +96,7 @@ pub struct Collector {
     /// With their collections, by the fingerprint of collection and topic.
     origins: Map<u64, (Arc<str>, Routed)>,
     births: Births,
-    pub(super) wrong_clocks: WrongClocks,
+    pub(super) clocks: DeviceClocks,
     pub(super) merged_sites: MergedSites,
     undated: Undated,
     /// Bytes of the origins.
@@ -105,7 +113,7 @@ impl Routing for Collector {
             routes,
             released_layouts: Layouts::new(),
             births: Births::default(),
-            wrong_clocks: WrongClocks::default(),
+            clocks: DeviceClocks::default(),
             merged_sites: MergedSites::default(),
             undated: Undated::default(),
             origins: Map::default(),
@@ -126,22 +134,78 @@ impl Routing for Collector {
         }
         self.routes = routes;
         // The retention may be longer now. A clock that is still wrong shows again with its next reading.
-        self.wrong_clocks = WrongClocks::default();
+        self.clocks.forget_problems();
         self.forget_origins();
     }
 
-    fn points_from<'b>(
-        &mut self,
-        taken: &Taken,
-        gateway: Option<&str>,
-        birth: &dyn Fn(&str) -> Option<&'b str>,
-    ) -> Points {
+    fn ingest(&mut self, taken: Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
+        let outlet = &mut Outlet { store, show };
+        self.clocks.begin_message(&taken, outlet);
+        if import::is_import(&taken) {
+            outlet.add_message(import::readings(&taken, &self.routes), import::twins(&taken));
+            return;
+        }
+        if self.undated.is_repeat(&taken) {
+            return;
+        }
+
+        let (origin, mut route) = self.origin_of_message(&taken);
+        let own_route = route.map(|at| &self.routes[at]);
+        let twins = twins(&taken, own_route);
+        if own_route.is_some_and(|route| verbatim::applies(&taken, route, &origin)) {
+            self.note(&taken, route, &[]);
+            let mut taken = taken;
+            let payload = std::mem::take(&mut taken.payload);
+            let reading = taken.reading(origin, payload, None);
+            self.merged_sites.note(&reading, &taken);
+            outlet.add_message(std::iter::once(reading), twins);
+            return;
+        }
+
+        let mut decoder = Decoder::new(&taken, own_route, origin);
+        let note_site = |reading: &Reading| self.merged_sites.note(reading, &taken);
+        let pushed = decoder.points().map(|points| outlet.add_message(points.inspect(note_site), twins));
+        if pushed.is_some() {
+            let faults = decoder.into_faults();
+            self.note(&taken, route, &faults);
+            return;
+        }
+
+        if taken.estimated.is_none() {
+            outlet.store.begin_retention(taken.received_at);
+        }
+        let mut outcome = decoder.decode(&mut self.births, Some(outlet.store));
+        route = self.try_later_routes(&taken, route, &mut outcome, |decoder| decoder);
+        let own_route = route.map(|at| &self.routes[at]);
+        outcome.readings.iter().for_each(|reading| self.merged_sites.note(reading, &taken));
+
+        // A write keeps any time, and its answer says which points were too old.
+        if let Some(route) = own_route
+            && taken.freshness == Freshness::Live
+            && !is_write_to(&taken.collection, &taken.topic)
+        {
+            self.clocks.decide(&taken, route, &mut outcome, outlet);
+        }
+        outlet.add_message(outcome.readings.into_iter(), self::twins(&taken, own_route));
+        self.note(&taken, route, &outcome.faults);
+    }
+
+    fn preview(&mut self, taken: &Taken) -> (Vec<Reading>, Vec<Fault>) {
+        let (Outcome { readings, faults, .. }, _) = self.outcome(taken, None);
+        (readings, faults.into_iter().map(|noted| (noted.name, noted.why)).collect())
+    }
+
+    fn collections_taking<'c>(&'c self, taken: &'c Taken) -> Vec<&'c str> {
+        self.collections_on(&taken.topic, import::is_import(taken))
+    }
+
+    fn points_of<'b>(&mut self, taken: &Taken, birth: &dyn Fn(&str) -> Option<&'b str>) -> Points {
         if import::is_import(taken) {
-            let point = |(reading, fraction_ns)| Point { reading, fraction_ns, integers: Vec::new() };
+            let point = |reading| Point { reading, integers: Vec::new() };
             let points = import::readings(taken, &self.routes).map(point).collect();
             return Points { points, merges: import::twins(taken) == Twins::Merged, birth: None };
         }
-        let (origin, first) = self.origin_of_message(taken, gateway);
+        let (origin, first) = self.origin_of_message(taken);
         let route = first.map(|at| &self.routes[at]);
         let mut is_birth = false;
         if route.is_some_and(|route| route.format == PayloadFormat::SparkplugB) {
@@ -151,17 +215,12 @@ impl Routing for Collector {
         }
         let decoder = Decoder::new(taken, route, origin).noting_integers();
         let mut outcome = decoder.decode(&mut self.births, None);
-        let route =
-            self.try_later_routes(taken, gateway, first, &mut outcome, |decoder| decoder.noting_integers());
+        let route = self.try_later_routes(taken, first, &mut outcome, |decoder| decoder.noting_integers());
         let route = route.map(|at| &self.routes[at]);
-        let Outcome { readings, fractions_ns, mut integers, .. } = outcome;
+        let Outcome { readings, mut integers, .. } = outcome;
         let birth =
             readings.first().filter(|_| is_birth).and_then(|first| sparkplug::table_in(&first.payload));
-        let point = |(at, reading)| Point {
-            reading,
-            fraction_ns: fractions_ns.get(at).map_or(0, |ns| ns & !ESTIMATED_ELSEWHERE),
-            integers: integers.remove(&at).unwrap_or_default(),
-        };
+        let point = |(at, reading)| Point { reading, integers: integers.remove(&at).unwrap_or_default() };
         let points = readings.into_iter().enumerate().map(point).collect();
         Points { points, merges: twins(taken, route) == Twins::Merged, birth }
     }
@@ -184,94 +243,11 @@ impl Collector {
         self.origins_bytes = 0;
     }
 
-    /// Makes readings of a message and gives them to the store.
-    pub fn take(&mut self, taken: Taken, store: &mut SeriesStore) {
-        self.take_showing(taken, &Declared::default(), store, &mut |_| {});
-    }
-
-    /// As [`Collector::take`], and calls `show` with each reading first. `declared` is what the message says of them.
-    #[doc(hidden)]
-    pub fn take_showing(
-        &mut self,
-        taken: Taken,
-        declared: &Declared,
-        store: &mut SeriesStore,
-        show: &mut dyn FnMut(&Reading),
-    ) {
-        if import::is_import(&taken) {
-            let readings = import::readings(&taken, &self.routes).inspect(|(of, _)| show(of));
-            let provenance = Provenance { declared: Freshness::History, ..Provenance::default() };
-            store.push_from(&provenance, readings, import::twins(&taken));
-            return;
-        }
-        let gateway = declared.gateway.as_deref();
-        if self.undated.is_repeat(&taken, gateway) {
-            return;
-        }
-
-        // A gateway may replay what it has got from others, which says nothing about where the sensor is.
-        let mut show = |merged_sites: &mut MergedSites, reading: &Reading| {
-            if declared.freshness != Freshness::History {
-                merged_sites.note(reading, declared.gateway.as_ref());
-            }
-            show(reading);
-        };
-        let (origin, mut route) = self.origin_of_message(&taken, gateway);
-        let own_route = route.map(|at| &self.routes[at]);
-        let twins = twins(&taken, own_route);
-        let provenance = Provenance {
-            declared: declared.freshness,
-            forwarded_time: forwarded::exact_time(&taken),
-            first_arrival_ms: forwarded::first_arrival_ms(&taken),
-            ..Provenance::default()
-        };
-        if own_route.is_some_and(|route| verbatim::applies(&taken, route, &origin)) {
-            self.note(&taken, route, &[]);
-            let (reading, fraction_ns) = verbatim::reading(taken, origin);
-            show(&mut self.merged_sites, &reading);
-            store.push_from(&provenance, std::iter::once((reading, fraction_ns)), twins);
-            return;
-        }
-        let mut decoder = Decoder::new(&taken, own_route, origin);
-        let pushed = decoder.points().map(|points| {
-            store.push_from(&provenance, points.inspect(|(of, _)| show(&mut self.merged_sites, of)), twins)
-        });
-        let faults = if pushed.is_some() {
-            decoder.into_faults()
-        } else {
-            let mut outcome = decoder.decode(&mut self.births, Some(store));
-            route = self.try_later_routes(&taken, gateway, route, &mut outcome, |decoder| decoder);
-            let own_route = route.map(|at| &self.routes[at]);
-            // A write keeps any time, and its answer says which points were too old.
-            if let Some(route) = own_route
-                && declared.freshness == Freshness::Live
-                && !is_write_to(&taken.collection, &taken.topic)
-            {
-                self.wrong_clocks.check(&taken, route, &mut outcome, store);
-            }
-            let Outcome { readings, fractions_ns, buffered_ms, faults, .. } = outcome;
-            for reading in &readings {
-                show(&mut self.merged_sites, reading);
-            }
-            let readings = readings.into_iter().zip(fractions_ns.into_iter().chain(std::iter::repeat(0)));
-            store.push_from(
-                &Provenance { buffered_ms, ..provenance },
-                readings,
-                self::twins(&taken, own_route),
-            );
-            faults
-        };
-        self.note(&taken, route, &faults);
-    }
-
-    /// The collections that take a message, in the order of their routes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn collections_of<'c>(&'c self, taken: &'c Taken) -> Vec<&'c str> {
-        let prefix = if import::is_import(taken) { import::TOPICS } else { DATABASE_TOPICS };
-        let named = taken.topic.strip_prefix(prefix).filter(|name| !name.contains('/'));
+    pub(super) fn collections_on<'c>(&'c self, topic: &'c str, is_import: bool) -> Vec<&'c str> {
+        let prefix = if is_import { import::TOPICS } else { DATABASE_TOPICS };
+        let named = topic.strip_prefix(prefix).filter(|name| !name.contains('/'));
         let mut collections = Vec::from_iter(named);
-        for route in self.routes.iter().filter(|route| route.tags_of(&taken.topic).is_some()) {
+        for route in self.routes.iter().filter(|route| route.tags_of(topic).is_some()) {
             if !collections.contains(&route.collection.as_str()) {
                 collections.push(&route.collection);
             }
@@ -279,40 +255,12 @@ impl Collector {
         collections
     }
 
-    /// What [`Collector::take`] would give the store. `birth` stands in for that: it has the last
-    /// [`Points::birth`] of a topic.
-    #[doc(hidden)]
-    pub fn points<'b>(&mut self, taken: &Taken, birth: &dyn Fn(&str) -> Option<&'b str>) -> Points {
-        self.points_from(taken, None, birth)
-    }
-
-    /// The readings of a message. The faults of its payload go to the error lane.
-    pub fn readings(&mut self, taken: &Taken, store: &SeriesStore) -> Vec<Reading> {
-        let (outcome, route) = self.outcome(taken, Some(store));
-        self.note(taken, route, &outcome.faults);
-        outcome.readings
-    }
-
-    /// Decodes a message without touching the error lane. The store has the birth messages of Sparkplug from
-    /// before this start.
-    pub fn decode(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> Decoded {
-        let (Outcome { readings, faults, .. }, _) = self.outcome(taken, store);
-        let gravest = faults.into_iter().min_by_key(|noted| is_remark(noted.name));
-        Decoded { readings, fault: gravest.map(|noted| (noted.name, noted.why)) }
-    }
-
-    /// The readings of a message, and all that the error lane would show of it. Nothing is counted.
-    pub fn rehearse(&mut self, taken: &Taken) -> (Vec<Reading>, Vec<Fault>) {
-        let (Outcome { readings, faults, .. }, _) = self.outcome(taken, None);
-        (readings, faults.into_iter().map(|noted| (noted.name, noted.why)).collect())
-    }
-
     /// What a message is decoded to, and the position of its route.
-    fn outcome(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Outcome, Option<usize>) {
-        let (origin, route) = self.origin_of_message(taken, None);
+    pub(super) fn outcome(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Outcome, Option<usize>) {
+        let (origin, route) = self.origin_of_message(taken);
         let decoder = Decoder::new(taken, route.map(|at| &self.routes[at]), origin);
         let mut outcome = decoder.decode(&mut self.births, store);
-        let route = self.try_later_routes(taken, None, route, &mut outcome, |decoder| decoder);
+        let route = self.try_later_routes(taken, route, &mut outcome, |decoder| decoder);
         (outcome, route)
     }
 
@@ -321,7 +269,6 @@ impl Collector {
     fn try_later_routes(
         &mut self,
         taken: &Taken,
-        gateway: Option<&str>,
         first: Option<usize>,
         outcome: &mut Outcome,
         prepare: fn(Decoder<'_>) -> Decoder<'_>,
@@ -333,7 +280,7 @@ impl Collector {
         let first = &self.routes[chosen];
         let later = self.routes.iter().enumerate().skip(chosen + 1);
         for (at, route) in later.filter(|(_, route)| *route.collection == *taken.collection) {
-            let Some(tags) = route.tags_at_site(&taken.topic, gateway) else { continue };
+            let Some(tags) = route.tags_at_site(&taken.topic, taken.gateway.as_deref()) else { continue };
             if outcome.declined.is_empty() || !first.falls_back_on(route, &taken.topic) {
                 break;
             }
@@ -348,7 +295,8 @@ impl Collector {
         Some(chosen)
     }
 
-    fn origin_of_message(&mut self, taken: &Taken, gateway: Option<&str>) -> Routed {
+    fn origin_of_message(&mut self, taken: &Taken) -> Routed {
+        let gateway = taken.gateway.as_deref();
         let (mut origin, route) = self.origin(&taken.collection, &taken.topic);
         if gateway.is_some()
             && let Some(route) = route.map(|at| &self.routes[at])
@@ -402,7 +350,7 @@ impl Collector {
         std::iter::from_fn(|| self.warnings.pop_first()).map(|(_, warning)| warning).collect()
     }
 
-    fn note(&mut self, taken: &Taken, route: Option<usize>, faults: &[Noted]) {
+    pub(super) fn note(&mut self, taken: &Taken, route: Option<usize>, faults: &[Noted]) {
         if !faults.is_empty() {
             self.lanes.entry((&*taken.collection).into()).or_default().note(taken, faults);
         }

@@ -9,9 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bytes::{Bytes, BytesMut};
+use gatewayd_base::freshness::Freshness;
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
-use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, members};
+use gatewayd_series::{
+    ExactTime, MEASUREMENT_TAG, OldTimestamps, Origin, Reading, SeriesStore, Timestamp, elements, members,
+};
 
 use super::binary::{Layout, Verdict};
 use super::collector::Taken;
@@ -24,7 +27,7 @@ use super::senml::{self, Bases, Resolved, When};
 use super::sparkplug::{self, Births, Filed};
 use super::text::{self, Text};
 use super::time::{self, Moment};
-use super::{cbor, forwarded, is_write_to, json, tags};
+use super::{cbor, is_write_to, json, tags};
 
 /// 2000-01-01. A sensor that reports an earlier time has no clock.
 const MEASURED_MS_MIN: i64 = 946_684_800_000;
@@ -43,24 +46,12 @@ const KEY_TAG: &str = "key";
 
 const WRITE_TIME_FORMAT: TimeFormat = TimeFormat::Unix { unit_ns: 1 };
 
-/// The readings that were made of one message.
-#[derive(Debug, Default)]
-pub struct Decoded {
-    pub readings: Vec<Reading>,
-    /// The first fault of the payload, or else the first remark on it.
-    pub fault: Option<Fault>,
-}
-
 type Integers = BTreeMap<usize, Vec<Box<str>>>;
 
 /// All that was made of one message.
 #[derive(Default)]
 pub(super) struct Outcome {
     pub readings: Vec<Reading>,
-    /// For each reading the nanoseconds that its millisecond leaves out, up to the last that has any.
-    pub fractions_ns: Vec<u32>,
-    /// The times of the readings that their device has flagged as buffered, sorted.
-    pub buffered_ms: Vec<i64>,
     /// The positions of the readings whose time was implausible.
     pub implausible: Vec<usize>,
     /// By the position of a reading, the fields that were marked as integers, if they were asked for.
@@ -83,9 +74,8 @@ pub(super) struct Decoder<'d> {
     is_write: bool,
     /// The point of a write keeps any time, as in InfluxDB, and so does a rule's summary of such points.
     keeps_any_time: bool,
+    old_timestamps: OldTimestamps,
     readings: Vec<Reading>,
-    fractions_ns: Vec<u32>,
-    buffered_ms: Vec<i64>,
     implausible: Vec<usize>,
     integers: Option<Integers>,
     faults: Faults,
@@ -135,9 +125,8 @@ impl<'d> Decoder<'d> {
             origin,
             is_write,
             keeps_any_time: is_write || route.is_some_and(|route| route.is_summary),
+            old_timestamps: route.map_or(OldTimestamps::Auto, |route| route.old_timestamps),
             readings: Vec::new(),
-            fractions_ns: Vec::new(),
-            buffered_ms: Vec::new(),
             implausible: Vec::new(),
             integers: None,
             faults: Faults::default(),
@@ -153,14 +142,7 @@ impl<'d> Decoder<'d> {
     }
 
     /// The store has the birth messages of Sparkplug from before this start.
-    pub fn decode(self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
-        let taken = self.taken;
-        let mut outcome = self.decode_payload(births, store);
-        forwarded::apply(taken, &mut outcome.readings, &mut outcome.fractions_ns);
-        outcome
-    }
-
-    fn decode_payload(mut self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
+    pub fn decode(mut self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
         let taken = self.taken;
         let done = match self.route.map(|route| (route.format, route)) {
             _ if self.is_write => self.lines(WRITE_TIME_FORMAT),
@@ -185,8 +167,6 @@ impl<'d> Decoder<'d> {
         self.settle_times_that_come_twice(store);
         Outcome {
             readings: self.readings,
-            fractions_ns: self.fractions_ns,
-            buffered_ms: self.buffered_ms,
             implausible: self.implausible,
             integers: self.integers.unwrap_or_default(),
             faults: self.faults.into_list(),
@@ -195,10 +175,10 @@ impl<'d> Decoder<'d> {
         }
     }
 
-    /// The readings of a write with their fractions, each made when it is asked for: thousands of them at once
+    /// The readings of a write, each made when it is asked for: thousands of them at once
     /// cost the allocator more than all the parsing. `None` for a message that has to be decoded as a whole,
     /// because it may fail as a whole or was forwarded.
-    pub fn points(&mut self) -> Option<impl Iterator<Item = (Reading, u32)>> {
+    pub fn points(&mut self) -> Option<impl Iterator<Item = Reading>> {
         let Taken { payload, forwarded, .. } = self.taken;
         if !self.is_write || payload.len() > WRITE_MESSAGE_BYTES || forwarded.is_some() {
             return None;
@@ -208,7 +188,7 @@ impl<'d> Decoder<'d> {
         self.bytes_left = usize::MAX;
         Some(std::iter::from_fn(move || {
             self.add_line(&mut input)?.ok()?;
-            Some((self.readings.pop()?, self.fractions_ns.pop().unwrap_or(0)))
+            self.readings.pop()
         }))
     }
 
@@ -367,9 +347,8 @@ impl<'d> Decoder<'d> {
         // Other routes tell readings apart by their payloads, which hold the whole time.
         let replacing = self.route.filter(|route| route.replace);
         let fraction_ns = replacing.and_then(|route| time::fraction_ns(&json, route));
-        self.add(origin, self.bytes(json), time)?;
-        self.set_fraction(fraction_ns.unwrap_or(0));
-        Ok(())
+        let time = time.map(|ms| ExactTime { ms, fraction_ns: fraction_ns.unwrap_or(0) });
+        self.add(origin, self.bytes(json), time)
     }
 
     fn csv(&mut self, route: &Route) -> Result<(), Fault> {
@@ -408,7 +387,7 @@ impl<'d> Decoder<'d> {
         for (number, record) in (1..).zip(records) {
             match bases.resolve(record) {
                 Ok(Some(Resolved { name, unit, json, when })) => {
-                    let time = self.senml_time(&when, record);
+                    let time = self.senml_time(&when, record).map(ExactTime::of_ms);
                     let unit =
                         unit.filter(|_| with_several_units.contains(&senml::hash(&name))).map(tags::text_of);
                     let unit = unit.as_deref().map(|unit| (senml::UNIT, unit));
@@ -464,8 +443,8 @@ impl<'d> Decoder<'d> {
         }
         let origin = self.origin_of_line(point, &input.fields);
         let time = point.time.map(|time| time::split(time, input.format));
-        let added = self.add(origin, input.payloads.split().freeze(), time.map(|(time_ms, _)| time_ms));
-        Some(added.map(|()| self.set_fraction(time.map_or(0, |(_, fraction_ns)| fraction_ns))))
+        let time = time.map(|(ms, fraction_ns)| ExactTime { ms, fraction_ns });
+        Some(self.add(origin, input.payloads.split().freeze(), time))
     }
 
     /// The readings of a write get the measurement as one more level of their topic, for the ACL to go by.
@@ -487,12 +466,16 @@ impl<'d> Decoder<'d> {
         for (json, filed) in births.decode(taken, store, plausible_times(self.taken), &mut self.faults)? {
             let origin = self.origin_of(&json, sparkplug::tags(&taken.topic));
             match filed {
-                Filed::AsSent(time) => self.add(origin, json.into(), time)?,
+                Filed::AsSent(time) => self.add(origin, json.into(), time.map(ExactTime::of_ms))?,
                 Filed::Buffered(time) => {
-                    self.buffered_ms.push(time);
-                    self.add(origin, json.into(), Some(time))?;
+                    self.add(origin, json.into(), Some(ExactTime::of_ms(time)))?;
+                    if let Some(last) =
+                        self.readings.last_mut().filter(|_| taken.freshness == Freshness::Live)
+                    {
+                        last.freshness = Freshness::Delayed;
+                    }
                 }
-                Filed::At(time) => self.add_at(origin, json.into(), Some(time))?,
+                Filed::At(time) => self.add_at(origin, json.into(), Some(ExactTime::of_ms(time)))?,
             }
         }
         Ok(())
@@ -533,8 +516,9 @@ impl<'d> Decoder<'d> {
     }
 
     /// Adds a reading. One whose time cannot be right gets the arrival time.
-    fn add(&mut self, origin: Origin, payload: Bytes, time: Option<i64>) -> Result<(), Fault> {
-        let plausible = time.filter(|time| self.keeps_any_time || plausible_times(self.taken).contains(time));
+    fn add(&mut self, origin: Origin, payload: Bytes, time: Option<ExactTime>) -> Result<(), Fault> {
+        let plausible =
+            time.filter(|time| self.keeps_any_time || plausible_times(self.taken).contains(&time.ms));
         if plausible != time {
             let why = || "the time is before 2000 or more than 31 days ahead".to_owned();
             self.faults.note("implausible_time", &payload, why);
@@ -543,18 +527,13 @@ impl<'d> Decoder<'d> {
         self.add_at(origin, payload, plausible)
     }
 
-    fn add_at(&mut self, origin: Origin, payload: Bytes, time: Option<i64>) -> Result<(), Fault> {
+    fn add_at(&mut self, origin: Origin, payload: Bytes, time: Option<ExactTime>) -> Result<(), Fault> {
         self.spend(READING_BYTES + origin.bytes() + payload.len())?;
-        self.readings.push(self.taken.reading(origin, payload, time));
+        self.readings.push(Reading {
+            old_timestamps: self.old_timestamps,
+            ..self.taken.reading(origin, payload, time)
+        });
         Ok(())
-    }
-
-    /// Gives the last reading the part of its time that lies below a millisecond, if it has kept its time.
-    fn set_fraction(&mut self, fraction_ns: u32) {
-        if fraction_ns != 0 && self.readings.last().is_some_and(|last| last.measured_at.is_some()) {
-            self.fractions_ns.resize(self.readings.len() - 1, 0);
-            self.fractions_ns.push(fraction_ns);
-        }
     }
 
     fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
@@ -576,16 +555,17 @@ impl<'d> Decoder<'d> {
         }
         let mut by_series: BTreeMap<&Origin, (Vec<usize>, Vec<Moment>)> = BTreeMap::new();
         for (at, reading) in self.readings.iter().enumerate() {
-            let Some(time) = reading.measured_at else { continue };
+            let Timestamp::Device(time) = reading.timestamp else { continue };
             let (positions, moments) = by_series.entry(&reading.origin).or_default();
             positions.push(at);
-            moments.push(self.twice.get(&at).copied().unwrap_or(Moment::At(time)));
+            moments.push(self.twice.get(&at).copied().unwrap_or(Moment::At(time.ms)));
         }
         for (positions, moments) in by_series.into_values().collect::<Vec<_>>() {
             let times =
                 time::settle_in_series(&moments, &self.readings[positions[positions.len() - 1]], store);
-            for (at, time) in positions.into_iter().zip(times) {
-                self.readings[at].measured_at = Some(time);
+            for (at, ms) in positions.into_iter().zip(times) {
+                let reading = &mut self.readings[at];
+                reading.timestamp = Timestamp::Device(ExactTime { ms, ..reading.time() });
             }
         }
     }

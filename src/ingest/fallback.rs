@@ -59,12 +59,10 @@ impl Outcome {
 
         // A list of advertisements has those of many makes.
         let declined_before = self.declined.len();
-        self.fractions_ns.resize(self.readings.len(), 0);
         self.declined.retain(|&Declined { at, .. }| {
             let stays = later.declined.binary_search_by_key(&at, |declined| declined.at).is_ok();
             if !stays {
                 std::mem::swap(&mut self.readings[at], &mut later.readings[at]);
-                self.fractions_ns[at] = later.fractions_ns.get(at).copied().unwrap_or(0);
                 let is_implausible = later.implausible.binary_search(&at).is_ok();
                 match self.implausible.binary_search(&at) {
                     Ok(index) if !is_implausible => _ = self.implausible.remove(index),
@@ -74,7 +72,6 @@ impl Outcome {
             }
             stays
         });
-        while self.fractions_ns.pop_if(|fraction_ns| *fraction_ns == 0).is_some() {}
         if self.declined.len() < declined_before {
             self.faults.append(&mut later.faults);
         }

@@ -34,9 +34,8 @@ mod time;
 mod verbatim;
 
 pub use collector::{Collector, Lane, Taken, fault};
-pub use decoder::Decoded;
 pub use faults::Fault;
-pub use forwarded::{Declared, Forwarded};
+pub use forwarded::Forwarded;
 pub use points::{Point, Points};
 pub use route::{Durability, Route};
 pub use route_settings::{RouteSettings, Routing};

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use gatewayd_base::freshness::Freshness;
 use gatewayd_base::hash_map::{Map, fingerprint};
 use gatewayd_series::Reading;
 
-use super::collector::{Collector, origin_of};
+use super::collector::{Collector, Taken, origin_of};
 use super::route::Route;
 
 /// The most forwarded series that are watched. Sites are set up alike, so a part of them shows the mistake.
@@ -38,14 +39,16 @@ pub(super) struct MergedSites {
 impl MergedSites {
     /// A gateway to which nothing is forwarded has nothing to do here.
     #[inline]
-    pub fn note(&mut self, reading: &Reading, site: Option<&Arc<str>>) {
-        if site.is_some() || !self.last_sites.is_empty() {
+    pub fn note(&mut self, reading: &Reading, message: &Taken) {
+        // A gateway may replay what it has got from others, which says nothing about where the sensor is.
+        let site = message.gateway.as_ref();
+        if (site.is_some() || !self.last_sites.is_empty()) && message.freshness != Freshness::History {
             self.compare(reading, site);
         }
     }
 
     fn compare(&mut self, reading: &Reading, site: Option<&Arc<str>>) {
-        let Reading { collection, origin, time, .. } = reading;
+        let Reading { collection, origin, received_at: time, .. } = reading;
         let key = fingerprint((collection, &origin.topic, &origin.tags));
         let Some((last_site, last_ms)) = self.last_sites.get_mut(&key) else {
             if site.is_some() && self.last_sites.len() < WATCHED_MAX && !origin.is_long() {

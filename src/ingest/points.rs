@@ -16,8 +16,6 @@ pub struct Points {
 #[derive(Debug)]
 pub struct Point {
     pub reading: Reading,
-    /// The nanoseconds after its millisecond.
-    pub fraction_ns: u32,
     /// The fields that line protocol marked as integers.
     pub integers: Vec<Box<str>>,
 }

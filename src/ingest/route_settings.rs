@@ -1,9 +1,12 @@
-//! All keys of one route, and how a collector is given them.
+//! All keys of one route, and how a collector is given them and its messages.
 
 use std::ops::Deref;
 
+use gatewayd_series::{OldTimestamps, Reading, SeriesStore};
+
 use super::binary::Layout;
 use super::collector::Taken;
+use super::faults::Fault;
 use super::points::Points;
 use super::route::Route;
 
@@ -15,9 +18,10 @@ pub struct RouteSettings {
     pub layout: Option<Layout>,
     /// It stores the summaries that a rule keeps, whose times come from no sensor's clock.
     pub is_summary: bool,
+    pub old_timestamps: OldTimestamps,
 }
 
-/// The calls that give a [`Collector`](super::Collector) its routes. They are a trait so that the frozen library, which
+/// The calls that give a [`Collector`](super::Collector) its routes and its messages. They are a trait so that the frozen library, which
 /// offers that type, does not gain them.
 pub trait Routing {
     #[must_use]
@@ -26,13 +30,19 @@ pub trait Routing {
     /// Replaces the routes. The tags of each topic are decided anew, and a route that has changed is judged anew.
     fn configure(&mut self, routes: Vec<RouteSettings>);
 
-    /// As [`Collector::points`](super::Collector::points), for a message that `gateway` has received first.
-    fn points_from<'b>(
-        &mut self,
-        taken: &Taken,
-        gateway: Option<&str>,
-        birth: &dyn Fn(&str) -> Option<&'b str>,
-    ) -> Points;
+    /// Makes readings of a message and gives them to the store. `show` is called with each first. A reading whose
+    /// timestamp is in doubt follows later: see [`clocks`](super::clocks).
+    fn ingest(&mut self, taken: Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading));
+
+    /// The readings of a message, and all that the error lane would show of it. Nothing is counted.
+    fn preview(&mut self, taken: &Taken) -> (Vec<Reading>, Vec<Fault>);
+
+    /// What [`Routing::ingest`] would give the store. `birth` stands in for that: it has the last [`Points::birth`] of
+    /// a topic.
+    fn points_of<'b>(&mut self, taken: &Taken, birth: &dyn Fn(&str) -> Option<&'b str>) -> Points;
+
+    /// The collections that take a message, in the order of their routes.
+    fn collections_taking<'c>(&'c self, taken: &'c Taken) -> Vec<&'c str>;
 
     /// The route that decodes a message, or the first that decodes a part of it.
     fn route_of(&mut self, taken: &Taken) -> Option<&RouteSettings>;
@@ -41,7 +51,7 @@ pub trait Routing {
 /// The later keys have their defaults.
 impl From<Route> for RouteSettings {
     fn from(base: Route) -> Self {
-        Self { base, layout: None, is_summary: false }
+        Self { base, layout: None, is_summary: false, old_timestamps: OldTimestamps::Auto }
     }
 }
 

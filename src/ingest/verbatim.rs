@@ -1,14 +1,14 @@
 //! The usual message is one JSON document, on a route that takes nothing out of it. It is its own reading, and needs
 //! no decoder.
 
+use gatewayd_series::Origin;
 use gatewayd_series::document::check;
-use gatewayd_series::{Origin, Reading};
 
 use super::collector::Taken;
 use super::route::{PayloadFormat, RouteSettings};
-use super::{forwarded, is_write_to, json};
+use super::{is_write_to, json};
 
-/// True only if the decoder would find no fault in a message, and make nothing but its [`reading`].
+/// True only if the decoder would find no fault in a message, and make nothing but one reading of its payload.
 pub(super) fn applies(taken: &Taken, route: &RouteSettings, origin: &Origin) -> bool {
     let is_plain =
         |text| check(text).is_ok() && json::strings_with_comma(text, route.decimal).next().is_none();
@@ -21,15 +21,6 @@ pub(super) fn applies(taken: &Taken, route: &RouteSettings, origin: &Origin) -> 
         && !is_write_to(&taken.collection, &taken.topic)
         && origin.tags.is_sorted_by(|one, next| one.0 < next.0)
         && std::str::from_utf8(&taken.payload).is_ok_and(is_plain)
-}
-
-/// The message as a reading, with its fraction.
-pub(super) fn reading(mut taken: Taken, origin: Origin) -> (Reading, u32) {
-    let payload = std::mem::take(&mut taken.payload);
-    let mut reading = taken.reading(origin, payload, None);
-    let mut fractions_ns = Vec::new();
-    forwarded::apply(&taken, std::slice::from_mut(&mut reading), &mut fractions_ns);
-    (reading, fractions_ns.pop().unwrap_or(0))
 }
 
 #[cfg(test)]
@@ -53,12 +44,15 @@ mod tests {
         let edges: [&[u8]; 8] = [b"", b"", b"", b" ", b"\0", b"\xef\xbb\xbf", b"\xff", b"{}\n"];
         let value = one_of(random, &["1799999999", "[1,2]", r#""21,5""#, r#"{"k":"°"}"#, "null", "NaN"]);
         let text = one_of(random, &[format!(r#"{{"a":{value}}}"#), value.to_owned()]);
-        let forwarded = Forwarded { received_at: NOW_MS - 5, id_hash: 77 };
+        let forwarded = Forwarded { received_at: NOW_MS - 5, id_hash: 77, ..Forwarded::default() };
         Taken {
             collection: "c".into(),
             topic: one_of(random, &["s/a", "s/b", "influx/c"]).into(),
             received_at: NOW_MS,
-            forwarded: one_of(random, &[None, Some(forwarded), Some(forwarded.estimated())]),
+            forwarded: one_of(
+                random,
+                &[None, Some(forwarded), Some(Forwarded { is_estimated: true, ..forwarded })],
+            ),
             payload: [one_of(random, &edges), text.as_bytes(), one_of(random, &edges)].concat().into(),
             ..Taken::default()
         }
@@ -90,9 +84,7 @@ mod tests {
             let decoder = Decoder::new(&taken, Some(route), origin.clone());
             let decoded = decoder.decode(&mut Births::default(), None);
             assert!(decoded.faults.is_empty(), "{taken:?}");
-            let (reading, fraction_ns) = reading(taken, origin);
-            assert_eq!(decoded.readings, [reading]);
-            assert_eq!(decoded.fractions_ns.first().copied().unwrap_or(0), fraction_ns);
+            assert_eq!(decoded.readings, [taken.reading(origin, taken.payload.clone(), None)]);
             compared += 1;
         }
         assert!(compared > 500, "{compared}");

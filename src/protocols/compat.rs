@@ -1,18 +1,73 @@
 //! What the library of 0.4.0 offers of this crate, and the daemon no longer uses.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "these items take the old shapes"))]
+
 use gatewayd_auth::{Acl, Shown};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::message::Message;
-use gatewayd_base::time::Now;
+use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::{Broker, QueueIndex};
 use gatewayd_codec::mqtt::ControlPacket;
+use gatewayd_series::compat::{StreamPage, StreamReading};
 
 use crate::batches::{Batch, Unpacked, Unpacker};
 use crate::endpoint::Peer;
-use crate::stream::{Selector, StreamStart, Streams};
+use crate::stream::{self, MessageFilter, ReaderId, ReadingPages, Selector, StreamStart, Streams};
 use crate::{amqp, amqp10, amqp091, mqtt};
 
+/// The functions that know how protocols encode a message's properties.
+#[derive(Clone, Copy, Debug)]
+pub struct MessageForms {
+    /// A reading as a message. The flag says that readings before it are gone.
+    pub of_reading: fn(StreamReading, bool) -> Message,
+    /// A message of a declared stream with its offset, and with the same flag.
+    pub with_offset: fn(&Message, u64, bool) -> Message,
+    /// Whether a filter takes a message at this time.
+    pub is_selected: fn(&MessageFilter, &Message, Wall) -> bool,
+}
+
+impl Default for MessageForms {
+    /// Forms that know no protocol: they add no properties, and a filter takes nothing.
+    fn default() -> Self {
+        let stream::MessageForms { with_offset, is_selected, .. } = stream::MessageForms::default();
+        let of_reading = |reading: StreamReading, follows_gap| {
+            (stream::MessageForms::default().of_reading)(reading.into(), follows_gap)
+        };
+        Self { of_reading, with_offset, is_selected }
+    }
+}
+
 impl Streams {
+    #[must_use]
+    pub fn new(MessageForms { of_reading, with_offset, is_selected }: MessageForms) -> Self {
+        let of_released_reading = Some(of_reading);
+        Self::with_forms(stream::MessageForms {
+            with_offset,
+            is_selected,
+            of_released_reading,
+            ..Default::default()
+        })
+    }
+
+    /// Takes the answer to a request, and does a [step](Streams::step). `page` is `None` when the store has
+    /// failed. `message_of` becomes [`MessageForms::of_reading`].
+    pub fn fill(
+        &mut self,
+        broker: &mut Broker,
+        now: Now,
+        id: ReaderId,
+        page: Option<StreamPage>,
+        message_of: fn(StreamReading, bool) -> Message,
+    ) {
+        self.forms.of_released_reading = Some(message_of);
+        self.put_page(broker, now, id, page.map(Into::into));
+    }
+
+    /// A follower's next readings. `None` asks for more, which [`Streams::fill`] brings.
+    pub fn next_page(&mut self, id: ReaderId) -> Option<StreamPage> {
+        self.follower_page(id).map(Into::into)
+    }
+
     /// Like [`Streams::open_reader`], with the error as text.
     #[doc(hidden)]
     pub fn open(

@@ -87,7 +87,7 @@ impl Clock {
     pub fn reach_reading(&mut self, reading: &StreamReading, now: Now, uptime_ms: i64) {
         let arrival_ms = arrival_ms(reading);
         if self.started_ms.is_some_and(|started_ms| !(started_ms..=wall(now)).contains(&arrival_ms)) {
-            self.reach_earlier_start(arrival_ms.min(reading.time));
+            self.reach_earlier_start(arrival_ms.min(reading.time.ms));
             return;
         }
         let age_ms = wall(now).saturating_sub(arrival_ms).max(0);
@@ -121,7 +121,7 @@ impl Clock {
 
 /// When a reading has reached the gateway, by the wall clock.
 pub(crate) const fn arrival_ms(reading: &StreamReading) -> i64 {
-    if reading.measured { (reading.offset >> OFFSET_RANK_BITS).cast_signed() } else { reading.time }
+    if reading.measured { (reading.offset >> OFFSET_RANK_BITS).cast_signed() } else { reading.time.ms }
 }
 
 /// The lowest offset of a reading that arrives now. A clock that is not trusted may be behind those of old readings.

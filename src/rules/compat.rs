@@ -4,16 +4,78 @@
 
 use std::ops::Range;
 
-use gatewayd_base::time::Now;
+use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
-use gatewayd_config::Config;
+use gatewayd_config::{Config, SiteConfig};
 use gatewayd_documents::compat::{Alarm, Alarms, reshaped};
 use gatewayd_documents::{Page, Selection};
-use gatewayd_series::Allowed;
+use gatewayd_series::compat::StreamPage;
+use gatewayd_series::{Allowed, StreamStart};
 
-use crate::{AlarmFilter, Feed, Rules, SeriesFilter, Trial};
+use crate::{AlarmFilter, Rules, Running, SeriesFilter, SummaryJob, Trial};
+
+/// Brings the readings of collections, a page at a time and in the order of their offsets.
+pub trait Feed {
+    /// Follows a collection from `start` on, in place of any earlier start. The first page comes even if it is
+    /// empty, and the pages up to the first that has caught up hold all readings that were taken before.
+    fn follow(&mut self, collection: &str, start: StreamStart);
+
+    /// The next page; `None` while there is nothing new.
+    fn next_page(&mut self, collection: &str) -> Option<StreamPage>;
+
+    fn unfollow(&mut self, collection: &str);
+
+    /// When a bridge that brings this topic has subscribed, if the far end may still repeat its retained value.
+    #[doc(hidden)]
+    fn recent_subscription(&self, _now: Now, _broker: &Broker, _topic: &str) -> Option<Mono> {
+        None
+    }
+}
+
+struct Adapter<'f>(&'f mut dyn Feed);
+
+impl crate::Feed for Adapter<'_> {
+    fn follow(&mut self, collection: &str, start: StreamStart) {
+        self.0.follow(collection, start);
+    }
+
+    fn next_page(&mut self, collection: &str) -> Option<gatewayd_series::StreamPage> {
+        self.0.next_page(collection).map(Into::into)
+    }
+
+    fn unfollow(&mut self, collection: &str) {
+        self.0.unfollow(collection);
+    }
+
+    fn recent_subscription(&self, now: Now, broker: &Broker, topic: &str) -> Option<Mono> {
+        self.0.recent_subscription(now, broker, topic)
+    }
+}
 
 impl Rules {
+    /// As [`Rules::configure`], with the later keys.
+    #[doc(hidden)]
+    pub fn configure_site(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        feed: &mut dyn Feed,
+        config: &SiteConfig,
+        gateway_id: &str,
+    ) {
+        self.apply_settings(now, broker, &mut Adapter(feed), config, gateway_id);
+    }
+
+    /// Does one turn of work. The caller runs the job that it returns.
+    pub fn work(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) -> Option<SummaryJob> {
+        self.take_turn(now, broker, &mut Adapter(feed))
+    }
+
+    /// Saves all state, and ends the rules.
+    pub fn shut_down(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) {
+        self.stop(now, broker, &mut Adapter(feed));
+    }
+
     /// Makes the rules those of the configuration. A rule keeps its state while its name, its collection and
     /// its kind stay the same.
     pub fn configure(

@@ -21,7 +21,8 @@ mod alarm;
 mod archives;
 mod captions;
 mod clock;
-mod compat;
+#[cfg_attr(clippy, deprecated)]
+pub mod compat;
 mod conditions;
 mod deadband;
 mod history;
@@ -59,7 +60,7 @@ use gatewayd_broker::Broker;
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
-use gatewayd_series::{FreshnessMarks, MarkedPage, Origin, StreamPage, StreamStart};
+use gatewayd_series::{Origin, StreamPage, StreamStart};
 
 pub use archives::ArchiveRule;
 use clock::Uptime;
@@ -92,19 +93,10 @@ pub trait Feed {
     /// The next page; `None` while there is nothing new.
     fn next_page(&mut self, collection: &str) -> Option<StreamPage>;
 
-    /// As [`Feed::next_page`], with the marks of the readings.
-    #[doc(hidden)]
-    fn next_marked_page(&mut self, collection: &str) -> Option<MarkedPage> {
-        self.next_page(collection).map(|page| (page, FreshnessMarks::default()))
-    }
-
     fn unfollow(&mut self, collection: &str);
 
     /// When a bridge that brings this topic has subscribed, if the far end may still repeat its retained value.
-    #[doc(hidden)]
-    fn recent_subscription(&self, _now: Now, _broker: &Broker, _topic: &str) -> Option<Mono> {
-        None
-    }
+    fn recent_subscription(&self, now: Now, broker: &Broker, topic: &str) -> Option<Mono>;
 }
 
 /// All rules of a gateway.
@@ -114,7 +106,7 @@ pub struct Rules {
     retirement: Retirement,
     redeliveries: Redeliveries,
     uptime: Uptime,
-    /// When [`Rules::work`] has something to do, as of its last call.
+    /// When [`Running::take_turn`] has something to do, as of its last call.
     due: Option<Mono>,
     /// The last turn was not taken, because the broker could not take its messages.
     is_waiting: bool,
@@ -127,30 +119,28 @@ pub struct Rules {
     history: History,
 }
 
-impl Rules {
-    /// No rules. Memos of earlier starts stay untouched until they are configured.
-    #[must_use]
-    pub fn new(now: Now, seed: u64) -> Self {
-        Self {
-            readers: Vec::new(),
-            retirement: Retirement::default(),
-            redeliveries: Redeliveries::default(),
-            uptime: Uptime::new(now.mono),
-            due: None,
-            is_waiting: false,
-            last_ticket: 0,
-            seed,
-            captions: Arc::default(),
-            limit_plans: LimitPlans::default(),
-            has_new_limits: false,
-            history: History::default(),
-        }
-    }
-
+/// The calls that need a [`Feed`]. They are a trait so that the frozen library, which offers [`Rules`], does not gain them.
+pub trait Running {
     /// Makes the rules those of the configuration. A rule keeps its state while its name, its collection and
     /// its kind stay the same.
-    #[doc(hidden)]
-    pub fn configure_site(
+    fn apply_settings(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        feed: &mut dyn Feed,
+        config: &SiteConfig,
+        gateway_id: &str,
+    );
+
+    /// Does one turn of work. The driver calls this in every round, and runs the job that it may return.
+    fn take_turn(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) -> Option<SummaryJob>;
+
+    /// Saves the timers for a clean stop, and ends all work.
+    fn stop(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed);
+}
+
+impl Running for Rules {
+    fn apply_settings(
         &mut self,
         now: Now,
         broker: &mut Broker,
@@ -201,6 +191,67 @@ impl Rules {
         self.due = (!self.is_idle()).then_some(Mono::ZERO);
     }
 
+    fn take_turn(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) -> Option<SummaryJob> {
+        self.uptime.set_held(now.mono, broker.is_congested());
+        self.is_waiting = must_wait(broker);
+        if self.is_waiting {
+            demand_room(broker);
+            return None;
+        }
+        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
+        if std::mem::take(&mut self.has_new_limits) {
+            self.follow_limits(turn, feed);
+        }
+        // A new rule may publish on the topics of one that is gone, so those are cleared first.
+        self.retirement.work(turn, &self.captions);
+        for reader in &mut self.readers {
+            reader.work(turn, feed, &mut self.redeliveries);
+        }
+        if turn.is_spent() {
+            // A busy collection must not keep the others from their turns.
+            let first = usize::from(!self.readers.is_empty());
+            self.readers.rotate_left(first);
+            self.due = Some(Mono::ZERO);
+        } else {
+            let due_ms = self.readers.iter().filter_map(|reader| reader.due_ms(turn)).min();
+            self.due = due_ms.map(|due_ms| self.uptime.mono(due_ms));
+        }
+        self.history.trim(turn.broker, now);
+        demand_room(turn.broker);
+        self.start_job(now)
+    }
+
+    fn stop(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) {
+        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
+        for mut reader in self.readers.drain(..) {
+            reader.stop(turn);
+            feed.unfollow(&reader.collection);
+        }
+        self.retirement = Retirement::default();
+        self.limit_plans = LimitPlans::default();
+    }
+}
+
+impl Rules {
+    /// No rules. Memos of earlier starts stay untouched until they are configured.
+    #[must_use]
+    pub fn new(now: Now, seed: u64) -> Self {
+        Self {
+            readers: Vec::new(),
+            retirement: Retirement::default(),
+            redeliveries: Redeliveries::default(),
+            uptime: Uptime::new(now.mono),
+            due: None,
+            is_waiting: false,
+            last_ticket: 0,
+            seed,
+            captions: Arc::default(),
+            limit_plans: LimitPlans::default(),
+            has_new_limits: false,
+            history: History::default(),
+        }
+    }
+
     /// The index of the collection's memo, or a free one.
     fn reader_index(&self, broker: &Broker, collection: &str, others: &[Reader]) -> u32 {
         let saved =
@@ -247,38 +298,7 @@ impl Rules {
         self.readers.is_empty() && !self.has_new_limits && self.retirement.groups().next().is_none()
     }
 
-    /// Does one turn of work. The driver calls this in every round, and runs the job that it may return.
-    pub fn work(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) -> Option<SummaryJob> {
-        self.uptime.set_held(now.mono, broker.is_congested());
-        self.is_waiting = must_wait(broker);
-        if self.is_waiting {
-            demand_room(broker);
-            return None;
-        }
-        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
-        if std::mem::take(&mut self.has_new_limits) {
-            self.follow_limits(turn, feed);
-        }
-        // A new rule may publish on the topics of one that is gone, so those are cleared first.
-        self.retirement.work(turn, &self.captions);
-        for reader in &mut self.readers {
-            reader.work(turn, feed, &mut self.redeliveries);
-        }
-        if turn.is_spent() {
-            // A busy collection must not keep the others from their turns.
-            let first = usize::from(!self.readers.is_empty());
-            self.readers.rotate_left(first);
-            self.due = Some(Mono::ZERO);
-        } else {
-            let due_ms = self.readers.iter().filter_map(|reader| reader.due_ms(turn)).min();
-            self.due = due_ms.map(|due_ms| self.uptime.mono(due_ms));
-        }
-        self.history.trim(turn.broker, now);
-        demand_room(turn.broker);
-        self.start_job(now)
-    }
-
-    /// When [`Rules::work`] has something to do, apart from pages and the answers to jobs.
+    /// When [`Running::take_turn`] has something to do, apart from pages and the answers to jobs.
     #[must_use]
     pub fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
         if self.is_idle() || must_wait(broker) {
@@ -325,17 +345,6 @@ impl Rules {
                 }
             }
         }
-    }
-
-    /// Saves the timers for a clean stop, and ends all work.
-    pub fn shut_down(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) {
-        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
-        for mut reader in self.readers.drain(..) {
-            reader.stop(turn);
-            feed.unfollow(&reader.collection);
-        }
-        self.retirement = Retirement::default();
-        self.limit_plans = LimitPlans::default();
     }
 
     fn rules(&self) -> impl Iterator<Item = (&Reader, &Rule)> {

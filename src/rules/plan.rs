@@ -16,6 +16,7 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{Condition, FieldRef, Item, Origin, Query, Value, sparkplug};
+use jiff::tz::TimeZone;
 
 use crate::alarm::Point;
 use crate::tagging::{Tag, Tagging, database_of};
@@ -50,6 +51,8 @@ pub(crate) struct Plan {
     pub message_bytes_max: u64,
     /// The fields in which the collection's routes find a reading's time.
     pub time_fields: Vec<String>,
+    /// The zone in which a sentence gives the time of a reading.
+    pub zone: TimeZone,
     pub captions: Arc<Captions>,
     /// For the built-in rule, the routes of all collections in which limits apply.
     pub limited_collections: Option<Arc<[Tagging]>>,
@@ -66,6 +69,7 @@ impl Plan {
         let condition_fields: BTreeMap<_, _> = conditions().flat_map(fields_of).collect_tree();
         let written: String = entries(&settings.base).iter().filter_map(|entry| entry.assignment()).collect();
         let collection = config.collections.get(&settings.collection).copied().unwrap_or_default();
+        let zone = settings.on_call.time_zone.as_ref().or_else(|| Some(&routes().next()?.time_zone));
         let mut constants = config.gateway.labels.clone();
         constants.insert("id".to_owned(), gateway_id.to_owned());
         Self {
@@ -86,6 +90,7 @@ impl Plan {
             tagging,
             message_bytes_max: config.limits.message_bytes_max,
             time_fields: routes().flat_map(|route| &route.time).map(ToString::to_string).collect(),
+            zone: zone.map_or(TimeZone::UTC, |zone| zone.rules.clone()),
             captions: Arc::default(),
             limited_collections: None,
             constants,

@@ -12,7 +12,7 @@ use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::record::{self, put_bytes, put_integer};
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, LossReason};
-use gatewayd_series::{FreshnessMarks, Item, MarkedPage, StreamPage, StreamReading, StreamStart};
+use gatewayd_series::{Item, StreamPage, StreamReading, StreamStart};
 
 use crate::Feed;
 use crate::alarm::Timers;
@@ -68,8 +68,6 @@ pub(crate) struct Reader {
     page: Option<Page>,
     /// The readings at the end of the last page, if the next one may have more that have come with them.
     gathered: Vec<StreamReading>,
-    /// The marks of the readings in `page` and `gathered`.
-    marks: FreshnessMarks,
     /// The upload that begins at `offset`, while only a part of it is judged.
     upload: Option<Upload>,
     /// The probe whose answer is awaited.
@@ -122,7 +120,6 @@ impl Reader {
             search: bookmark.map(Search::new),
             page: None,
             gathered: Vec::new(),
-            marks: FreshnessMarks::default(),
             upload: saved.and_then(|(.., upload)| upload),
             probe: None,
             proof: None,
@@ -180,7 +177,7 @@ impl Reader {
             self.close_windows(turn, proof);
         } else if self.page.is_some() {
             self.read_next(turn, feed, redeliveries);
-        } else if let Some(page) = feed.next_marked_page(&self.collection) {
+        } else if let Some(page) = feed.next_page(&self.collection) {
             self.resume(turn, feed, page);
         } else {
             if self.due_ms(turn).is_some_and(|due_ms| due_ms <= turn.uptime_ms) {
@@ -223,7 +220,7 @@ impl Reader {
     }
 
     /// Takes a page, without the readings that were judged before this start.
-    fn resume(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed, (mut page, marks): MarkedPage) {
+    fn resume(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed, mut page: StreamPage) {
         match self.search.as_mut().map(|search| search.look(&page)) {
             None => {}
             Some(Found::At(at)) => {
@@ -240,11 +237,6 @@ impl Reader {
                 self.start_probe(turn, feed);
                 return;
             }
-        }
-        if self.gathered.is_empty() {
-            self.marks = marks;
-        } else {
-            self.marks.append(marks);
         }
         self.take_page(turn, page);
     }
@@ -376,7 +368,7 @@ impl Reader {
                 return is_next;
             }
             // No alarm reads history, so an import need not be gathered and sorted.
-            let is_history = self.marks.of(one.offset) == Freshness::History;
+            let is_history = one.freshness == Freshness::History;
             !is_history && one.measured && next.measured && (is_next || arrival_ms(one) == arrival_ms(next))
         };
         readings.chunk_by(came_together).next().unwrap_or_default()
@@ -391,10 +383,9 @@ impl Reader {
         reading: &StreamReading,
         is_meant: fn(&Plan) -> bool,
     ) {
-        let StreamReading { time, estimated, .. } = *reading;
-        let measured = reading.measured || self.is_relayed(reading);
-        let item = Item { time, estimated, measured, origin: &reading.origin, payload: &reading.payload };
-        let freshness = self.marks.of(reading.offset);
+        let item = Item { measured: reading.measured || self.is_relayed(reading), ..reading.item() };
+        let (freshness, is_tentative) =
+            (reading.freshness.plain(), reading.freshness == Freshness::Tentative);
         let is_resumed = !self.clock.has_caught_up();
         let now = turn.now.mono;
         for at in 0..self.rules.len() {
@@ -405,7 +396,7 @@ impl Reader {
             let minds_repeats = plan.feeds_rule || plan.is_limits() || plan.settings.silent.is_some();
             let subscribed = minds_repeats.then(|| redeliveries.subscription(turn, feed, reading)).flatten();
             self.with_rule(turn, at, |rule, around| {
-                rule.read(around, &item, Delivery { freshness, subscribed, is_resumed });
+                rule.read(around, &item, Delivery { freshness, is_tentative, subscribed, is_resumed });
                 if rule.plan.feeds_rule {
                     redeliveries.pass_on(now, around.outputs, subscribed);
                 }

@@ -61,7 +61,7 @@ impl Redeliveries {
         // A reading with a time of its own does not tell exactly when it has arrived.
         let is_recent = u128::from(turn.now.wall.0.abs_diff(received_at.0)) <= READ_WITHIN.as_millis();
         let is_retained =
-            if reading.measured { is_recent } else { received_at.0.cast_signed() == reading.time };
+            if reading.measured { is_recent } else { received_at.0.cast_signed() == reading.time.ms };
         if !is_retained {
             return None;
         }

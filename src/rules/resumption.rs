@@ -23,11 +23,11 @@ impl Bookmark {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&origin);
         hasher.update(&reading.payload);
-        Self { offset: reading.offset, time_ms: reading.time, checksum: hasher.finalize() }
+        Self { offset: reading.offset, time_ms: reading.time.ms, checksum: hasher.finalize() }
     }
 
     pub fn marks(self, reading: &StreamReading) -> bool {
-        self.time_ms == reading.time && self.checksum == Self::of(reading).checksum
+        self.time_ms == reading.time.ms && self.checksum == Self::of(reading).checksum
     }
 
     pub fn put(self, out: &mut Vec<u8>) {

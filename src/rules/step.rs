@@ -27,7 +27,10 @@ pub struct Output {
 /// How a reading has reached the rules.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Delivery {
+    /// Live, delayed or history.
     pub freshness: Freshness,
+    /// The reading is live, but must not end an alarm.
+    pub is_tentative: bool,
     /// For a retained value that a bridge may have brought again, when the bridge subscribed.
     pub subscribed: Option<Mono>,
     /// The reading was waiting when the gateway started.

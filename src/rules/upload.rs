@@ -26,7 +26,7 @@ pub(crate) struct Upload {
 impl Upload {
     /// `None` for readings that are in order.
     pub fn of(readings: &[StreamReading]) -> Option<Self> {
-        let last = readings.last().filter(|_| !readings.is_sorted_by_key(|reading| reading.time))?;
+        let last = readings.last().filter(|_| !readings.is_sorted_by_key(|reading| reading.time.ms))?;
         Some(Self { readings: readings.len(), judged: 0, last: Bookmark::of(last) })
     }
 
@@ -39,7 +39,7 @@ impl Upload {
     /// The positions of its readings, in the order of their times.
     pub fn order(self, readings: &[StreamReading]) -> Vec<usize> {
         let mut order: Vec<usize> = (0..self.readings).collect();
-        order.compact_sort_by_key(|at| readings[*at].time);
+        order.compact_sort_by_key(|at| readings[*at].time.ms);
         order
     }
 

@@ -39,35 +39,36 @@ pub use query::memory::{Account, Charge};
 pub use query::meters::{MeteredSource, Meters};
 pub use query::permission::Allowed;
 pub use query::snapshot::{Member, Snapshot};
-pub use query::stream::{ExactPage, StreamDetails, StreamStart};
+pub use query::stream::{StreamPages, StreamStart};
 pub use query::window::Alignment;
 pub use query::{
     Bucket, CounterReport, Query, QueryError, Report, Scan, Sink, Source, Succession, condition, run,
     times_stored_before, wants,
 };
-pub use storage::clock::{EstimatedBy, Start};
+pub use storage::clock::Start;
 pub use storage::copies::replayed_fraction_ns;
 pub use storage::copy;
-pub use storage::freshness::{Provenance, clocks_set_back, is_from_buffer};
+pub use storage::freshness::{clocks_set_back, last_timestamp_ms};
 pub use storage::gaps::{Gap, ReadingsLost};
 pub use storage::limits::DefaultLimits;
+pub use storage::notes::{NoteChange, Notes};
 pub use storage::outlook::{Limit, Outlook};
 pub use storage::registry::{Extent, Series, SeriesId};
 pub use storage::repair::repair;
-pub use storage::repeats::{NEW_SINCE_START, Simultaneous, Twins, flushed_span_ms, simultaneous};
+pub use storage::repeats::{Simultaneous, Twins, flushed_span_ms, simultaneous};
 pub use storage::retention::{Cause, Expiry, Removal};
 pub use storage::store::{
     FlushTo, OpenReport, Rules, Salvaging, SeriesCounters, SeriesOptions, SeriesStore, StartFacts,
     UNCONFIGURED_MAX,
 };
-pub use storage::tail::{ESTIMATED_ELSEWHERE, Intake, Reading};
+pub use storage::tail::Intake;
 pub use terms::captions;
 pub use terms::document;
 pub use terms::fields::{FieldType, field_types};
 pub use terms::name::check_collection_name;
 pub use terms::origin::{DATABASE_TOPICS, MEASUREMENT_TAG, Origin};
 pub use terms::path::{Path, elements, members};
-pub use terms::reading::{FreshnessMarks, Item, MarkedPage, StreamPage, StreamReading};
+pub use terms::reading::{EstimatedBy, Item, OldTimestamps, Reading, StreamPage, StreamReading, Timestamp};
 pub use terms::sparkplug;
 pub use terms::time::{ExactTime, Margins};
 pub use terms::value::{Field, Value};

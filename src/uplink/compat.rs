@@ -11,7 +11,6 @@ use gatewayd_config::{Config, SiteConfig, UplinkSettings};
 use link::Adapter;
 pub use link::{Command, Link, LinkEvent, Wire};
 
-use crate::line_protocol::Take;
 use crate::link::{LinkFactory, LinkSetup, Offer, Token};
 use crate::{Arrival, Context, ProbeKind, Replay, UplinkControl, Uplinks};
 
@@ -113,11 +112,18 @@ impl Uplinks {
 
     /// Applies the keys of line protocol, after [`Uplinks::configure`]. `take` is the collections' own.
     #[doc(hidden)]
-    pub fn configure_lines(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take) {
+    #[cfg_attr(clippy, expect(deprecated, reason = "it takes the old shape"))]
+    pub fn configure_lines(
+        &mut self,
+        context: &mut Context<'_>,
+        config: &SiteConfig,
+        take: fn(&Message) -> Option<gatewayd_ingest::compat::Taken>,
+    ) {
         for (name, entry) in &mut self.entries {
             entry.config.field_names = config.lines.of(name).field_names;
         }
-        self.prepare_lines(context, config, take);
+        self.shared.lines.released_take = Some(take);
+        self.prepare_lines(context, config, |_| None);
     }
 
     #[cfg_attr(clippy, expect(deprecated, reason = "one old call makes another"))]

@@ -1,10 +1,12 @@
 //! What the headers of a message say about the gateways that have forwarded it.
 
+use std::sync::Arc;
+
 use gatewayd_base::freshness::{DELAYED_HEADER, Freshness, REPLAYED_HEADER};
 use gatewayd_base::message::{Message, Value};
 use gatewayd_base::time::Wall;
 use gatewayd_codec::batch::{ESTIMATED_HEADER, ID_HEADER, PATH_HEADER, TIME_HEADER};
-use gatewayd_ingest::{Declared, Forwarded};
+use gatewayd_ingest::Forwarded;
 use gatewayd_series::replayed_fraction_ns;
 
 use super::Protocols;
@@ -32,18 +34,21 @@ pub(super) fn split_serial(id: &str) -> Option<(&str, u64)> {
     Some((spool, serial.parse().ok()?))
 }
 
-/// When a message was first received, if another gateway has forwarded it, and what else its headers tell a collection.
+/// When a message was first received and by which gateway, if another one has forwarded it.
 #[must_use]
-pub fn provenance(protocols: Protocols, message: &Message) -> (Option<Forwarded>, Declared) {
-    let freshness = protocols.freshness(message);
-    let Some(path) = protocols.path_of(message) else { return (None, Declared { freshness, gateway: None }) };
-    let forwarded = protocols.stated_arrival(message).map(|arrival| {
-        let received_at = arrival.at.0.cast_signed().min(Forwarded::RECEIVED_AT_MAX);
-        let id_hash = protocols.stated_id(message).map_or(0, |id| hash_of(&id, freshness));
-        let forwarded = Forwarded { received_at, id_hash };
-        if arrival.is_estimated { forwarded.estimated() } else { forwarded }
+pub fn provenance(
+    protocols: Protocols,
+    message: &Message,
+    freshness: Freshness,
+) -> (Option<Forwarded>, Option<Arc<str>>) {
+    let Some(path) = protocols.path_of(message) else { return (None, None) };
+    let forwarded = protocols.stated_arrival(message).map(|arrival| Forwarded {
+        received_at: arrival.at.0.cast_signed(),
+        is_estimated: arrival.is_estimated,
+        id_hash: protocols.stated_id(message).map_or(0, |id| hash_of(&id, freshness)),
+        is_new: false,
     });
-    (forwarded, Declared { freshness, gateway: first_of(&path).map(Into::into) })
+    (forwarded, first_of(&path).map(Into::into))
 }
 
 fn first_of(path: &str) -> Option<&str> {

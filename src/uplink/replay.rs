@@ -12,8 +12,8 @@ use gatewayd_ingest::Route;
 use gatewayd_ingest::import::{Imported, MessageWriter};
 use gatewayd_ingest::route::{GATEWAY_TEMPLATE, gateway_tags};
 use gatewayd_series::{
-    Allowed, DATABASE_TOPICS, ExactPage, Item, Origin, Query, QueryError, RANK_BITS, Scan, StreamReading,
-    Twins,
+    Allowed, DATABASE_TOPICS, ExactTime, Item, Origin, Query, QueryError, RANK_BITS, Scan, StreamPage,
+    StreamReading, Twins,
 };
 use serde::{Deserialize, Serialize};
 
@@ -149,19 +149,18 @@ pub fn spool_page(
     uplinks: &mut Uplinks,
     context: &mut Context<'_>,
     (name, replay): (String, Replay),
-    (page, fractions_ns): ExactPage,
+    page: StreamPage,
 ) {
     let Some(Entry { config, machine, .. }) = uplinks.entries.get(&name) else { return };
     let scope = machine.saved.replay_scope;
     let mut messages = Vec::new();
-    for (reading, fraction_ns) in page.readings.into_iter().zip(fractions_ns) {
-        if !scope.spans(&replay, reading.offset, reading.time, reading.measured)
+    for reading in page.readings {
+        if !scope.spans(&replay, reading.offset, reading.time.ms, reading.measured)
             || scope.only_carried && !carries(context.broker, config, &replay.collection, &reading.origin)
         {
             continue;
         }
-        let reading =
-            if config.body == Body::LineProtocol { finished(reading, fraction_ns) } else { reading };
+        let reading = if config.body == Body::LineProtocol { finished(reading) } else { reading };
         let site = site_of(&uplinks.shared.lines.routes, &replay.collection, &reading.origin);
         // Its own name in the header would look like a loop.
         let site = site.filter(|site| config.gateway_headers && *site != uplinks.shared.gateway_id);
@@ -262,12 +261,12 @@ fn site_of<'o>(routes: &[Route], collection: &str, origin: &'o Origin) -> Option
 }
 
 /// A reading whose payload has its tags and its time too, so that no route reads it a second time.
-fn finished(reading: StreamReading, fraction_ns: u32) -> StreamReading {
-    let StreamReading { origin, time, payload, .. } = reading.clone();
+fn finished(reading: StreamReading) -> StreamReading {
+    let StreamReading { origin, time: ExactTime { ms: time_ms, fraction_ns }, payload, .. } = reading.clone();
     // A point of a write is the only one of its series and time.
     let twins = if reading.measured && origin.is_written() { Twins::Merged } else { Twins::Kept };
     let mut writer = MessageWriter::new(twins);
-    writer.add(&Imported { origin, time_ms: time, fraction_ns, payload, ..Imported::default() }, usize::MAX);
+    writer.add(&Imported { origin, time_ms, fraction_ns, payload, ..Imported::default() }, usize::MAX);
     StreamReading { payload: writer.take().into(), ..reading }
 }
 
@@ -280,7 +279,7 @@ fn message_of(reading: &StreamReading, site: Option<&str>) -> Message {
     Message {
         address: reading.origin.topic.clone(),
         body: reading.payload.clone(),
-        received_at: Wall(reading.time.try_into().unwrap_or(0)),
+        received_at: Wall(reading.time.ms.try_into().unwrap_or(0)),
         received_trusted: !reading.estimated,
         properties: properties.unwrap_or_default(),
         ..Message::default()

@@ -70,7 +70,7 @@ pub fn payload(input: &[u8]) -> bool {
     };
     let (collection, topic) = ("r".into(), "spBv1.0/g/NBIRTH/n".into());
     let taken = Taken { collection, topic, payload: payload.to_vec().into(), ..Taken::default() };
-    !collector.decode(&taken, None).readings.is_empty()
+    !collector.preview(&taken).0.is_empty()
 }
 
 fn collector_of(config: &SiteConfig) -> Collector {

@@ -348,7 +348,7 @@ impl Site {
         let queried = self.stored(End::Near, "readings").len();
         let mut streamed = 0;
         let mut start = StreamStart::First;
-        while let Ok((page, _)) = self.near.workers.series_mut().read_stream(&query("readings"), start) {
+        while let Ok(page) = self.near.workers.series_mut().read_stream(&query("readings"), start) {
             streamed += page.readings.len();
             start = StreamStart::Offset(page.next);
             if page.caught_up {

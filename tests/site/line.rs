@@ -134,7 +134,7 @@ pub fn feed_replay(World { gateway, workers, now, .. }: &mut World) -> bool {
         return false;
     };
     let start = replay.offset.map_or(StreamStart::Time(replay.from_ms), StreamStart::Offset);
-    let page = workers.series_mut().read_exact_stream(&query(&replay.collection), start).unwrap();
+    let page = workers.series_mut().read_stream(&query(&replay.collection), start).unwrap();
     gateway.with_uplinks(*now, |uplinks, context| spool_page(uplinks, context, (uplink, replay), page));
     true
 }

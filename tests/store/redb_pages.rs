@@ -4,7 +4,7 @@
 #![expect(clippy::disallowed_methods, reason = "the environment chooses the effort")]
 
 use gatewayd_base::ids::{ChunkNumber, RowKey};
-use gatewayd_series::{FlushTo, Salvaging, SeriesOptions, SeriesStore};
+use gatewayd_series::{FlushTo, Intake, Salvaging, SeriesOptions, SeriesStore};
 use gatewayd_store::chunk::{BacklogChange, ChunkPlan};
 use gatewayd_store::disk::PAGE_BYTES;
 use gatewayd_store::{BatchBuilder, Store, StoreError, StoreOptions, read_for_redb};
@@ -55,7 +55,7 @@ fn filled_series() -> SimDisk {
     for topic in 0..6 {
         for time in NOW..NOW + 100 {
             let noise = [(); 5].map(|()| random.next().to_string()).join("x");
-            store.push(reading(time, topic, noise));
+            store.add(reading(time, topic, noise));
         }
         flush(&mut store, NOW).unwrap();
     }
@@ -86,7 +86,7 @@ fn damage_to_redbs_own_tables_costs_no_reading() {
         disk.cut_power();
         let disk = disk.reboot();
         let (mut store, _) = open_series(&disk);
-        store.push(reading(NOW + 10, "0", "7"));
+        store.add(reading(NOW + 10, "0", "7"));
         flush(&mut store, NOW).unwrap();
         assert_eq!((ask(&store, &everything()).0.len(), store.gaps()), (601, Vec::new()), "{bit}");
         assert!(!hides_system_tree(&disk, "series.redb"), "{bit}");
@@ -99,7 +99,7 @@ fn a_flush_that_meets_damage_repairs_it_and_stores_its_readings() {
     let mut met = 0;
     for (disk, bit) in damaged_copies(&filled_series(), "series.redb") {
         let (mut store, _) = open_series(&disk);
-        store.push(reading(LATER, "0", "7"));
+        store.add(reading(LATER, "0", "7"));
         flush(&mut store, LATER).unwrap_or_else(|error| panic!("{bit}: {error}"));
         met += store.take_damage().len();
         assert!(!disk.exists("series.redb.damaged-1"), "{bit}");

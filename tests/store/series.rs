@@ -11,8 +11,8 @@ use bytes::Bytes;
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::topic::matches_text;
 use gatewayd_series::{
-    Aggregate, Bucket, Condition, EstimatedBy, FieldRef, FlushTo, Item, Origin, Query, QueryError, Reading,
-    Rules, SeriesOptions, SeriesStore, Sink, Snapshot, Source, Start, run,
+    Aggregate, Bucket, Condition, EstimatedBy, FieldRef, FlushTo, Intake, Item, Origin, Query, QueryError,
+    Reading, Rules, SeriesOptions, SeriesStore, Sink, Snapshot, Source, Start, run,
 };
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
@@ -198,10 +198,10 @@ struct Model {
 
 impl Model {
     fn push(&mut self, store: &mut SeriesStore, kept: Kept) {
-        store.push(Reading {
+        store.add(Reading {
             collection: "readings".into(),
             sequence: self.sequence,
-            time: kept.time,
+            received_at: kept.time,
             estimated: None,
             origin: origin(&kept.topic),
             payload: Bytes::from(kept.payload.clone()),
@@ -299,10 +299,10 @@ fn readings_survive_flushes_restarts_and_power_cuts() {
                     let lost = model.readings.iter().filter(|(sequence, _)| *sequence >= flushed).cloned();
                     let lost: Vec<_> = lost.collect();
                     for (sequence, kept) in lost {
-                        store.push(Reading {
+                        store.add(Reading {
                             collection: "readings".into(),
                             sequence,
-                            time: kept.time,
+                            received_at: kept.time,
                             estimated: None,
                             origin: origin(&kept.topic),
                             payload: kept.payload.into(),
@@ -509,10 +509,10 @@ impl Sink for Slow<'_> {
 
 fn push_number(store: &mut SeriesStore, sequence: u64) {
     let payload = format!("{{\"value\": {sequence}, \"noise\": \"{sequence:x}\"}}");
-    store.push(Reading {
+    store.add(Reading {
         collection: "readings".into(),
         sequence,
-        time: NOW + sequence as i64 * 1000,
+        received_at: NOW + sequence as i64 * 1000,
         estimated: None,
         origin: origin("s/a"),
         payload: payload.into(),
@@ -546,10 +546,10 @@ fn estimated_times_are_corrected_once_the_clock_is_trusted() {
     let push = |store: &mut SeriesStore, sequence: u64, time: i64, estimated: Option<EstimatedBy>| {
         let payload = Bytes::from(format!("{{\"n\": {sequence}}}"));
         let collection: Arc<str> = "readings".into();
-        store.push(Reading {
+        store.add(Reading {
             collection,
             sequence,
-            time,
+            received_at: time,
             estimated,
             origin: origin("s/a"),
             payload,
@@ -581,10 +581,10 @@ fn a_later_start_corrects_the_estimates_of_its_boot_and_keeps_the_others() {
     let push = |store: &mut SeriesStore, sequence: u64, time: i64, estimated: Option<EstimatedBy>| {
         let payload = Bytes::from(format!("{{\"n\": {sequence}}}"));
         let collection: Arc<str> = "readings".into();
-        store.push(Reading {
+        store.add(Reading {
             collection,
             sequence,
-            time,
+            received_at: time,
             estimated,
             origin: origin("s/a"),
             payload,

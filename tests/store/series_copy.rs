@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use gatewayd_base::ids::RowKey;
+use gatewayd_series::Intake;
 use gatewayd_series::copy::{Restoring, SeriesEntry, compact, for_each, verify};
 use gatewayd_series::{FlushTo, Origin, Reading, Rules, SeriesOptions, SeriesStore, Start};
 use gatewayd_store::{Disk, StoreError};
@@ -56,10 +57,10 @@ impl Life {
             let payload = Bytes::from(format!("{{\"value\": {}}}", random.below(1_000_000)));
             let (collection, sequence) = (Arc::clone(&collection), self.sequence);
             let time = NOW + self.time;
-            store.push(Reading {
+            store.add(Reading {
                 collection,
                 sequence,
-                time,
+                received_at: time,
                 estimated: None,
                 origin,
                 payload,

@@ -1,6 +1,7 @@
 //! Properties of `increase`, on readings in chunks and in the tail.
 
 use gatewayd_base::random::Random;
+use gatewayd_series::Intake;
 use gatewayd_series::captions::{self, RateMax};
 use gatewayd_series::{Condition, FieldRef, Gaps, MeteredSource, Meters, Origin, Query, SeriesStore, run};
 use gatewayd_test_support::disk::SimDisk;
@@ -160,7 +161,7 @@ fn check(seed: u64, random: &mut Random, meter: &Meter) {
     for (second, value) in (0..).zip(&meter.sent) {
         let mut reading = reading(NOW + second * 1000, "meter", format!("{{\"value\":{value}}}"));
         reading.origin.tags.push(("site".into(), "north".into()));
-        store.push(reading);
+        store.add(reading);
         if random.below(200) == 0 {
             flush(&mut store, None);
         }
@@ -211,7 +212,7 @@ fn a_night_of_zeros_does_not_book_the_total_in_the_morning() {
     let mut store = open(&SimDisk::new(1), None);
     let night = std::iter::repeat_n(0, 10_000);
     for (second, value) in (0..).zip([1000, 1001].into_iter().chain(night).chain([400, 1001, 1002])) {
-        store.push(reading(NOW + second * 1000, "meter", value));
+        store.add(reading(NOW + second * 1000, "meter", value));
     }
     flush(&mut store, None);
     assert_eq!(numbers(&store, &aggregates("increase(value)")), [2]);
@@ -223,7 +224,7 @@ fn a_gap_in_the_readings_of_a_daily_count_is_no_leap() {
     let mut store = open(&SimDisk::new(1), None);
     let seconds = (0..50).chain(100..140).chain(200..210);
     for second in seconds {
-        store.push(reading(NOW + second * 1000, "meter", if second < 100 { second } else { second - 100 }));
+        store.add(reading(NOW + second * 1000, "meter", if second < 100 { second } else { second - 100 }));
     }
     assert_eq!(numbers(&store, &aggregates("increase")), [49 + 109]);
 }
@@ -239,7 +240,7 @@ fn a_long_return_counts_once_however_the_meters_are_grouped() {
                     if is_tag { value.to_string() } else { format!(r#"{{"id":"{id}","value":{value}}}"#) };
                 let mut reading = reading(NOW + second * 1000, "meters", payload);
                 reading.origin.tags.extend(is_tag.then(|| ("id".into(), id.into())));
-                store.push(reading);
+                store.add(reading);
             }
         }
         let by_id = Query { by: Vec::from_iter(FieldRef::parse("id")), ..aggregates("increase") };
@@ -255,7 +256,7 @@ fn a_long_return_counts_once_however_the_meters_are_grouped() {
 /// A store with one value for each second.
 fn store_of(values: &[u64]) -> SeriesStore {
     let mut store = open(&SimDisk::new(1), None);
-    (0..).zip(values).for_each(|(second, value)| store.push(reading(NOW + second * 1000, "meter", value)));
+    (0..).zip(values).for_each(|(second, value)| store.add(reading(NOW + second * 1000, "meter", value)));
     flush(&mut store, None);
     store
 }
@@ -370,7 +371,7 @@ fn meters_that_share_a_series_count_as_they_do_alone() {
         for id in 0..4 {
             let first = random.below(100).cast_signed();
             for (second, value) in (first..).zip(field_meter(&mut random).sent) {
-                store.push(reading(
+                store.add(reading(
                     NOW + second * 1000,
                     "meters",
                     format!(r#"{{"id":{id},"value":{value}}}"#),
@@ -403,7 +404,7 @@ fn a_counter_that_never_falls_counts_its_last_value_less_its_first_over_any_spli
         for value in &values {
             time_ms += 1000 << (random.below(4) * random.below(4));
             times.push(time_ms);
-            store.push(reading(time_ms, "meter", value));
+            store.add(reading(time_ms, "meter", value));
             if random.below(100) == 0 {
                 flush(&mut store, None);
             }

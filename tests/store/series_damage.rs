@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use gatewayd_base::time::Mono;
 use gatewayd_series::{
-    Bucket, Item, Reading, Salvaging, SeriesOptions, SeriesStore, Sink, StartFacts, StreamStart, Twins, copy,
-    repair, run,
+    Bucket, Intake, Item, Reading, Salvaging, SeriesOptions, SeriesStore, Sink, StartFacts, StreamStart,
+    Timestamp, Twins, copy, repair, run,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::ScrubSlice;
@@ -77,9 +77,11 @@ impl History {
             for time in seconds.map(|second| NOW + second * 1000) {
                 for topic in 0..series {
                     let noise = [(); 20].map(|()| random.next().to_string()).join("x");
-                    let point =
-                        Reading { measured_at: Some(time), ..reading(NOW, format!("room{topic:02}"), noise) };
-                    store.push_message(vec![point], &[], Twins::Merged);
+                    let point = Reading {
+                        timestamp: Timestamp::of_ms(time),
+                        ..reading(NOW, format!("room{topic:02}"), noise)
+                    };
+                    store.add_message([point].into_iter(), Twins::Merged);
                 }
             }
             flush(store, Some(NOW));
@@ -142,7 +144,7 @@ impl History {
 
         // Wrong records of the free pages would now let new pages overwrite live ones.
         for n in 0..40 {
-            store.push(reading(NOW + n, "new", format!("{n}x").repeat(1000)));
+            store.add(reading(NOW + n, "new", format!("{n}x").repeat(1000)));
         }
         flush(&mut store, Some(NOW));
         store.delete("readings", &|origin| &*origin.topic == "new", i64::MIN..i64::MAX).unwrap();

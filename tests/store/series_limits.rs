@@ -3,7 +3,7 @@
 
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::{
-    DefaultLimits, FlushTo, Limit, Reading, Rules, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,
+    DefaultLimits, FlushTo, Intake, Limit, Reading, Rules, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,
 };
 use gatewayd_test_support::disk::SimDisk;
 
@@ -13,7 +13,7 @@ use crate::series_support::{DAY, HOUR, NOW, ask, everything, flush, open, option
 fn history() -> SimDisk {
     let disk = SimDisk::new(1);
     let mut store = open(&disk, Some(100 * DAY));
-    (0..10).for_each(|n| store.push(reading(NOW - n * 10 * DAY, "a", n)));
+    (0..10).for_each(|n| store.add(reading(NOW - n * 10 * DAY, "a", n)));
     flush(&mut store, Some(NOW));
     store.close().unwrap();
     disk
@@ -61,7 +61,7 @@ fn a_smaller_size_warns_and_waits_for_a_day() {
     let disk = SimDisk::new(4);
     let mut store = open(&disk, None);
     // Each reading is a chunk of a little over a mebibyte.
-    (0..10).for_each(|n| store.push(reading(NOW + n, "a", n.to_string().repeat(1 << 20))));
+    (0..10).for_each(|n| store.add(reading(NOW + n, "a", n.to_string().repeat(1 << 20))));
     flush(&mut store, Some(NOW));
     store.close().unwrap();
     let collections = [("readings".into(), Rules { bytes_max: 8 << 20, ..Rules::default() })].into();
@@ -96,7 +96,7 @@ fn a_deleted_database_gives_its_place_back() {
     for number in 0..UNCONFIGURED_MAX {
         let name = format!("d{number}");
         store.admit(&name).unwrap();
-        store.push(Reading { collection: name.into(), ..reading(NOW, "a", 1) });
+        store.add(Reading { collection: name.into(), ..reading(NOW, "a", 1) });
     }
     assert_eq!(store.delete("d0", &|_| true, 0..NOW).unwrap(), 0);
     store.admit("ninth").unwrap_err();
@@ -109,7 +109,7 @@ fn the_outlook_names_the_limit_that_comes_first() {
     let mut store = open(&SimDisk::new(3), None);
     for name in ["readings", "twin"] {
         for hour in 0..=48 {
-            store.push(Reading { collection: name.into(), ..reading(NOW - hour * HOUR, "a", hour * hour) });
+            store.add(Reading { collection: name.into(), ..reading(NOW - hour * HOUR, "a", hour * hour) });
         }
         store
             .flush(Some(NOW), &[FlushTo { collection: name.into(), through: 0, row_key: RowKey(1) }])

@@ -6,9 +6,9 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use gatewayd_series::{
-    Account, Aggregate, Bucket, Charge, Condition, EstimatedBy, ExactTime, Function, Item, Member, Origin,
-    Query, QueryError, Reading, Rules, Scan, SeriesOptions, SeriesStore, Snapshot, Source, Start, Twins,
-    Value, wants,
+    Account, Aggregate, Bucket, Charge, Condition, EstimatedBy, ExactTime, Function, Intake, Item, Member,
+    Origin, Query, QueryError, Reading, Rules, Scan, SeriesOptions, SeriesStore, Snapshot, Source, Start,
+    Timestamp, Twins, Value, wants,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
@@ -50,8 +50,9 @@ impl Site {
             let known = self.points.range((time, 0)..=(time, u64::MAX)).next();
             let topic = known.map_or_else(|| self.random.below(self.topics), |((_, topic), _)| *topic);
             let payload = (self.payload)(&mut self.random, self.written.len());
-            let point = Reading { measured_at: Some(time.ms), ..reading(self.now_ms, topic, &payload) };
-            self.store.push_message(vec![point], &[time.fraction_ns], Twins::Merged);
+            let point =
+                Reading { timestamp: Timestamp::Device(time), ..reading(self.now_ms, topic, &payload) };
+            self.store.add_message([point].into_iter(), Twins::Merged);
             self.points.entry((time, topic)).or_default().push(payload);
             self.written.push((time, topic));
         }
@@ -179,7 +180,7 @@ fn a_query_that_a_correction_of_times_overtakes_says_so() {
     let (mut store, _) =
         SeriesStore::open(SimDisk::new(1).disk(), SeriesOptions { start, ..options(None) }).unwrap();
     (0..10)
-        .for_each(|n| store.push(Reading { estimated: Some(EstimatedBy::ThisStart), ..reading(n, "a", n) }));
+        .for_each(|n| store.add(Reading { estimated: Some(EstimatedBy::ThisStart), ..reading(n, "a", n) }));
     flush(&mut store, None);
     let snapshot = store.snapshot(&everything()).unwrap().unwrap();
     store.correct_times(NOW).unwrap();
@@ -367,9 +368,11 @@ fn every_path_gives_the_answer_that_the_payloads_give() {
 fn a_clock_that_stands_still_between_two_milliseconds_is_read_in_order() {
     let mut store = open(&SimDisk::new(2), None);
     for message in 0..12 {
-        let sample =
-            |n| Reading { measured_at: Some(NOW), ..reading(NOW + message, "a", message * 1000 + n) };
-        store.push_message((0..1000).map(sample).collect(), &[456_000; 1000], Twins::Kept);
+        let sample = |n| Reading {
+            timestamp: Timestamp::Device(ExactTime { ms: NOW, fraction_ns: 456_000 }),
+            ..reading(NOW + message, "a", message * 1000 + n)
+        };
+        store.add_message((0..1000).map(sample), Twins::Kept);
         flush(&mut store, None);
     }
     assert!(ask(&store, &everything()).0.into_iter().eq((0..12_000).map(|n| n.to_string())));
@@ -382,7 +385,7 @@ fn a_value_holds_in_windows_and_spans_without_a_reading() {
     let mut store = open(&SimDisk::new(1), None);
     for (second, topic, value) in [(0, "a", "10"), (1, "b", "2"), (35, "b", "unavailable"), (50, "a", "off")]
     {
-        store.push(reading(NOW + second * 1000, topic, value));
+        store.add(reading(NOW + second * 1000, topic, value));
     }
     let span = |since: i64, until: i64| Query {
         since: Some(NOW + since * 1000),
@@ -408,7 +411,7 @@ fn a_value_holds_in_a_group_and_under_a_condition_that_name_a_tag() {
     for (site, value) in [("north", 10), ("south", 2)] {
         let mut reading = reading(NOW, site, value);
         reading.origin.tags.push(("site".into(), site.into()));
-        store.push(reading);
+        store.add(reading);
     }
     let later = Query {
         since: Some(NOW + 1000),
@@ -434,7 +437,7 @@ fn a_value_holds_in_a_group_and_under_a_condition_that_name_a_tag() {
 fn a_reading_that_fails_the_condition_ends_the_value_before_it() {
     let mut store = open(&SimDisk::new(1), None);
     for (minute, value) in [(0, 100), (10, 0), (50, 200)] {
-        store.push(reading(NOW + minute * 60_000, "pump", value));
+        store.add(reading(NOW + minute * 60_000, "pump", value));
     }
     let condition = Condition::parse("value > 0").ok();
     let running = Query { condition, until: Some(NOW + 3_600_000), ..aggregates("time_avg,count,increase") };
@@ -445,7 +448,7 @@ fn a_reading_that_fails_the_condition_ends_the_value_before_it() {
 fn a_reading_of_another_device_on_the_topic_ends_no_value() {
     let mut store = open(&SimDisk::new(1), None);
     for (minute, id, value) in [(0, 1, 100), (1, 2, 0), (30, 1, 0), (31, 2, 7), (50, 1, 400)] {
-        store.push(reading(NOW + minute * 60_000, "pumps", format!(r#"{{"id":{id},"value":{value}}}"#)));
+        store.add(reading(NOW + minute * 60_000, "pumps", format!(r#"{{"id":{id},"value":{value}}}"#)));
     }
     for (text, minute, expected) in [("id = 1", 10, "120,1"), ("id = 1 and value > 0", 0, "175,1")] {
         let query = Query {

@@ -2,8 +2,8 @@
 //! clock.
 
 use gatewayd_series::{
-    Cause, FieldRef, Format, Item, Query, QueryError, Reading, Rules, Scan, SeriesStore, Snapshot, Source,
-    StreamStart, Writer, run,
+    Cause, FieldRef, Format, Intake, Item, Query, QueryError, Reading, Rules, Scan, SeriesStore, Snapshot,
+    Source, StreamPages, StreamStart, Timestamp, Writer, run,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
@@ -22,7 +22,7 @@ fn a_query_over_many_series_reads_each_chunk_a_bounded_number_of_times() {
     let mut store = open(&disk, None);
     for n in 0..20_000 {
         let noise = format!("{:016x}", random.next()).repeat(24);
-        store.push(reading(NOW + n * 30, n % 2000, format!(r#"{{"value":{n},"x":"{noise}"}}"#)));
+        store.add(reading(NOW + n * 30, n % 2000, format!(r#"{{"value":{n},"x":"{noise}"}}"#)));
     }
     flush(&mut store, None);
     store.close().unwrap();
@@ -54,7 +54,7 @@ fn an_abandoned_query_ends_at_the_next_chunk() {
         }
     }
     let mut store = open(&SimDisk::new(2), None);
-    (0..100).for_each(|n| store.push(reading(NOW, n, n)));
+    (0..100).for_each(|n| store.add(reading(NOW, n, n)));
     flush(&mut store, None);
     let mut source = Impatient(&store, 0);
     assert!(matches!(
@@ -75,7 +75,10 @@ fn every_order_shows_each_reading_once() {
             let repeats = if random.one_in(200) { 2000 } else { 1 };
             let payload = format!("{n} {}", format!("{:x}", random.next()).repeat(repeats));
             let topic = if seed % 2 == 1 && n % 2 == 0 { n } else { n % 3 };
-            store.push(Reading { measured_at, ..reading(NOW + n / 3, topic, &payload) });
+            store.add(Reading {
+                timestamp: measured_at.map_or(Timestamp::Arrival, Timestamp::of_ms),
+                ..reading(NOW + n / 3, topic, &payload)
+            });
             model.push((measured_at.unwrap_or(NOW + n / 3), payload));
             if random.one_in(400) {
                 flush(&mut store, None);
@@ -100,9 +103,11 @@ fn every_order_shows_each_reading_once() {
 #[test]
 fn a_backlog_of_six_hours_leaves_the_last_minute_as_cheap_as_it_was() {
     let mut store = open(&SimDisk::new(3), None);
-    let at =
-        |second: i64| Reading { measured_at: Some(NOW + second * 1000), ..reading(NOW + DAY, "a", second) };
-    (-600..0).chain(21_600..22_000).for_each(|second| store.push(at(second)));
+    let at = |second: i64| Reading {
+        timestamp: Timestamp::of_ms(NOW + second * 1000),
+        ..reading(NOW + DAY, "a", second)
+    };
+    (-600..0).chain(21_600..22_000).for_each(|second| store.add(at(second)));
     flush(&mut store, None);
     let last_minute = |store: &SeriesStore, now: i64| {
         let (lines, report) = ask(store, &Query { since: Some(NOW + (now - 60) * 1000), ..everything() });
@@ -112,7 +117,7 @@ fn a_backlog_of_six_hours_leaves_the_last_minute_as_cheap_as_it_was() {
     for hour in 0..6 {
         // Each part repeats a little of the one before, and its own last reading.
         let (late, live) = (hour * 3600 - 5..(hour + 1) * 3600, 22_000 + hour);
-        late.chain([live, live]).for_each(|second| store.push(at(second)));
+        late.chain([live, live]).for_each(|second| store.add(at(second)));
         flush(&mut store, None);
     }
     assert_eq!((last_minute(&store, 22_006), store.counters().repeated), ((60, 1), 36));
@@ -126,11 +131,7 @@ fn aggregates_take_text_booleans_counters_and_named_elements() {
     for (n, (counter, state)) in (0..).zip([(100, "off"), (110, "off"), (5, "idle"), (20, "on")]) {
         let points = format!(r#"[{{"name":"x","v":0}},{{"name":"temp","v":{n}}}]"#);
         let rest = format!(r#""ok":{},"t":"2{n}.5","big":900719925474099{},"p":{points}"#, n == 3, n + 2);
-        store.push(reading(
-            NOW + n * 1000,
-            "a",
-            format!(r#"{{"value":{counter},"state":"{state}",{rest}}}"#),
-        ));
+        store.add(reading(NOW + n * 1000, "a", format!(r#"{{"value":{counter},"state":"{state}",{rest}}}"#)));
     }
     for _ in ["in the tail", "in a chunk"] {
         for (names, expected) in [
@@ -151,7 +152,7 @@ fn aggregates_take_text_booleans_counters_and_named_elements() {
 fn one_start_four_years_ahead_deletes_nothing_and_retention_leaves_receipts() {
     let (disk, kept) = (SimDisk::new(5), Some(10 * DAY));
     let mut store = open(&disk, kept);
-    (0..10).for_each(|day| store.push(reading(NOW - day * DAY - 1, "a", day)));
+    (0..10).for_each(|day| store.add(reading(NOW - day * DAY - 1, "a", day)));
     flush(&mut store, Some(NOW));
     store.close().unwrap();
     let wrong = NOW + 1461 * DAY;
@@ -166,7 +167,7 @@ fn one_start_four_years_ahead_deletes_nothing_and_retention_leaves_receipts() {
     let receipts: Vec<_> =
         store.take_removals().iter().map(|of| (of.cause, of.readings, of.last_ms)).collect();
     assert_eq!(receipts, [(Cause::Age, 2, NOW - 8 * DAY - 1)]);
-    assert!(store.read_stream(&everything(), StreamStart::Offset(0)).unwrap().skipped);
+    assert!(store.read_page(&everything(), StreamStart::Offset(0)).unwrap().skipped);
 }
 
 /// `last` alone takes a short way; beside `count` it reads everything.
@@ -181,7 +182,10 @@ fn last_from_memory_is_last_of_all_readings() {
             _ => n.to_string(),
         };
         let measured_at = random.one_in(3).then(|| NOW + n / 4 - random.below(4).cast_signed());
-        store.push(Reading { measured_at, ..reading(NOW + n / 4, n % 2, payload) });
+        store.add(Reading {
+            timestamp: measured_at.map_or(Timestamp::Arrival, Timestamp::of_ms),
+            ..reading(NOW + n / 4, n % 2, payload)
+        });
         if random.one_in(5) {
             flush(&mut store, None);
         }
@@ -196,8 +200,8 @@ fn last_from_memory_is_last_of_all_readings() {
 fn a_shared_series_is_split_in_one_pass_for_as_many_groups_as_fit() {
     let mut store = open(&SimDisk::new(7), None);
     store.set_rules([("readings".into(), Rules { series_max: 1, ..Rules::default() })].into());
-    store.push(reading(NOW, "own", 0));
-    (0..3000).for_each(|n| store.push(reading(NOW + n, n % 1000, n)));
+    store.add(reading(NOW, "own", 0));
+    (0..3000).for_each(|n| store.add(reading(NOW + n, n % 1000, n)));
     flush(&mut store, None);
     let (query, mut source) = (everything(), &store);
     let snapshot = store.snapshot(&query).unwrap().unwrap();
@@ -238,7 +242,7 @@ fn a_statement_that_names_its_series_reads_few_and_answers_as_from_all() {
         point.origin.tags = vec![("host".into(), format!("h{host}").into())];
         point.origin.tags.extend((host == 99).then(|| ("odd".into(), "x".into())));
         point.origin.tags.push(("site".into(), format!("n{}", host % 2).into()));
-        (0..16).for_each(|_| store.push(point.clone()));
+        (0..16).for_each(|_| store.add(point.clone()));
     }
     for (rest, series, shown) in [
         ("v FROM readings WHERE host = 'h7'", 1, ",7]"),
@@ -268,13 +272,13 @@ fn a_wildcard_has_the_fields_that_other_series_were_last_written_with() {
             vec![("_measurement".into(), "power".into()), ("host".into(), format!("h{host}").into())];
         point
     };
-    (0..1100).for_each(|host| store.push(point(host, r#"{"v":1}"#)));
+    (0..1100).for_each(|host| store.add(point(host, r#"{"v":1}"#)));
     let rest = "* FROM power WHERE host = 'h1050'";
     check_narrowing(&store, rest, 1025, r#"["time","host","v"]"#);
-    store.push(point(1070, r#"{"v":1,"w":2}"#));
+    store.add(point(1070, r#"{"v":1,"w":2}"#));
     check_narrowing(&store, rest, 1026, r#"["time","host","v","w"]"#);
-    store.push(point(90, r#"{"e":1}"#));
-    store.push(point(90, r#"{"v":1}"#));
+    store.add(point(90, r#"{"e":1}"#));
+    store.add(point(90, r#"{"v":1}"#));
     check_narrowing(&store, rest, 1024, r#"["time","e","host","v","w"]"#);
 }
 
@@ -312,7 +316,7 @@ fn an_export_keeps_the_topic_beside_a_tag_of_that_name() {
         let mut point = reading(NOW, topic, 1);
         point.origin.tags.extend(measurement.map(|name| ("_measurement".into(), name.into())));
         point.origin.tags.push(("topic".into(), "x".into()));
-        store.push(point);
+        store.add(point);
     }
     let mut text = Vec::new();
     let mut out = |piece: Vec<u8>| {
@@ -334,7 +338,7 @@ fn retention_catches_up_on_a_gateway_that_runs_for_minutes_a_day() {
         let mut store = open(&disk, Some(3 * DAY));
         let now_ms = NOW + day * DAY;
         store.trim(now_ms).unwrap();
-        store.push(reading(now_ms, "a", day));
+        store.add(reading(now_ms, "a", day));
         flush(&mut store, Some(now_ms + HOUR * 3 / 4));
         assert_eq!(store.retention_behind_ms().is_some(), (5..8).contains(&day), "{day}");
         store.close().unwrap();

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::{
-    Bucket, FlushTo, Item, Origin, Query, Reading, Rules, SeriesOptions, SeriesStore, Sink, Start, run,
+    Bucket, FlushTo, Intake, Item, Origin, Query, Reading, Rules, SeriesOptions, SeriesStore, Sink, Start,
+    run,
 };
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
@@ -33,10 +34,10 @@ fn push(store: &mut SeriesStore, random: &mut Random, sequence: u64, (bytes, ser
     let mut noise = vec![0xff; bytes as usize];
     // Payloads that begin differently share nothing.
     noise[..8].copy_from_slice(&random.next().to_le_bytes());
-    store.push(Reading {
+    store.add(Reading {
         collection: "readings".into(),
         sequence,
-        time: NOW + sequence.cast_signed(),
+        received_at: NOW + sequence.cast_signed(),
         estimated: None,
         origin: Origin { topic: format!("s/{}", random.below(series)).into(), tags: Vec::new() },
         payload: noise.into(),
@@ -155,9 +156,9 @@ fn fill(store: &mut SeriesStore, (collection, topic): (&str, &str), seconds: std
     for second in seconds {
         let mut noise = vec![0xff; 20_000];
         noise[..8].copy_from_slice(&Random::new(second.cast_unsigned()).next().to_le_bytes());
-        store.push(Reading {
+        store.add(Reading {
             collection: collection.into(),
-            time: NOW + second * 1000,
+            received_at: NOW + second * 1000,
             origin: Origin { topic: topic.into(), tags: Vec::new() },
             payload: noise.into(),
             ..Reading::default()

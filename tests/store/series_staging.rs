@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::copy::{self, Restoring, SeriesEntry};
 use gatewayd_series::{
-    EstimatedBy, FlushTo, Query, Reading, Rules, Scan, SeriesOptions, SeriesStore, Start, StreamStart, Twins,
+    EstimatedBy, ExactTime, FlushTo, Query, Reading, Rules, Scan, SeriesOptions, SeriesStore, Start,
+    StreamStart, Twins,
 };
+use gatewayd_series::{Intake, Timestamp};
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Fault, Random, SimDisk};
 use gatewayd_test_support::effort;
@@ -36,9 +38,12 @@ impl Write {
     fn push(self, store: &mut SeriesStore, sequence: usize) {
         let (time, fraction_ns, series) = self.key;
         let payload = format!(r#"{{"{}":{},"n":{fraction_ns},"s":{series}}}"#, self.field, self.value);
-        let reading =
-            Reading { sequence: sequence as u64, measured_at: Some(time), ..reading(NOW, series, payload) };
-        store.push_message(vec![reading], &[fraction_ns], Twins::Merged);
+        let reading = Reading {
+            sequence: sequence as u64,
+            timestamp: Timestamp::Device(ExactTime { ms: time, fraction_ns }),
+            ..reading(NOW, series, payload)
+        };
+        store.add_message([reading].into_iter(), Twins::Merged);
     }
 }
 
@@ -160,7 +165,7 @@ fn round(store: &mut SeriesStore, series: u64, time: i64, random: &mut Random) {
     for topic in 0..series {
         let [u, i, p, t] = [(); 4].map(|()| random.below(10_000));
         let payload = format!(r#"{{"i":{}.{},"p":{p},"t":{t},"u":{u}}}"#, i / 10, i % 10);
-        store.push(reading(time + random.below(1000).cast_signed(), topic, payload));
+        store.add(reading(time + random.below(1000).cast_signed(), topic, payload));
     }
     flush(store, Some(time));
 }
@@ -194,8 +199,9 @@ fn a_topic_that_leaves_the_shared_series_still_finds_what_it_wrote_there() {
         let mut store =
             SeriesStore::open(disk.disk(), SeriesOptions { collections, ..options(None) }).unwrap().0;
         let push = |store: &mut SeriesStore, series, payload: &str| {
-            let reading = Reading { measured_at: Some(NOW), ..reading(NOW, series, payload.to_owned()) };
-            store.push_message(vec![reading], &[0], twins);
+            let reading =
+                Reading { timestamp: Timestamp::of_ms(NOW), ..reading(NOW, series, payload.to_owned()) };
+            store.add_message([reading].into_iter(), twins);
             flush(store, None);
         };
         push(&mut store, 0, r#"{"a":0}"#);
@@ -248,7 +254,7 @@ fn staged_estimates_are_corrected_by_a_later_start() {
     };
     let mut store = at(1);
     for topic in 0..SERIES {
-        store.push(Reading { estimated: Some(EstimatedBy::ThisStart), ..reading(5, topic, topic) });
+        store.add(Reading { estimated: Some(EstimatedBy::ThisStart), ..reading(5, topic, topic) });
     }
     flush(&mut store, None);
     drop(store);
@@ -294,7 +300,7 @@ fn a_file_of_format_2_becomes_format_3_wherever_the_power_fails() {
     for operations in (0..40).step_by(3) {
         let disk = old.copy(operations);
         let mut store = open(&disk, None);
-        (0..SERIES).for_each(|topic| store.push(reading(NOW + HOUR, topic, topic)));
+        (0..SERIES).for_each(|topic| store.add(reading(NOW + HOUR, topic, topic)));
         disk.power_cut_at(disk.operations() + operations);
         let is_stored = try_flush(&mut store, 2).is_ok();
         disk.cut_power();

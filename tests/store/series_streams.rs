@@ -4,6 +4,7 @@
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::copy::{self, Restoring, SeriesEntry};
 use gatewayd_series::{FlushTo, Query, Reading, SeriesStore, StreamStart, Twins};
+use gatewayd_series::{Intake, StreamPages, Timestamp};
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
@@ -13,7 +14,7 @@ use crate::series_support::{NOW, ask, everything, flush, open, options, reading,
 #[test]
 fn each_start_finds_its_reading() {
     let mut store = open(&SimDisk::new(1), None);
-    (0..1000).for_each(|n| store.push(reading(NOW + n / 2, n % 7, n)));
+    (0..1000).for_each(|n| store.add(reading(NOW + n / 2, n % 7, n)));
     let all = stream(&mut store, StreamStart::First);
     flush(&mut store, None);
     for (start, from) in [
@@ -34,15 +35,15 @@ fn offsets_survive_power_cuts_and_are_not_used_again_on_a_clock_of_1970() {
     let (mut log, mut seen, mut highest) = (Vec::<Reading>::new(), Vec::new(), 0);
     for (round, clock) in [NOW, 5, 5, NOW, 5].into_iter().enumerate() {
         let mut store = open(&disk, None);
-        log.iter().for_each(|again| store.push(Reading { replayed: true, ..again.clone() }));
+        log.iter().for_each(|again| store.add(Reading { replayed: true, ..again.clone() }));
         assert_eq!(stream(&mut store, StreamStart::First), seen);
         log.push(reading(clock, "a", round));
-        store.push(reading(clock, "a", round));
+        store.add(reading(clock, "a", round));
         if round == 2 {
             flush(&mut store, None);
             log.clear();
         }
-        store.push(reading(clock + 9000, "b", "shown, but not in the row log"));
+        store.add(reading(clock + 9000, "b", "shown, but not in the row log"));
         seen = stream(&mut store, StreamStart::First);
         assert!(seen[round].0 > highest);
         highest = seen.pop().unwrap().0;
@@ -58,12 +59,12 @@ fn a_reader_keeps_its_shortcut_through_a_burst_and_a_flush_and_loses_it_when_it_
     let payload = reading(NOW, 0, "1").payload;
     let push = |store: &mut SeriesStore, count: i64| {
         (0..count)
-            .for_each(|n| store.push(Reading { payload: payload.clone(), ..reading(NOW + n, n % 50, "") }));
+            .for_each(|n| store.add(Reading { payload: payload.clone(), ..reading(NOW + n, n % 50, "") }));
         flush(store, None);
     };
     // Only the shortcut hands over the very buffer that came in.
     let read = |store: &mut SeriesStore, from: u64| {
-        let page = store.read_stream(&everything(), StreamStart::Offset(from)).unwrap();
+        let page = store.read_page(&everything(), StreamStart::Offset(from)).unwrap();
         let shared = page.readings.iter().filter(|found| found.payload.as_ptr() == payload.as_ptr());
         (shared.count(), page.readings.len(), page.next)
     };
@@ -101,18 +102,18 @@ fn a_reader_at_the_end_gets_what_a_page_from_the_tails_has() {
                     .unwrap(),
                 1 => store.forget(&new.collection, sequence.saturating_sub(random.below(3))),
                 2 => assert!(store.delete(&new.collection, &|_| true, time - 2..time).is_ok()),
-                3..8 => {
-                    store.push_message(vec![Reading { measured_at: Some(NOW), ..new }], &[], Twins::Merged)
-                }
-                _ => store.push(new),
+                3..8 => store.add_message(
+                    [Reading { timestamp: Timestamp::of_ms(NOW), ..new }].into_iter(),
+                    Twins::Merged,
+                ),
+                _ => store.add(new),
             }
             if random.below(3) == 0 {
                 let limit = Some(1 + random.below(6));
-                let expected = store
-                    .read_stream(&Query { limit, ..filtered.clone() }, StreamStart::Offset(next))
-                    .unwrap();
+                let expected =
+                    store.read_page(&Query { limit, ..filtered.clone() }, StreamStart::Offset(next)).unwrap();
                 let page =
-                    store.read_stream(&Query { limit, ..everything() }, StreamStart::Offset(next)).unwrap();
+                    store.read_page(&Query { limit, ..everything() }, StreamStart::Offset(next)).unwrap();
                 assert_eq!(page, expected, "after message {sequence}");
                 next = page.next;
             }
@@ -157,7 +158,7 @@ fn old_file() -> (SimDisk, Vec<String>) {
     let (disk, mut random) = (SimDisk::new(3), Random::new(3));
     let mut store = open(&disk, None);
     let payloads: Vec<String> = (0..1200).map(|_| format!("{:016x}", random.next()).repeat(70)).collect();
-    (0..).zip(&payloads).for_each(|(n, payload)| store.push(reading(NOW + n, n % 5, payload)));
+    (0..).zip(&payloads).for_each(|(n, payload)| store.add(reading(NOW + n, n % 5, payload)));
     flush(&mut store, None);
     store.close().unwrap();
     let mut entries = Vec::new();
@@ -183,7 +184,7 @@ fn a_migration_that_the_power_interrupts_ends_the_same() {
         assert!(disk.power_is_off());
         let mut store = open(&disk.reboot(), None);
         assert!(!store.is_migrating() && ask(&store, &everything()).0 == payloads);
-        store.push(reading(0, 0, "new"));
+        store.add(reading(0, 0, "new"));
         flush(&mut store, None);
         assert!(stream(&mut store, StreamStart::First)[..payloads.len()] == expected);
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::{
     Aggregate, Bucket, FlushTo, Item, Origin, Query, Reading, Report, Rules, SeriesOptions, SeriesStore,
-    Sink, Start, StreamStart, run,
+    Sink, Start, StreamPages, StreamStart, run,
 };
 use gatewayd_test_support::disk::SimDisk;
 
@@ -33,7 +33,7 @@ pub fn reading(time: i64, topic: impl ToString, payload: impl ToString) -> Readi
     let origin = Origin { topic: topic.to_string().into(), tags: Vec::new() };
     Reading {
         collection: "readings".into(),
-        time,
+        received_at: time,
         origin,
         payload: payload.to_string().into(),
         ..Reading::default()
@@ -83,7 +83,7 @@ pub fn ask(store: &SeriesStore, query: &Query) -> (Vec<String>, Report) {
 pub fn stream(store: &mut SeriesStore, mut start: StreamStart) -> Vec<(u64, String)> {
     let mut all = Vec::new();
     loop {
-        let page = store.read_stream(&Query { limit: Some(300), ..everything() }, start).unwrap();
+        let page = store.read_page(&Query { limit: Some(300), ..everything() }, start).unwrap();
         all.extend(
             page.readings.iter().map(|of| (of.offset, String::from_utf8_lossy(&of.payload).into_owned())),
         );

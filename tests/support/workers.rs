@@ -13,7 +13,6 @@ use gatewayd_gateway::{
     Findings, Gateway, Host, Maintenance, MaintenanceRequest, SeriesAnswer, SeriesRequest, SeriesSettings,
     SeriesWorker, StartError, Started, StoreAnswer, StoreRequest, StoreWorker, apply_settings, deliver_page,
 };
-use gatewayd_ingest::Declared;
 use gatewayd_protocols::stream::{PageRequest, ReaderId};
 use gatewayd_series::{Bucket, Item, Query, QueryError, SeriesStore, Sink, copy, put_json, run};
 use gatewayd_store::{Batch, Disk, StoreError, restore};
@@ -34,7 +33,7 @@ pub struct Workers {
     pub store_answers: VecDeque<StoreAnswer>,
     /// Background work that the store worker has not taken yet.
     maintenance_requests: Vec<StoreRequest>,
-    series_requests: VecDeque<(SeriesRequest, Declared)>,
+    series_requests: VecDeque<SeriesRequest>,
     /// Each with the time at which it is due.
     page_requests: BTreeMap<ReaderId, (Mono, PageRequest)>,
     /// The flushes that the gateway has been told of.
@@ -243,7 +242,7 @@ impl Workers {
     }
 
     fn take_readings(&mut self) {
-        while let Some(request) = self.series_requests.pop_front_if(|(request, _)| !request.may_write()) {
+        while let Some(request) = self.series_requests.pop_front_if(|request| !request.may_write()) {
             self.series_mut().handle(request, &mut |_| {});
         }
     }

@@ -27,8 +27,8 @@ use gatewayd_ingest::last_values::{self, Latest};
 use gatewayd_ingest::{Taken, import, overview};
 use gatewayd_series::copy::{CopyPage, last_page};
 use gatewayd_series::{
-    ExactPage, Gaps, Margins, MarkedPage, Query, QueryError, Reading, Salvaging, SeriesStore, Snapshot,
-    StreamStart, put_json, wants,
+    Gaps, Margins, Query, QueryError, Reading, Salvaging, SeriesStore, Snapshot, StreamPage, StreamStart,
+    put_json, wants,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::ScrubSlice;
@@ -49,7 +49,6 @@ enum Request {
     /// A message of an import, and whether to compare its readings.
     Prospect(Box<Taken>, bool, oneshot::Sender<Result<ImportedReadings, RequestError>>),
     Stream(Box<StreamRead>),
-    ExactStream(Box<Query>, StreamStart, oneshot::Sender<Result<ExactPage, QueryError>>),
     Series(Vec<SeriesBatch>),
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
     Follow(Box<Query>, Follower),
@@ -160,19 +159,9 @@ impl SeriesThread {
         query: Query,
         start: StreamStart,
         wait: bool,
-    ) -> Result<MarkedPage, QueryError> {
+    ) -> Result<StreamPage, QueryError> {
         let (reply, answer) = oneshot::channel();
         self.send(Request::Stream(Box::new(StreamRead { query, start, wait, reply })));
-        answer.await.unwrap_or(Err(QueryError::Gone))
-    }
-
-    /// Reads a page with its readings' nanoseconds, and waits for none.
-    ///
-    /// # Errors
-    /// See [`QueryError`].
-    pub async fn read_exact_stream(&self, query: Query, start: StreamStart) -> Result<ExactPage, QueryError> {
-        let (reply, answer) = oneshot::channel();
-        self.send(Request::ExactStream(Box::new(query), start, reply));
         answer.await.unwrap_or(Err(QueryError::Gone))
     }
 
@@ -291,7 +280,7 @@ struct StreamRead {
     query: Query,
     start: StreamStart,
     wait: bool,
-    reply: oneshot::Sender<Result<MarkedPage, QueryError>>,
+    reply: oneshot::Sender<Result<StreamPage, QueryError>>,
 }
 
 /// The state of the series thread: the worker, and those who wait for it.
@@ -358,7 +347,7 @@ impl SeriesServer {
         match request {
             Request::Series(requests) => {
                 for request in requests.into_iter().flat_map(SeriesBatch::into_requests) {
-                    let may_write = request.0.may_write();
+                    let may_write = request.may_write();
                     self.worker.handle(request, &mut |reading| send_to(&mut self.followers, reading));
                     if may_write {
                         self.pass_on_answers();
@@ -373,9 +362,6 @@ impl SeriesServer {
             Request::Stream(read) => {
                 self.readers.retain(|read| !read.reply.is_closed());
                 self.read_stream(*read);
-            }
-            Request::ExactStream(query, start, reply) => {
-                drop(reply.send(worker.read_exact_stream(&query, start)))
             }
             Request::Snapshot(query, reply) => {
                 let store = worker.readable_store().ok_or(QueryError::Store(StoreError::NotOpen));

@@ -10,7 +10,7 @@ use crate::core::Core;
 use crate::spawn::spawn_local;
 use gatewayd_gateway::deliver_page;
 use gatewayd_protocols::stream::{PageRequest, ReaderId};
-use gatewayd_series::{FreshnessMarks, QueryError, StreamPage, StreamStart};
+use gatewayd_series::{QueryError, StreamPage, StreamStart};
 
 /// The tasks that wait for new readings: the latest one for each tail that readers share.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ async fn fetch(core: Rc<Core>, reader: ReaderId, request: PageRequest) {
     let page = match (answer, request.start) {
         // Limits may follow a database that is deleted or not yet written, and their timers must go on.
         (Err(QueryError::NoCollection(_)), StreamStart::Offset(next)) if is_follower => {
-            Some((StreamPage { next, caught_up: true, ..StreamPage::default() }, FreshnessMarks::default()))
+            Some(StreamPage { next, caught_up: true, ..StreamPage::default() })
         }
         // The series thread logs its own failures.
         (answer, _) => answer.ok(),

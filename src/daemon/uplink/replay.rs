@@ -7,9 +7,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::core::Core;
 use crate::stores::rules::on_query_thread;
 use gatewayd_gateway::is_replayed;
-use gatewayd_series::{
-    Allowed, ExactPage, Gaps, Origin, Query, QueryError, Source as _, StreamPage, StreamStart,
-};
+use gatewayd_series::{Allowed, Gaps, Origin, Query, QueryError, Source as _, StreamPage, StreamStart};
 use gatewayd_uplink::Replay;
 use gatewayd_uplink::replay::{ReplayScope, leaves_out_everything, offset_of, spool_page};
 
@@ -21,7 +19,7 @@ pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
     match read(core, &replay, PAGE_READINGS).await {
         Ok(page) => {
             // By its last page the replay has met all damage in its span.
-            if page.0.caught_up
+            if page.caught_up
                 && let Ok(gaps) = known_gaps(core, &replay, None).await
             {
                 for gap in gaps.warnings() {
@@ -32,7 +30,7 @@ pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
         }
         Err(QueryError::NoCollection(_)) => {
             let last_page = StreamPage { caught_up: true, skipped: true, ..StreamPage::default() };
-            spool(core, uplink, replay, (last_page, Vec::new()));
+            spool(core, uplink, replay, last_page);
         }
         Err(error) => {
             tracing::warn!(%uplink, %error, "the replay cannot read its collection and will try again");
@@ -42,13 +40,13 @@ pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
 }
 
 /// Reads by offset, to the end of the collection: a reading of the wanted time may have arrived late.
-pub(crate) async fn read(core: &Core, replay: &Replay, limit: u64) -> Result<ExactPage, QueryError> {
+pub(crate) async fn read(core: &Core, replay: &Replay, limit: u64) -> Result<StreamPage, QueryError> {
     let query = Query { limit: Some(limit), ..series_of(replay) };
     let start = match replay.offset {
         Some(offset) => StreamStart::Offset(offset),
         None => first_start(core, replay).await?,
     };
-    core.series().read_exact_stream(query, start).await
+    core.series().read_stream(query, start, false).await
 }
 
 /// Where the first page begins. A start by time is at the oldest reading of the span, but newer ones may have arrived
@@ -56,7 +54,7 @@ pub(crate) async fn read(core: &Core, replay: &Replay, limit: u64) -> Result<Exa
 async fn first_start(core: &Core, replay: &Replay) -> Result<StreamStart, QueryError> {
     let first_offset = async |start| {
         let query = Query { limit: Some(1), ..series_of(replay) };
-        let page = core.series().read_exact_stream(query, start).await?.0;
+        let page = core.series().read_stream(query, start, false).await?;
         Ok::<_, QueryError>(page.readings.first().map_or(page.next, |reading| reading.offset))
     };
     let by_time = StreamStart::Time(replay.from_ms);
@@ -114,8 +112,8 @@ fn series_of(replay: &Replay) -> Query {
     }
 }
 
-fn spool(core: &Core, uplink: String, replay: Replay, page: ExactPage) {
-    if page.0.skipped {
+fn spool(core: &Core, uplink: String, replay: Replay, page: StreamPage) {
+    if page.skipped {
         tracing::warn!(%uplink, "damage or retention removed readings before the replay reached them");
     }
     let now = core.now();

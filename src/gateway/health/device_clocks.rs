@@ -28,7 +28,7 @@ pub(super) fn problem(collector: &Collector, store: &SeriesStore, collection: &s
     }
     let what = format!("collection {collection}: {}", parts.join("; "));
     let advice = format!(
-        "set the device's clock, or correct time_format and time_zone of its route; for old readings, raise \
+        "set the device's clock, or correct time_format, time_zone or old_timestamps of its route; for old readings, raise \
          collection.{collection}.retention and use gatewayd import readings"
     );
     Some(ProblemKind::DeviceClock.about(collection, what, &advice))
@@ -49,11 +49,15 @@ fn sentence(origin: &Origin, fault: ClockFault, retention: Duration) -> String {
                 "the timestamps of {device} are before 2000 or over 31 days ahead, so its readings are {at_arrival}"
             )
         }
-        ClockFault::BeyondRetention { behind_ms, is_kept } => format!(
-            "the timestamps of {device} are {} old, beyond the retention of {}, so these readings are {}",
+        ClockFault::BeyondRetention { behind_ms, is_kept: true } => format!(
+            "the timestamps of {device} are {} old, beyond the retention of {}, so these readings are {at_arrival}",
             roughly(behind_ms),
             show_duration(retention),
-            if is_kept { at_arrival } else { "not stored" }
+        ),
+        ClockFault::BeyondRetention { behind_ms, is_kept: false } => format!(
+            "{device} has sent readings that are up to {} old; those beyond the retention of {} are not stored",
+            roughly(behind_ms),
+            show_duration(retention),
         ),
         ClockFault::SetBack { behind_ms } => {
             format!("the clock of {device} has jumped back, and is {} behind", roughly(behind_ms))

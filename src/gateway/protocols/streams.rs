@@ -6,8 +6,8 @@ use gatewayd_base::time::{Now, Wall};
 use gatewayd_codec::amqp10::container::Container;
 use gatewayd_codec::amqp10::{Encoded, Value};
 use gatewayd_protocols::amqp10::is_selected;
-use gatewayd_protocols::stream::{FILTER_VALUE, MarkedStreams, MessageForms, PageRequest, ReaderId};
-use gatewayd_series::{FreshnessMarks, MarkedPage, StreamPage, StreamReading};
+use gatewayd_protocols::stream::{FILTER_VALUE, MessageForms, PageRequest, ReaderId, ReadingPages};
+use gatewayd_series::{StreamPage, StreamReading};
 
 use super::containers::{Draft, amqp10_container, annotated};
 use super::interop::{READER, TIMESTAMP_HEADER};
@@ -25,17 +25,13 @@ pub(crate) const FORMS: MessageForms = MessageForms {
         let stored = amqp10_container(message);
         is_selected(filter, message, &Container::read(&stored).unwrap_or_default(), now)
     },
+    of_released_reading: None,
 };
 
 impl Gateway {
     /// The pages to fetch; `None` cancels a reader's request. To be asked in every round.
     pub fn stream_requests(&mut self) -> Vec<(ReaderId, Option<PageRequest>)> {
         self.streams.requests(&self.broker)
-    }
-
-    /// Takes the page for a reader; `None` when it cannot be read now.
-    pub fn stream_answered(&mut self, now: Now, reader: ReaderId, page: Option<StreamPage>) {
-        deliver_page(self, now, reader, page.map(|page| (page, FreshnessMarks::default())));
     }
 
     /// A collection whose name a new queue has taken, for the log.
@@ -66,8 +62,8 @@ impl Gateway {
 }
 
 /// Gives the gateway the page for a reader; `None` when it cannot be read now.
-pub fn deliver_page(gateway: &mut Gateway, now: Now, reader: ReaderId, page: Option<MarkedPage>) {
-    gateway.streams.fill_marked(&mut gateway.broker, now, reader, page);
+pub fn deliver_page(gateway: &mut Gateway, now: Now, reader: ReaderId, page: Option<StreamPage>) {
+    gateway.streams.put_page(&mut gateway.broker, now, reader, page);
     gateway.drain(now);
     gateway.resume_links(now);
 }
@@ -102,9 +98,9 @@ pub(crate) fn filter_tag(message: &Message) -> Option<(&'static str, Box<str>)> 
 fn message_of(reading: StreamReading, follows_gap: bool) -> Message {
     let mut draft = Draft::default();
     draft.properties.subject = Value::string(&reading.origin.topic);
-    draft.properties.creation_time = Value::Timestamp(reading.time);
+    draft.properties.creation_time = Value::Timestamp(reading.time.ms);
     draft.add(OFFSET, Encoded::of(&Value::Long(reading.offset.cast_signed())));
-    draft.add(TIMESTAMP_HEADER, Encoded::of(&Value::Long(reading.time)));
+    draft.add(TIMESTAMP_HEADER, Encoded::of(&Value::Long(reading.time.ms)));
     if follows_gap {
         draft.add(GAP, Encoded::of(&true));
     }
@@ -116,7 +112,7 @@ fn message_of(reading: StreamReading, follows_gap: bool) -> Message {
         address: reading.origin.topic,
         body: reading.payload,
         assurance: Assurance::AtLeastOnce,
-        received_at: Wall(u64::try_from(reading.time).unwrap_or(0)),
+        received_at: Wall(u64::try_from(reading.time.ms).unwrap_or(0)),
         received_trusted: !reading.estimated,
         ..Message::default()
     }

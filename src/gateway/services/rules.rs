@@ -11,11 +11,11 @@ use gatewayd_base::topic::matches_text;
 use gatewayd_broker::Broker;
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::Problem;
-use gatewayd_protocols::stream::{MarkedStreams, ReaderId, Streams};
+use gatewayd_protocols::stream::{ReaderId, ReadingPages, Streams};
 use gatewayd_rules::{
-    Feed, Presence, Rules, SummaryJob, SummaryPage, Trial, Visitor, awaiting_fields, awaiting_topics,
+    Feed, Presence, Rules, Running, SummaryJob, SummaryPage, Trial, Visitor, awaiting_fields, awaiting_topics,
 };
-use gatewayd_series::{MarkedPage, StreamPage, StreamStart};
+use gatewayd_series::{StreamPage, StreamStart};
 use gatewayd_uplink::Uplinks;
 
 use super::{Service, ServiceContext, Setup};
@@ -54,11 +54,7 @@ impl Feed for Followers<'_> {
     }
 
     fn next_page(&mut self, collection: &str) -> Option<StreamPage> {
-        self.streams.next_page(*self.by_collection.get(collection)?)
-    }
-
-    fn next_marked_page(&mut self, collection: &str) -> Option<MarkedPage> {
-        self.streams.next_marked_page(*self.by_collection.get(collection)?)
+        self.streams.follower_page(*self.by_collection.get(collection)?)
     }
 
     fn unfollow(&mut self, collection: &str) {
@@ -125,7 +121,7 @@ impl Service for RuleService {
             self.bridged.extend(inbound.map(|topic| (bridge.name.clone(), topic.local.filter.clone())));
         }
         let (rules, feed) = &mut self.rules_and_feed(context.streams);
-        rules.configure_site(context.now, context.broker, feed, config, id);
+        rules.apply_settings(context.now, context.broker, feed, config, id);
         let has_changed = self.presence.configure(context.now, context.broker, config, id);
         if has_changed {
             for (connection, _) in context.connections.joined().filter(|(_, endpoint)| !endpoint.ended) {
@@ -140,7 +136,7 @@ impl Service for RuleService {
 
     fn shut_down(&mut self, context: &mut ServiceContext<'_>) {
         let (rules, feed) = &mut self.rules_and_feed(context.streams);
-        rules.shut_down(context.now, context.broker, feed);
+        rules.stop(context.now, context.broker, feed);
     }
 
     /// An open alarm is no problem of the gateway.
@@ -209,7 +205,7 @@ impl Gateway {
         self.with_services(now, |services, context| {
             let (rules, feed) = &mut services.rules.rules_and_feed(context.streams);
             feed.uplinks = Some(&services.uplinks);
-            rules.work(now, context.broker, feed)
+            rules.take_turn(now, context.broker, feed)
         })
     }
 

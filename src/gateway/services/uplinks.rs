@@ -41,9 +41,7 @@ pub(super) fn mark_if_new(
     message: &Message,
     forwarded: &mut Forwarded,
 ) {
-    if seen.note(&PROTOCOLS, collection, message) {
-        *forwarded = forwarded.new_since_start();
-    }
+    forwarded.is_new = seen.note(&PROTOCOLS, collection, message);
 }
 
 /// The links of the protocols that the gateway speaks.

@@ -14,10 +14,10 @@ use std::time::Duration;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::units::DAY;
 use gatewayd_config::SiteConfig;
-use gatewayd_ingest::{Collector, Declared, RouteSettings, Routing, Taken, clocks};
+use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks};
 use gatewayd_series::{
-    DefaultLimits, ExactPage, FlushTo, Margins, MarkedPage, Origin, Query, QueryError, Reading, ReadingsLost,
-    Removal, Rules, Salvaging, SeriesStore, StreamDetails, StreamStart,
+    DefaultLimits, FlushTo, Margins, Notes, Origin, Query, QueryError, Reading, ReadingsLost, Removal, Rules,
+    Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
@@ -50,6 +50,10 @@ pub enum SeriesAnswer {
     Removed(Vec<Removal>),
     /// Bytes that went to the flash since the last such answer.
     Written(u64),
+    /// Readings wait for the next message of their series. [`SeriesRequest::EndWaits`] is due after this deadline.
+    Waiting {
+        deadline_ms: i64,
+    },
 }
 
 impl SeriesAnswer {
@@ -65,6 +69,7 @@ impl SeriesAnswer {
             Self::Unrepaired(is_damaged) => gateway.set_series_damaged(is_damaged),
             Self::Scrubbed(scrubbed) => gateway.scrubbed(now, ScrubTarget::Series, scrubbed),
             Self::Written(bytes) => gateway.flash_written(now, bytes),
+            Self::Waiting { deadline_ms } => gateway.services.readings.end_waits_at(now, deadline_ms),
             Self::Removed(removals) => gateway.report_removals(now, &removals),
         }
     }
@@ -72,7 +77,6 @@ impl SeriesAnswer {
 
 impl SeriesRequest {
     /// Whether the request may write to the flash, and so may take long.
-    #[doc(hidden)]
     #[must_use]
     pub const fn may_write(&self) -> bool {
         !matches!(self, Self::Take(_) | Self::Forget { .. })
@@ -112,7 +116,7 @@ pub(super) struct Standby {
     /// Why the last attempt failed.
     pub error: StoreError,
     /// The readings of each collection, oldest first.
-    pub readings: BTreeMap<Arc<str>, VecDeque<(Taken, Declared)>>,
+    pub readings: BTreeMap<Arc<str>, VecDeque<Taken>>,
 }
 
 /// The series store, the collector that makes its readings, and what is to be tried again.
@@ -126,6 +130,8 @@ pub struct SeriesWorker {
     is_reported_damaged: bool,
     /// The offset of a correction of estimated times that has not succeeded yet.
     pending_correction_ms: Option<i64>,
+    /// The deadline of waiting readings that the gateway has been told of.
+    reported_deadline_ms: Option<i64>,
     /// The next retry, however many requests come before.
     timer: Timer,
     pauses: RetryPauses,
@@ -142,11 +148,13 @@ impl SeriesWorker {
             reported_bytes: 0,
             is_reported_damaged: false,
             pending_correction_ms,
+            reported_deadline_ms: None,
             timer: Timer::Off,
             pauses: RetryPauses::new(PAUSES),
             answers: VecDeque::new(),
             notices: Vec::new(),
         };
+        worker.restore_clocks();
         worker.correct_times();
         worker.report_losses();
         worker
@@ -213,31 +221,30 @@ impl SeriesWorker {
         matches!(&self.state, SeriesState::Standby(standby) if standby.opener.options.collections.contains_key(collection))
     }
 
-    /// Carries out a request of the gateway. `declared` is what a message says of its readings, and `show` is given each.
-    pub fn handle(&mut self, (request, declared): (SeriesRequest, Declared), show: &mut dyn FnMut(&Reading)) {
+    /// Carries out a request of the gateway. `show` is given each new reading.
+    pub fn handle(&mut self, request: SeriesRequest, show: &mut dyn FnMut(&Reading)) {
         match (request, &mut self.state) {
             (SeriesRequest::Take(taken), SeriesState::Serving(store)) => {
-                self.collector.take_showing(taken, &declared, store, show);
+                self.collector.ingest(taken, store, show);
+                self.report_deadline();
                 for warning in self.collector.take_warnings() {
                     self.notices.push(Notice::warning(warning));
                 }
             }
             (SeriesRequest::Take(taken), SeriesState::Standby(standby)) => {
-                standby
-                    .readings
-                    .entry(Arc::clone(&taken.collection))
-                    .or_default()
-                    .push_back((taken, declared));
+                standby.readings.entry(Arc::clone(&taken.collection)).or_default().push_back(taken);
             }
             (SeriesRequest::Forget { collection, before }, SeriesState::Serving(store)) => {
                 store.forget(&collection, before);
+                clocks::forget_before(&mut self.collector, &collection, before);
             }
             (SeriesRequest::Forget { collection, before }, SeriesState::Standby(standby)) => {
                 if let Some(readings) = standby.readings.get_mut(&collection) {
-                    readings.drain(..readings.partition_point(|(taken, _)| taken.sequence < before));
+                    readings.drain(..readings.partition_point(|taken| taken.sequence < before));
                 }
             }
             (SeriesRequest::Flush { parts, now_ms }, _) => self.flush(now_ms, &parts),
+            (SeriesRequest::EndWaits { deadline_ms }, _) => self.end_waits(deadline_ms, show),
             (SeriesRequest::Trim { now_ms }, _) => self.trim(now_ms),
             (SeriesRequest::Correct { ahead_ms }, _) => {
                 self.notices.push(Notice::info("the clock is trusted; estimated times are corrected"));
@@ -272,27 +279,12 @@ impl SeriesWorker {
     ///
     /// # Errors
     /// See [`QueryError`].
-    pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<MarkedPage, QueryError> {
-        self.read_page(|store| store.read_marked_stream(query, start))
-    }
-
-    /// As [`Self::read_stream`], with the readings' nanoseconds.
-    ///
-    /// # Errors
-    /// See [`QueryError`].
-    pub fn read_exact_stream(&mut self, query: &Query, start: StreamStart) -> Result<ExactPage, QueryError> {
-        self.read_page(|store| store.read_exact_stream(query, start))
-    }
-
-    fn read_page<P>(
-        &mut self,
-        mut read: impl FnMut(&mut SeriesStore) -> Result<P, QueryError>,
-    ) -> Result<P, QueryError> {
+    pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
         let store = self.store_mut().ok_or(QueryError::Store(StoreError::NotOpen))?;
-        let mut page = read(store);
+        let mut page = store.read_page(query, start);
         // A reader does not come back, so it must not pass readings that the repair may save.
         if store.repair_if_damaged() {
-            page = read(store);
+            page = store.read_page(query, start);
             self.report();
             self.retry_if_needed();
         }
@@ -311,9 +303,9 @@ impl SeriesWorker {
         &mut self,
         query: &Query,
         start: &mut StreamStart,
-    ) -> Option<Result<MarkedPage, QueryError>> {
+    ) -> Option<Result<StreamPage, QueryError>> {
         match self.read_stream(query, *start) {
-            Ok((page, _)) if page.caught_up && page.readings.is_empty() && !page.skipped => {
+            Ok(page) if page.caught_up && page.readings.is_empty() && !page.skipped => {
                 *start = StreamStart::Offset(page.next);
                 None
             }
@@ -422,9 +414,10 @@ impl SeriesWorker {
                 let mut readings = std::mem::take(&mut standby.readings);
                 for (collection, waiting) in &mut readings {
                     let stored_end = standby.opener.stored_end(collection, &found);
-                    waiting.retain(|(taken, _)| taken.sequence >= stored_end);
+                    waiting.retain(|taken| taken.sequence >= stored_end);
                 }
                 self.state = SeriesState::Serving(Box::new(store));
+                self.restore_clocks();
                 self.pauses.reset();
                 self.notices.push(Notice::info("the collections are open"));
                 self.answers.push_back(SeriesAnswer::Opened);
@@ -439,19 +432,57 @@ impl SeriesWorker {
         self.report_damage(found.damage);
         self.report_losses();
         self.correct_times();
-        for (taken, declared) in readings.into_values().flatten() {
-            self.handle((SeriesRequest::Take(taken), declared), &mut |_| {});
+        for taken in readings.into_values().flatten() {
+            self.handle(SeriesRequest::Take(taken), &mut |_| {});
         }
     }
 
-    fn flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo]) {
-        let flushed = match &mut self.state {
-            SeriesState::Serving(store) => match store.flush(now_ms, parts) {
-                Ok(()) => Ok(store.last_transaction()),
-                Err(error) => Err(error.to_string()),
-            },
-            SeriesState::Standby(standby) => Err(standby.error.to_string()),
+    /// Takes over what the store that has just opened knows of the clocks of devices.
+    fn restore_clocks(&mut self) {
+        if let SeriesState::Serving(store) = &mut self.state {
+            clocks::restore(&mut self.collector, store);
+            self.report_deadline();
+        }
+    }
+
+    /// Tells the gateway when the next wait ends, unless it is going to ask earlier anyway.
+    fn report_deadline(&mut self) {
+        if let Some(deadline_ms) = clocks::next_deadline_ms(&self.collector)
+            && self.reported_deadline_ms.is_none_or(|reported_ms| deadline_ms < reported_ms)
+        {
+            self.reported_deadline_ms = Some(deadline_ms);
+            self.answers.push_back(SeriesAnswer::Waiting { deadline_ms });
+        }
+    }
+
+    fn end_waits(&mut self, deadline_ms: i64, show: &mut dyn FnMut(&Reading)) {
+        let SeriesState::Serving(store) = &mut self.state else { return };
+        let unflushed = clocks::end_waits(&mut self.collector, store, deadline_ms, show);
+        self.reported_deadline_ms = None;
+        self.report_deadline();
+
+        if !unflushed.is_empty() {
+            // After a failure the notes still have these readings, and the next flush stores them.
+            drop(self.store_readings(None, &unflushed));
+            self.report();
+            self.retry_if_needed();
+        }
+    }
+
+    /// Flushes the store. Returns the number of its last transaction, or why it has failed.
+    fn store_readings(&mut self, now_ms: Option<i64>, parts: &[FlushTo]) -> Result<u64, String> {
+        let store = match &mut self.state {
+            SeriesState::Serving(store) => store,
+            SeriesState::Standby(standby) => return Err(standby.error.to_string()),
         };
+        let notes = clocks::notes(&self.collector, parts);
+        store.flush_with_notes(now_ms, parts, &notes).map_err(|error| error.to_string())?;
+        clocks::flushed(&mut self.collector, parts);
+        Ok(store.last_transaction())
+    }
+
+    fn flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo]) {
+        let flushed = self.store_readings(now_ms, parts);
         self.report();
         if let Err(why) = &flushed {
             let notice = Notice::error("collections are not stored; readings wait in the message store");

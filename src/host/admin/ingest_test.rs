@@ -101,7 +101,7 @@ fn show_readings(
         }
         taken.push(&route.collection);
         let message = Taken { collection: route.collection.as_str().into(), ..message.clone() };
-        let (readings, faults) = collector.rehearse(&message);
+        let (readings, faults) = collector.preview(&message);
         let name = collector.route_of(&message).map_or(&route.name, |decoding| &decoding.name);
         let heading = format!("route {name} -> collection {}", route.collection);
         for reading in &readings {
@@ -134,8 +134,10 @@ fn show_readings(
 fn expired(config: &Config, collection: &str, readings: &[Reading], now_ms: i64) -> Option<String> {
     let retention = config.collections.get(collection)?.retention?;
     let earliest_ms = now_ms.saturating_sub(i64::try_from(retention.as_millis()).ok()?);
-    let count =
-        readings.iter().filter(|reading| reading.measured_at.is_some_and(|time| time < earliest_ms)).count();
+    let count = readings
+        .iter()
+        .filter(|reading| reading.timestamp.time().is_some_and(|time| time.ms < earliest_ms))
+        .count();
     (count > 0).then(|| {
         format!(
             "{count} of these would not be stored: they are older than collection.{collection}.retention, which is {}",

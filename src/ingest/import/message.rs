@@ -16,7 +16,8 @@ use bytes::Bytes;
 use gatewayd_base::topic::TopicName;
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::Payload;
-use gatewayd_series::{Item, Origin, Reading, Twins, members};
+use gatewayd_base::freshness::Freshness;
+use gatewayd_series::{ExactTime, Item, Origin, Reading, Twins, members};
 use serde_json::{Map, Value, json};
 
 use crate::collector::{Taken, origin_of};
@@ -195,12 +196,9 @@ pub(crate) fn twins(taken: &Taken) -> Twins {
     if taken.payload.starts_with(MERGED.as_bytes()) { Twins::Merged } else { Twins::Kept }
 }
 
-/// The readings of a message that was checked, with their fractions. They get the tags that a route would give
+/// The readings of a message that was checked. They get the tags that a route would give
 /// them, so that they join the series of the readings that are published.
-pub(crate) fn readings<'t>(
-    taken: &'t Taken,
-    routes: &'t [RouteSettings],
-) -> impl Iterator<Item = (Reading, u32)> {
+pub(crate) fn readings<'t>(taken: &'t Taken, routes: &'t [RouteSettings]) -> impl Iterator<Item = Reading> {
     let mut routed: Option<(Origin, Option<usize>)> = None;
     read(&taken.payload).flatten().map(move |imported| {
         let Imported { mut origin, has_tags_as_fields, time_ms, fraction_ns, mut payload } = imported;
@@ -223,13 +221,14 @@ pub(crate) fn readings<'t>(
         }
         origin.tags.sort_by(|one, other| one.0.cmp(&other.0));
         origin.tags.dedup_by(|one, other| one.0 == other.0);
-        (taken.reading(origin, payload, Some(time_ms)), fraction_ns)
+        let time = ExactTime { ms: time_ms, fraction_ns };
+        Reading { freshness: Freshness::History, ..taken.reading(origin, payload, Some(time)) }
     })
 }
 
 /// Calls `each` with the readings of a message that was checked, as rules will see them, until it returns false.
 pub fn each_item(taken: &Taken, routes: &[RouteSettings], each: &mut dyn FnMut(&Item<'_>) -> bool) {
-    for (reading, _) in readings(taken, routes) {
+    for reading in readings(taken, routes) {
         if !each(&reading.item()) {
             break;
         }

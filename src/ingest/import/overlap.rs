@@ -9,7 +9,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::calendar;
 use gatewayd_documents::{ImportOverlap, ImportRoute};
 use gatewayd_series::document::Payload;
-use gatewayd_series::{Origin, Reading, SeriesStore, Simultaneous, members, simultaneous};
+use gatewayd_series::{ExactTime, Origin, Reading, SeriesStore, Simultaneous, members, simultaneous};
 
 use super::message;
 use crate::collector::{Collector, Taken, origin_of};
@@ -33,9 +33,9 @@ pub fn route_of(collector: &Collector, message: &Taken) -> Option<ImportRoute> {
     })
 }
 
-/// The readings of a message with their fractions, as the store would get them.
+/// The readings of a message, as the store would get them.
 #[derive(Debug)]
-pub struct Candidates(Vec<(Reading, u32)>);
+pub struct Candidates(Vec<Reading>);
 
 impl Candidates {
     #[must_use]
@@ -47,20 +47,20 @@ impl Candidates {
     pub fn overlap(&self, store: &mut SeriesStore) -> ImportOverlap {
         // Series by series, so that each chunk is decoded once.
         let mut by_series: BTreeMap<&Origin, Vec<usize>> = BTreeMap::new();
-        for (at, (reading, _)) in self.0.iter().enumerate() {
+        for (at, reading) in self.0.iter().enumerate() {
             by_series.entry(&reading.origin).or_default().push(at);
         }
 
-        let time = |at: &usize| (self.0[*at].0.measured_at, self.0[*at].1);
+        let time = |at: &usize| self.0[*at].time();
         let mut overlap = ImportOverlap { redundant: true, ..ImportOverlap::default() };
         for positions in by_series.values().flat_map(|all| all.chunk_by(|one, next| time(one) == time(next)))
         {
-            let (reading, fraction_ns) = &self.0[positions[0]];
-            let mut stored = simultaneous(store, reading, *fraction_ns);
+            let reading = &self.0[positions[0]];
+            let mut stored = simultaneous(store, reading, reading.time());
 
             // A published reading keeps the fraction of its time only in its time field.
-            if stored.is_empty() && *fraction_ns != 0 {
-                stored = simultaneous(store, reading, 0);
+            if stored.is_empty() && reading.time().fraction_ns != 0 {
+                stored = simultaneous(store, reading, ExactTime::of_ms(reading.time().ms));
                 let own = fields(&reading.payload).len();
                 stored.retain(|other| fields(&other.payload).len() > own);
             }
@@ -75,7 +75,7 @@ impl Candidates {
     /// Pairs new and stored readings of one series and time, best matches first. A stored reading explains only one new
     /// reading, so a second event of the same second is new.
     fn compare(&self, mut positions: Vec<usize>, mut stored: Vec<Simultaneous>, overlap: &mut ImportOverlap) {
-        let payload = |at: usize| &self.0[at].0.payload;
+        let payload = |at: usize| &self.0[at].payload;
         positions.retain(|at| {
             let same = stored.iter().position(|other| other.is_measured && other.payload == payload(*at));
             same.map(|found| stored.swap_remove(found)).is_none()
@@ -98,7 +98,7 @@ impl Candidates {
             let Some(rival) = rival else { continue };
             overlap.conflicts.push(at);
             overlap.example.get_or_insert_with(|| {
-                let reading = self.0[at].0.item();
+                let reading = self.0[at].item();
                 let [old, new] =
                     [&rival.payload, payload(at)].map(|payload| String::from_utf8_lossy(payload));
                 let (topic, time) = (&reading.origin.topic, calendar::show(reading.time));

@@ -149,21 +149,21 @@ impl HeaderZone {
 fn identified_in(name: &str) -> Option<Result<Identified, String>> {
     let lower = name.to_ascii_lowercase();
     let starts = AREAS.iter().flat_map(|area| lower.match_indices(area)).map(|(start, _)| start);
-    let start = starts.filter(|start| !lower[..*start].ends_with(char::is_alphabetic)).min()?;
-    let signs =
-        name[start..].chars().take_while(|sign| sign.is_ascii_alphanumeric() || "/_+- ".contains(*sign));
+    let begins_word = |start: &usize| !name.split_at(*start).0.ends_with(char::is_alphabetic);
+    let (_, rest) = name.split_at(starts.filter(begins_word).min()?);
+    let signs = rest.chars().take_while(|sign| sign.is_ascii_alphanumeric() || "/_+- ".contains(*sign));
     let text: String =
         signs.take(IDENTIFIER_BYTES_MAX).map(|sign| if sign == ' ' { '_' } else { sign }).collect();
 
     // Further words may follow, so the longest known beginning counts.
     let ends = text.rmatch_indices(['/', '_', '-']).map(|(end, _)| end);
-    let mut beginnings = std::iter::once(text.len()).chain(ends).map(|end| &text[..end]);
+    let mut beginnings = std::iter::once(text.len()).chain(ends).filter_map(|end| text.get(..end));
     let known = beginnings.find_map(|identifier| {
         let zone = identifier.contains('/').then(|| zone::named(identifier).ok())??;
         Some((identifier.to_owned(), zone))
     });
     // `Date (US/EU)` is about the order of day and month.
-    let is_meant_as_zone = !lower[start..].starts_with("us/");
+    let is_meant_as_zone = !text.to_ascii_lowercase().starts_with("us/");
     known.map(Ok).or_else(|| is_meant_as_zone.then(|| Err(text.trim_end_matches('_').to_owned())))
 }
 

@@ -24,7 +24,7 @@ type Pair = (i64, i64);
 pub(crate) fn settle_in_series(moments: &[Moment], last: &Reading, store: Option<&SeriesStore>) -> Vec<i64> {
     store
         .and_then(|store| first_pass_of_backlog(moments, last, store))
-        .unwrap_or_else(|| settle(moments, last.time))
+        .unwrap_or_else(|| settle(moments, last.received_at))
 }
 
 /// The times of a late message that lies within the hour, if it continues the first pass of its series.
@@ -32,7 +32,7 @@ fn first_pass_of_backlog(moments: &[Moment], last: &Reading, store: &SeriesStore
     let first_pass = |moment: &Moment| match *moment {
         // A message that arrives at one of its moments is live, whatever came before it.
         Moment::Twice { first, second } => {
-            [first, second].iter().all(|time| (last.time - time).abs() > AHEAD_MS_MAX).then_some(first)
+            [first, second].iter().all(|time| (last.received_at - time).abs() > AHEAD_MS_MAX).then_some(first)
         }
         Moment::At(_) | Moment::Skipped(_) => None,
     };

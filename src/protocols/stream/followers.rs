@@ -3,10 +3,10 @@
 
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
-use gatewayd_series::{FreshnessMarks, MarkedPage, Query, StreamPage, StreamStart};
+use gatewayd_series::{Query, StreamPage, StreamStart};
 
 use super::feed::Source;
-use super::page::{Page, Wanted};
+use super::page::{MessageForms, Page, Wanted};
 use super::reader::{Reader, State};
 use super::steps::RETRY_AFTER;
 use super::{PAGE_READINGS_MAX, ReaderId, Streams};
@@ -23,33 +23,35 @@ impl Streams {
         id
     }
 
-    /// A follower's next readings. `None` asks for more, which [`Streams::fill`] brings.
-    pub fn next_page(&mut self, id: ReaderId) -> Option<StreamPage> {
-        self.next_marked_page(id).map(|(page, _)| page)
-    }
-
     pub fn close_follower(&mut self, id: ReaderId) {
         self.remove(id);
     }
 
     /// Keeps a follower's own page until it is taken.
-    fn keep_page(&mut self, id: ReaderId, (page, marks): MarkedPage) {
+    fn keep_page(&mut self, id: ReaderId, page: StreamPage) {
         self.pass_page(id, page.next, page.caught_up.then_some(page.next));
-        self.set_state(id, State::Call(Box::new((page, marks))));
+        self.set_state(id, State::Call(Box::new(page)));
     }
 }
 
-/// The calls by which the marks of readings get from the store to a follower.
-pub trait MarkedStreams {
-    /// As [`Streams::fill`].
-    fn fill_marked(&mut self, broker: &mut Broker, now: Now, id: ReaderId, page: Option<MarkedPage>);
+/// The calls by which readings get from the store to the readers. The frozen library does not offer them.
+pub trait ReadingPages {
+    #[must_use]
+    fn with_forms(forms: MessageForms) -> Self;
 
-    /// As [`Streams::next_page`].
-    fn next_marked_page(&mut self, id: ReaderId) -> Option<MarkedPage>;
+    /// Takes the answer to a request, and does a [step](Streams::step). `page` is `None` when the store has failed.
+    fn put_page(&mut self, broker: &mut Broker, now: Now, id: ReaderId, page: Option<StreamPage>);
+
+    /// A follower's next readings. `None` asks for more, which [`ReadingPages::put_page`] brings.
+    fn follower_page(&mut self, id: ReaderId) -> Option<StreamPage>;
 }
 
-impl MarkedStreams for Streams {
-    fn fill_marked(&mut self, broker: &mut Broker, now: Now, id: ReaderId, page: Option<MarkedPage>) {
+impl ReadingPages for Streams {
+    fn with_forms(forms: MessageForms) -> Self {
+        Self { forms, ..Self::default() }
+    }
+
+    fn put_page(&mut self, broker: &mut Broker, now: Now, id: ReaderId, page: Option<StreamPage>) {
         self.take_news(broker, now);
         self.asking.remove(&id);
         let is_follower = self.readers.get(&id).is_some_and(|reader| reader.queue.is_none());
@@ -65,7 +67,7 @@ impl MarkedStreams for Streams {
         self.step(broker, now);
     }
 
-    fn next_marked_page(&mut self, id: ReaderId) -> Option<MarkedPage> {
+    fn follower_page(&mut self, id: ReaderId) -> Option<StreamPage> {
         let reader = self.readers.get_mut(&id)?;
         match std::mem::replace(&mut reader.state, State::Turn) {
             State::Call(page) => return Some(*page),
@@ -77,7 +79,7 @@ impl MarkedStreams for Streams {
         }
         let tail = self.feeds.get(&reader.feed)?.tail.as_ref();
         let place = if reader.has_caught_up { tail.zip(reader.offset()) } else { None };
-        let Some((tail, offset, records)) =
+        let Some((tail, offset, mut records)) =
             place.and_then(|(tail, offset)| Some((tail, offset, tail.records_from(offset)?)))
         else {
             self.ask_for_page(id);
@@ -88,12 +90,10 @@ impl MarkedStreams for Streams {
             return None;
         }
         let readings_max = usize::try_from(PAGE_READINGS_MAX).unwrap_or(usize::MAX);
-        let next = records.clone().nth(readings_max).map_or(tail.next, |record| record.offset);
+        let next = records.nth(readings_max).map_or(tail.next, |record| record.offset);
         let caught_up = next == tail.next && !tail.has_more;
-        let mut marks = FreshnessMarks::default();
-        records.take(readings_max).for_each(|record| marks.push(record.offset, record.freshness));
         reader.start = StreamStart::Offset(next);
         let readings = self.feeds.get_mut(&reader.feed)?.readings(offset..next);
-        Some((StreamPage { readings, next, caught_up, skipped: false }, marks))
+        Some(StreamPage { readings, next, caught_up, skipped: false })
     }
 }

@@ -20,19 +20,18 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
-pub use followers::MarkedStreams;
+pub use followers::ReadingPages;
 pub use page::MessageForms;
 pub(crate) use selector::{DEFAULT_PRIORITY, MessagePart};
 pub use selector::{FILTER_VALUE, MessageFilter, Selector};
 
 use feed::{Feed, Source};
 use gatewayd_base::ids::ConnectionId;
-use gatewayd_base::message::Message;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, QueueIndex, STREAM_PREFIX, TopologyRefused};
+use gatewayd_series::Query;
 pub use gatewayd_series::StreamStart;
 pub use gatewayd_series::condition::Operand;
-use gatewayd_series::{FreshnessMarks, Query, StreamPage, StreamReading};
 use page::Wanted;
 use reader::{Reader, State};
 use steps::Task;
@@ -68,7 +67,7 @@ impl fmt::Display for ReaderRefused {
 
 impl std::error::Error for ReaderRefused {}
 
-/// A page that the driver is to fetch for [`Streams::fill`].
+/// A page that the driver is to fetch for [`ReadingPages::put_page`].
 #[derive(Debug)]
 pub struct PageRequest {
     pub query: Query,
@@ -81,7 +80,7 @@ pub struct PageRequest {
 /// All readers.
 #[derive(Debug, Default)]
 pub struct Streams {
-    forms: MessageForms,
+    pub(crate) forms: MessageForms,
     readers: BTreeMap<ReaderId, Reader>,
     by_queue: BTreeMap<QueueIndex, ReaderId>,
     feeds: BTreeMap<ReaderId, Feed>,
@@ -171,11 +170,6 @@ pub(crate) fn interval_ms(text: &str) -> Option<u64> {
 }
 
 impl Streams {
-    #[must_use]
-    pub fn new(forms: MessageForms) -> Self {
-        Self { forms, ..Self::default() }
-    }
-
     /// Makes a reader of the declared stream of this name, or else of the collection, and returns the queue to
     /// consume from. The reader ends with that queue's consumer.
     ///
@@ -272,20 +266,6 @@ impl Streams {
             self.request_page(id);
         }
         std::mem::take(&mut self.requests)
-    }
-
-    /// Takes the answer to a request, and does a [step](Streams::step). `page` is `None` when the store has
-    /// failed. `message_of` becomes [`MessageForms::of_reading`].
-    pub fn fill(
-        &mut self,
-        broker: &mut Broker,
-        now: Now,
-        id: ReaderId,
-        page: Option<StreamPage>,
-        message_of: fn(StreamReading, bool) -> Message,
-    ) {
-        self.forms.of_reading = message_of;
-        self.fill_marked(broker, now, id, page.map(|page| (page, FreshnessMarks::default())));
     }
 
     /// Puts a reader of a collection in line for a page of its own.

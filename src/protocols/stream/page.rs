@@ -3,11 +3,10 @@
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Wall;
 use gatewayd_broker::{Broker, Held, StreamRun};
-use gatewayd_series::{Item, MarkedPage, Query, StreamReading, wants};
+use gatewayd_series::{Query, StreamPage, StreamReading, wants};
 
 use super::selector::MessageFilter;
 
@@ -23,6 +22,9 @@ pub struct MessageForms {
     pub with_offset: fn(&Message, u64, bool) -> Message,
     /// Whether a filter takes a message at this time.
     pub is_selected: fn(&MessageFilter, &Message, Wall) -> bool,
+    /// Only `compat` sets it: a program's function in place of `of_reading`.
+    #[cfg_attr(clippy, expect(deprecated, reason = "it takes the old shape"))]
+    pub of_released_reading: Option<fn(gatewayd_series::compat::StreamReading, bool) -> Message>,
 }
 
 impl Default for MessageForms {
@@ -36,6 +38,7 @@ impl Default for MessageForms {
             },
             with_offset: |message, _, _| message.clone(),
             is_selected: |_, _, _| false,
+            of_released_reading: None,
         }
     }
 }
@@ -68,7 +71,6 @@ enum Content {
 #[derive(Debug)]
 pub(super) struct Record {
     pub offset: u64,
-    pub freshness: Freshness,
     content: Content,
     /// The message that readers get. The first reader that wants it makes it for all.
     shared: OnceCell<Rc<Held>>,
@@ -86,7 +88,7 @@ impl Record {
     /// Milliseconds since 1970.
     pub const fn time_ms(&self) -> i64 {
         match &self.content {
-            Content::Reading(reading) => reading.time,
+            Content::Reading(reading) => reading.time.ms,
             Content::Message(message) => message.received_at.0.cast_signed(),
         }
     }
@@ -109,10 +111,7 @@ impl Record {
 
     pub fn is_wanted(&self, wanted: &Wanted, forms: &MessageForms, now: Wall) -> bool {
         match (&self.content, wanted) {
-            (Content::Reading(reading), Wanted::Readings(query)) => {
-                let StreamReading { time, estimated, measured, ref origin, ref payload, .. } = *reading;
-                wants(query, &Item { time, estimated, measured, origin, payload })
-            }
+            (Content::Reading(reading), Wanted::Readings(query)) => wants(query, &reading.item()),
             (Content::Message(message), Wanted::Messages(Some(filter))) => {
                 (forms.is_selected)(filter, message, now)
             }
@@ -124,7 +123,10 @@ impl Record {
     pub fn message(&self, broker: &Broker, forms: &MessageForms, follows_gap: bool) -> Rc<Held> {
         let make = || {
             broker.hold(match &self.content {
-                Content::Reading(reading) => (forms.of_reading)(reading.clone(), follows_gap),
+                Content::Reading(reading) => match forms.of_released_reading {
+                    None => (forms.of_reading)(reading.clone(), follows_gap),
+                    Some(of_reading) => of_reading(reading.clone().into(), follows_gap),
+                },
                 Content::Message(message) => (forms.with_offset)(message, self.offset, follows_gap),
             })
         };
@@ -145,10 +147,9 @@ pub(super) struct Page {
 }
 
 impl Page {
-    pub fn of_readings((page, marks): MarkedPage) -> Self {
+    pub fn of_readings(page: StreamPage) -> Self {
         let records = page.readings.into_iter().map(|reading| Record {
             offset: reading.offset,
-            freshness: marks.of(reading.offset),
             content: Content::Reading(reading),
             shared: OnceCell::new(),
         });
@@ -165,7 +166,6 @@ impl Page {
         let next = run.first + run.messages.len() as u64;
         let records = (run.first..).zip(run.messages).map(|(offset, message)| Record {
             offset,
-            freshness: Freshness::Live,
             content: Content::Message(message),
             shared: OnceCell::new(),
         });

@@ -3,7 +3,7 @@
 use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, QueueIndex, may_receive};
-use gatewayd_series::{MarkedPage, StreamStart};
+use gatewayd_series::{StreamPage, StreamStart};
 
 use super::ReaderId;
 use super::page::{MessageForms, Record, Wanted};
@@ -44,7 +44,7 @@ pub(super) enum State {
     /// New records at the end of the stream.
     Records,
     /// The call that takes this page, for a follower.
-    Call(Box<MarkedPage>),
+    Call(Box<StreamPage>),
 }
 
 /// What a reader borrows to fill its queue.

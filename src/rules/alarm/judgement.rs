@@ -13,6 +13,9 @@ use super::watch::{Phase, Start, State, Watch};
 use crate::plan::Plan;
 use crate::step::{Delivery, Step};
 
+/// A reading whose time is further behind its arrival is old, and its message says when it was measured.
+const OLD_MS: i64 = 60_000;
+
 /// What the conditions say of a usable reading.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
@@ -125,6 +128,10 @@ impl Alarms {
         if let Some(part) = part {
             watch.last_message.get_or_insert_default().note(part);
         }
+        if delivery.is_tentative && self.ignores_tentative(step, index, item) {
+            return false;
+        }
+        let Some((_, watch)) = self.table.get_mut(index) else { return false };
         // Nobody knows what a value did while the gateway was off, unless the next reading confirms it.
         let follows_downtime = watch.is_from_earlier_start && !delivery.is_resumed;
         let confirming = if watch.phase.state() == State::Raised { Verdict::Clears } else { Verdict::Raises };
@@ -135,6 +142,13 @@ impl Alarms {
         let verdict = Verdict::of(plan, watch, item);
         watch.is_from_earlier_start &= delivery.is_resumed || verdict.is_none();
         watch.sends_unusable = verdict.is_none();
+        if verdict.is_some() {
+            let is_old = step.moment.wall_ms.saturating_sub(item.time) > OLD_MS;
+            watch.old_reading_ms = (is_old && step.moment.is_trusted && !item.estimated).then_some(item.time);
+        }
+        if verdict == Some(Verdict::Raises) {
+            watch.is_tentative = delivery.is_tentative;
+        }
         if verdict.is_none() {
             self.settle_outdated(step, index, item);
         }
@@ -154,6 +168,21 @@ impl Alarms {
             None => step.counters.unreadable += 1,
         }
         verdict.is_some()
+    }
+
+    /// Whether a tentative reading would undo what a reading has shown that may be newer. It is then only a sign of life.
+    fn ignores_tentative(&mut self, step: &mut Step<'_>, index: u32, item: &Item<'_>) -> bool {
+        let Some((_, watch)) = self.table.get_mut(index) else { return false };
+        let would_undo = matches!(watch.phase, Phase::Pending(_) | Phase::Raised)
+            && !watch.is_tentative
+            && watch.change.state != State::Silent
+            && Verdict::of(step.plan, watch, item).is_some_and(|verdict| verdict != Verdict::Raises);
+        if would_undo {
+            step.counters.late += 1;
+            watch.heard.listened_ms = step.moment.listened_ms;
+            self.schedule.note_heard(step.plan, index, watch);
+        }
+        would_undo
     }
 
     /// Notes a live reading that `where` has left out.

@@ -11,8 +11,8 @@ use gatewayd_series::{Item, Origin};
 
 use super::forgetting::Subject;
 use super::past::Spell;
-use super::sentence::{Wording, printable, spoken};
-use super::watch::{State, Watch};
+use super::sentence::{Wording, date_and_time, printable, spoken};
+use super::watch::{Phase, State, Watch};
 use crate::plan::Plan;
 use crate::step::{Moment, Output};
 
@@ -41,6 +41,7 @@ impl Watch {
         object.string("severity", plan.settings.on_call.severity.name());
         object.string("text", &Wording::of(plan, origin, self).sentence());
         if !self.reading.is_empty() {
+            change.old_reading_ms.iter().for_each(|time_ms| object.integer("reading_time", *time_ms));
             object.raw_on_one_line("reading", &self.reading);
         }
         Output { payload: Bytes::from(object.end()), time_ms: change.time_ms, ..self.empty_message() }
@@ -65,12 +66,18 @@ impl Watch {
             ..1000 => String::new(),
             length_ms => format!(", for {}", spoken(length_ms)),
         };
+
+        // The state may rest on a reading with a wrong time. Only one that arrived after the spell shows that it is over.
+        let is_heard_since = !self.is_from_earlier_start && Some(self.heard.listened_ms) > spell.listened_ms;
         let present = match self.change.state {
-            State::Ok => "is back to normal",
-            State::Raised => "is in alarm now",
-            State::Silent => "has no data now",
+            State::Ok if self.phase != Phase::Normal => "",
+            State::Ok if spell.has_end() || is_heard_since => "; it is back to normal",
+            State::Ok => "; the last live reading was normal",
+            State::Raised => "; it is in alarm now",
+            State::Silent => "; it has no data now",
         };
-        let text = printable(&format!("Earlier, {}{length}; it {present}", spell.values));
+        let began = date_and_time(plan, spell.first_ms);
+        let text = printable(&format!("Earlier, {}{length} (from {began}){present}", spell.values));
 
         let mut object = self.message_head(plan, origin);
         object.string("was", State::Raised.name());

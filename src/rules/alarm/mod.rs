@@ -190,6 +190,7 @@ impl Alarms {
         // Nobody knows whether a condition still holds.
         watch.phase = watch.phase.without_wait();
         watch.reading = Box::default();
+        watch.old_reading_ms = None;
         watch.is_heard_saved = true;
         let since = watch.heard;
         self.change(step, index, State::Silent, since);
@@ -235,6 +236,7 @@ impl Alarms {
             since_ms: since.wall_ms(step.moment),
             time_ms: step.moment.wall_ms,
             is_estimated: !step.moment.is_trusted,
+            old_reading_ms: watch.old_reading_ms,
         };
         watch.acknowledgement = None;
         watch.told.reminders = 0;

@@ -44,7 +44,7 @@ pub(super) struct Spell {
     /// The present when its first reading arrived. A later reading belongs to another backlog.
     live_ms: i64,
     /// When its last reading arrived, on the clock of the timers. `None` after a pause.
-    listened_ms: Option<i64>,
+    pub listened_ms: Option<i64>,
     /// Its readings have come oldest first, so an older one belongs to another backlog.
     is_ascending: bool,
     is_reported: bool,
@@ -70,6 +70,11 @@ impl LiveSpell {
 impl Spell {
     pub fn end_ms(&self) -> i64 {
         self.clearing_ms.unwrap_or(self.last_ms)
+    }
+
+    /// Whether a later reading has cleared it.
+    pub const fn has_end(&self) -> bool {
+        self.clearing_ms.is_some()
     }
 
     const fn is_raised(&self, delay_ms: i64) -> bool {

@@ -1,8 +1,10 @@
 //! The sentence of an alarm, such as "Meat freezer is -6.1 °C, above -10 °C".
 
 use gatewayd_base::text::{is_invisible, shortened};
+use gatewayd_base::time::calendar;
 use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_key, with_decimals};
 use gatewayd_series::{Origin, Value};
+use jiff::Timestamp;
 
 use super::known::{Known, words_of};
 use super::points::comparisons;
@@ -71,6 +73,11 @@ impl<'w> Wording<'w> {
             State::Ok if watch.change.was == State::Silent => format!("{name} is reporting again"),
             State::Ok if has_values => format!("{}, back to normal", statement()),
             State::Ok => format!("{name}: alarm {} has ended", plan.name),
+        };
+
+        let text = match watch.old_reading_ms {
+            Some(time_ms) => format!("{text} (reading of {})", date_and_time(plan, time_ms)),
+            None => text,
         };
 
         let Some(acknowledgement) = &watch.acknowledgement else { return printable(&text) };
@@ -239,6 +246,13 @@ pub(super) fn name_of(
         field.map_or(caption.group.as_deref(), |field| caption.point_group(field)).filter(|_| is_named);
     let name = group.iter().fold(title, |title, group| format!("{title} ({group})"));
     printable(shortened(&name, PART_CHARS_MAX))
+}
+
+/// Such as "2026-12-24 18:30 CET".
+pub(super) fn date_and_time(plan: &Plan, time_ms: i64) -> String {
+    let Ok(time) = Timestamp::from_millisecond(time_ms) else { return calendar::show(time_ms) };
+    let (local, offset) = (plan.zone.to_datetime(time), plan.zone.to_offset_info(time));
+    format!("{} {:02}:{:02} {}", local.date(), local.hour(), local.minute(), offset.abbreviation())
 }
 
 /// Such as "1 h 30 min".

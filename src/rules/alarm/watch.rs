@@ -165,6 +165,8 @@ pub(super) struct Change {
     pub since_ms: i64,
     pub time_ms: i64,
     pub is_estimated: bool,
+    /// The time of the reading that decided it, if that was old on arrival.
+    pub old_reading_ms: Option<i64>,
 }
 
 /// Who has seen the present state of an alarm, and when.
@@ -201,6 +203,10 @@ pub(crate) struct Watch {
     pub(super) is_heard_saved: bool,
     /// No usable reading has arrived since the gateway started.
     pub(super) is_from_earlier_start: bool,
+    /// The time of its last usable reading, if that was old on arrival.
+    pub(super) old_reading_ms: Option<i64>,
+    /// The last reading that met `raise` was tentative, so another such reading may end the alarm.
+    pub(super) is_tentative: bool,
     pub(super) past: Option<Box<Past>>,
     pub(super) newest: Newest,
     pub(super) standstill: Standstill,
@@ -276,10 +282,18 @@ impl Watch {
         self.units.put(out);
         // Version 0.5.0 reads no further.
         let note = self.acknowledgement.as_ref().and_then(|one| one.note.as_deref());
-        if note.is_some() || self.past.is_some() {
+        let old_readings_ms = [self.change.old_reading_ms, self.old_reading_ms];
+        let has_old_reading = old_readings_ms != [None; 2];
+        if note.is_some() || self.past.is_some() || has_old_reading {
             put_bytes(out, note.unwrap_or_default().as_bytes());
         }
-        self.past.iter().for_each(|past| past.put(out));
+        if self.past.is_some() || has_old_reading {
+            self.past.as_deref().unwrap_or(&Past::default()).put(out);
+        }
+        // Version 0.6.0 reads no further.
+        if has_old_reading {
+            old_readings_ms.into_iter().for_each(|time_ms| put_option(out, time_ms, put_signed));
+        }
     }
 
     fn read_second_part(&mut self, reader: &mut Reader<'_>) -> Option<()> {
@@ -318,6 +332,8 @@ impl Watch {
             acknowledgement.note = note.map(str::to_owned);
         }
         self.past = Past::read(reader).map(Box::new);
+        self.change.old_reading_ms = read_option(reader, read_signed).flatten();
+        self.old_reading_ms = read_option(reader, read_signed).flatten();
         Some(())
     }
 }
@@ -355,6 +371,7 @@ impl Row for Watch {
             since_ms: read_signed(reader)?,
             time_ms: read_signed(reader)?,
             is_estimated: flags & ESTIMATED != 0,
+            old_reading_ms: None,
         };
         let newest = Newest::of(Some(read_signed(reader)?), None);
         let phase = match read_option(reader, Start::read)? {

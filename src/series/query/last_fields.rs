@@ -9,7 +9,7 @@ use gatewayd_base::text::shortened;
 
 use crate::query::snapshot::Member;
 use crate::query::{Query, QueryError, Scan, uploads};
-use crate::storage::freshness::last_live_ms;
+use crate::storage::last_live;
 use crate::storage::registry::Extent;
 use crate::terms::captions::field_key;
 use crate::terms::document::Payload;
@@ -58,6 +58,8 @@ pub struct LastFields {
 struct LiveEnd {
     /// `None` if no reading lies beyond.
     until_ms: Option<i64>,
+    /// No live reading has arrived after the one there.
+    came_last: bool,
     /// The last offset, the number of readings and the latest time when that was found.
     found_for: (u64, u64, i64),
 }
@@ -71,10 +73,17 @@ impl LiveEnd {
             return self;
         }
         if member.newest().is_some_and(|row| row.freshness == Freshness::Live && row.offset >= found_for.0) {
-            return Self { until_ms: None, found_for };
+            return Self { until_ms: None, came_last: true, found_for };
         }
-        let live_ms = last_live_ms(&scan.0.file.file, member.id, &member.series, member.tail());
-        Self { until_ms: live_ms.filter(|live_ms| *live_ms < last).map(|live_ms| live_ms + 1), found_for }
+        let Some(live) = last_live::of_series(&scan.0.file.file, member.id, &member.series, member.tail())
+        else {
+            return Self { until_ms: None, came_last: member.newest_came_last(), found_for };
+        };
+        Self {
+            until_ms: (live.time_ms < last).then(|| live.time_ms + 1),
+            came_last: live.came_last,
+            found_for,
+        }
     }
 }
 
@@ -98,9 +107,9 @@ impl LastFields {
         // The newest reading is known without a chunk, and most devices send all fields in each.
         let mut query = Query { newest_first: true, until: live.until_ms, ..Query::default() };
         self.note_first(scan, member, &query, wanted)?;
-        // A reading from the future must not hide those that have arrived since.
+        // A reading from the future must not hide the live ones that have arrived since.
         let present_ms = now_ms.saturating_add(AHEAD_MS_MAX);
-        if self.newest_ms.is_some_and(|newest_ms| newest_ms > present_ms) && !member.newest_came_last() {
+        if self.newest_ms.is_some_and(|newest_ms| newest_ms > present_ms) && !live.came_last {
             let ahead = std::mem::take(self);
             query.until = Some(present_ms);
             self.note_first(scan, member, &query, wanted)?;

@@ -16,15 +16,12 @@ use crate::query::walk::{Context, Walk};
 use crate::query::{Query, QueryError, Scan, wants};
 use crate::storage::registry::Series;
 use crate::storage::store::SeriesStore;
-use crate::terms::reading::{FreshnessMarks, Item, MarkedPage, StreamPage, StreamReading};
+use crate::terms::reading::{Item, StreamPage, StreamReading};
 use crate::terms::time::ExactTime;
 
 /// Readings and payload bytes that one page looks at.
 const PAGE_READINGS_MAX: u64 = 4096;
 const PAGE_BYTES_MAX: usize = 1 << 20;
-
-/// A page, and for each of its readings the nanoseconds after its millisecond.
-pub type ExactPage = (StreamPage, Vec<u32>);
 
 /// Where a reader begins. An offset beyond either end means that end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,23 +37,17 @@ pub enum StreamStart {
     Time(i64),
 }
 
-/// Pages with more than the frozen [`StreamReading`] holds.
-pub trait StreamDetails {
-    /// As [`SeriesStore::read_stream`], with the marks of the readings.
+/// Reading a collection as a stream.
+pub trait StreamPages {
+    /// The page that begins at `start`. Only the query's collection, topic, ACL, condition and limit apply.
     ///
     /// # Errors
     /// See [`QueryError`].
-    fn read_marked_stream(&mut self, query: &Query, start: StreamStart) -> Result<MarkedPage, QueryError>;
-
-    /// As [`SeriesStore::read_stream`], with the nanoseconds after the millisecond of each reading.
-    ///
-    /// # Errors
-    /// See [`QueryError`].
-    fn read_exact_stream(&mut self, query: &Query, start: StreamStart) -> Result<ExactPage, QueryError>;
+    fn read_page(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError>;
 }
 
-impl StreamDetails for SeriesStore {
-    fn read_marked_stream(&mut self, query: &Query, start: StreamStart) -> Result<MarkedPage, QueryError> {
+impl StreamPages for SeriesStore {
+    fn read_page(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
         let (Range { start: from, end }, skipped) = self.offsets_from(query, start)?;
         let takes_all = query.topic.is_none()
             && query.allowed.is_none()
@@ -64,32 +55,18 @@ impl StreamDetails for SeriesStore {
             && query.condition.is_none();
         let readings_max =
             usize::try_from(query.limit.unwrap_or(u64::MAX).min(PAGE_READINGS_MAX)).unwrap_or(0);
-        if takes_all && let Some((page, marks)) = self.take_recent(&query.collection, from, readings_max) {
-            return Ok((StreamPage { skipped, ..page }, marks));
+        if takes_all && let Some(page) = self.take_recent(&query.collection, from, readings_max) {
+            return Ok(StreamPage { skipped, ..page });
         }
-        let (page, marks, _) = self.page(query, from, end)?;
+        let page = self.page(query, from, end)?;
         if takes_all && page.caught_up {
             self.keep_recent(&query.collection, end);
         }
-        Ok((StreamPage { skipped: skipped || page.skipped, ..page }, marks))
-    }
-
-    fn read_exact_stream(&mut self, query: &Query, start: StreamStart) -> Result<ExactPage, QueryError> {
-        let (offsets, skipped) = self.offsets_from(query, start)?;
-        let (page, _, fractions_ns) = self.page(query, offsets.start, offsets.end)?;
-        Ok((StreamPage { skipped: skipped || page.skipped, ..page }, fractions_ns))
+        Ok(StreamPage { skipped: skipped || page.skipped, ..page })
     }
 }
 
 impl SeriesStore {
-    /// The page that begins at `start`. Only the query's collection, topic, ACL, condition and limit apply.
-    ///
-    /// # Errors
-    /// See [`QueryError`].
-    pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
-        self.read_marked_stream(query, start).map(|(page, _)| page)
-    }
-
     /// The offsets from `start` to the end, and whether readings before them that were asked for are gone.
     fn offsets_from(&mut self, query: &Query, start: StreamStart) -> Result<(Range<u64>, bool), QueryError> {
         self.migrate()?;
@@ -140,13 +117,7 @@ impl SeriesStore {
         Ok((from, first_missing < from))
     }
 
-    /// A page with its marks and its nanoseconds.
-    fn page(
-        &self,
-        query: &Query,
-        from: u64,
-        end: u64,
-    ) -> Result<(StreamPage, FreshnessMarks, Vec<u32>), QueryError> {
+    fn page(&self, query: &Query, from: u64, end: u64) -> Result<StreamPage, QueryError> {
         let snapshot = self.stream_snapshot(query, from)?;
         let mut source = self;
         let members: Vec<&Member> = snapshot.members.iter().collect();
@@ -154,8 +125,6 @@ impl SeriesStore {
         let unconditional = Query::default();
         let projection = Projection { query: &unconditional, fields: &[], payloads: true };
         let mut page = StreamPage { next: end, caught_up: true, ..StreamPage::default() };
-        let mut marks = FreshnessMarks::default();
-        let mut fractions_ns = Vec::new();
         let mut seen = 0;
         let mut bytes = 0;
         let mut merge = Merge::new(
@@ -179,14 +148,13 @@ impl SeriesStore {
             bytes += item.payload.len() + item.origin.bytes();
             page.readings.extend(wants(query, &item).then(|| StreamReading {
                 offset,
-                time: item.time,
+                time: batch.time(row),
                 estimated: item.estimated,
                 measured: item.measured,
+                freshness: batch.stamps.freshness(row),
                 origin: item.origin.clone(),
                 payload: Bytes::copy_from_slice(item.payload),
             }));
-            marks.push(offset, batch.stamps.freshness(row));
-            fractions_ns.resize(page.readings.len(), batch.time(row).fraction_ns);
             true
         };
 
@@ -197,7 +165,7 @@ impl SeriesStore {
             })?;
             goes_on_after_gap(&mut page, &mut context);
         }
-        Ok((page, marks, fractions_ns))
+        Ok(page)
     }
 }
 

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 
 use gatewayd_base::message::record::Reader;
 
+use crate::terms::reading::EstimatedBy;
+
 /// A start of the gateway, as far as time is concerned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Start {
@@ -22,14 +24,6 @@ pub struct Start {
     /// Milliseconds that the wall clock is ahead of the gateway's monotonic clock, as long as it is not
     /// trusted. `None`: it was trusted from the beginning.
     pub estimate_ms: Option<i64>,
-}
-
-/// The start of the gateway that estimated a reading's time.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum EstimatedBy {
-    ThisStart,
-    /// The reading was in the row log when this start began.
-    EarlierStart,
 }
 
 /// The starts whose estimates can be corrected.

@@ -4,64 +4,34 @@
 //! 2. A reading without a time of its own is live.
 //! 3. Any other is live unless it is older than the *front* of its series, which is the newest reading of the last
 //!    message that had a live one.
-//! 4. Older readings are live after all once their times have advanced at the pace of their arrivals for a minute,
-//!    with no live one between them. Their clock was set back. For the clock of a forwarding gateway that takes five
-//!    minutes, since a slow line may carry a backlog at its own pace for a while.
+//! 4. An older reading is live after all if its clock was set back. Three things show that:
+//!    * It is stamped with its arrival, and the front still lies in the future. Within a minute of the front's arrival
+//!      it may as well be from the buffer of a clock that is ahead, so it is only *tentative*, and the front stays.
+//!    * The older readings have advanced at the pace of their arrivals for a minute, with no live one between them. For
+//!      the clock of a forwarding gateway that takes five minutes, since a slow line may carry a backlog at its own
+//!      pace for a while.
+//!    * Its route says so. A route that declares buffers switches the test of the pace off.
 //!
 //! The mark is stored with the reading. So a front costs no write: after a start it is found among the stored
 //! readings, when one arrives that is not the newest of its series.
 
-use std::cmp::Reverse;
-
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::hash_map::{self, Map, fingerprint};
-use gatewayd_base::sort::CompactSort;
 
-use crate::encoding::chunk::{Chunk, Row};
-use crate::encoding::slots::Slots;
-use crate::encoding::stamps::RANK_BITS;
-use crate::storage::database::SeriesFile;
-use crate::storage::keys;
-use crate::storage::registry::{Series, SeriesId};
+use crate::encoding::chunk::Row;
+use crate::storage::last_live::{self, PRESENT_MS, SET_BACK_MS, Timing};
+use crate::storage::registry::SeriesId;
 use crate::storage::store::SeriesStore;
-use crate::storage::tail::{Pending, Reading};
 use crate::terms::origin::Origin;
+use crate::terms::reading::{OldTimestamps, Reading};
 use crate::terms::sparkplug;
 
 /// Two clocks that are both right may differ by this much.
 const CLOCK_SKEW_MS: i64 = 5 * 60_000;
-/// For how long older readings must keep pace to show that their clock was set back.
-const SET_BACK_MS: i64 = 60_000;
-/// The same for the clock of a forwarding gateway. A smaller step than this evens out sooner by itself.
+/// For how long a forwarding gateway must keep pace. A smaller step of its clock evens out sooner by itself.
 const GATEWAY_SET_BACK_MS: i64 = CLOCK_SKEW_MS;
-/// No device buffers readings for longer, while a clock that has lost its date falls back by years.
-const BUFFERED_MS_MAX: i64 = 365 * 86_400_000;
-/// The most chunks that are searched for a front. That is up to a million readings of an import.
-const SEARCHED_CHUNKS_MAX: usize = 256;
 /// The fronts that are kept beyond those of the registered series: of shared series, and of removed ones.
 const SPARE_FRONTS_MAX: usize = 16_384;
-
-/// What is known of how a message got here, beside the times of its readings.
-#[derive(Clone, Debug, Default)]
-pub struct Provenance {
-    /// What the sender says of all its readings.
-    pub declared: Freshness,
-    /// The millisecond and the fraction that the readings of a forwarded message get if they have no time of their own.
-    pub forwarded_time: Option<(i64, u32)>,
-    /// The times of the readings that their device has flagged as buffered, sorted.
-    pub buffered_ms: Vec<i64>,
-    /// When the first gateway received a forwarded message, if its clock was trusted.
-    pub first_arrival_ms: Option<i64>,
-}
-
-/// A reading's own time, and when it reached the first gateway.
-#[derive(Clone, Copy, Debug)]
-struct Timing {
-    time_ms: i64,
-    arrival_ms: i64,
-    /// An offset of its message.
-    offset: u64,
-}
 
 /// The clock by which a reading is older than the front.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -138,20 +108,16 @@ impl SeriesStore {
         id: SeriesId,
         row: &Row,
         reading: &Reading,
-        provenance: &Provenance,
         offset: u64,
     ) -> Freshness {
-        if provenance.declared != Freshness::Live || !row.measured {
-            return provenance.declared;
-        }
-        if provenance.buffered_ms.binary_search(&row.time).is_ok() {
-            return Freshness::Delayed;
+        if reading.freshness != Freshness::Live || !row.measured {
+            return reading.freshness;
         }
 
-        let is_possible = |first_ms: &i64| *first_ms <= reading.time.saturating_add(CLOCK_SKEW_MS);
-        let first_arrival_ms = provenance.first_arrival_ms.filter(is_possible);
-        let timing =
-            Timing { time_ms: row.time, arrival_ms: first_arrival_ms.unwrap_or(reading.time), offset };
+        let is_possible = |first_ms: &i64| *first_ms <= reading.received_at.saturating_add(CLOCK_SKEW_MS);
+        let first_arrival_ms = reading.first_received_at.filter(is_possible);
+        let arrival_ms = first_arrival_ms.unwrap_or(reading.received_at);
+        let timing = Timing { time_ms: row.time, arrival_ms, offset };
         let key = (id, row.identity.as_ref().map_or(0, fingerprint));
 
         // The births and the data of a Sparkplug device are two series with one clock.
@@ -159,35 +125,46 @@ impl SeriesStore {
         let is_birth = data.is_some();
         let sibling = data.or_else(|| sparkplug::births_of(&reading.origin));
         let sibling = sibling.and_then(|origin| self.registry.find(&reading.collection, Some(&origin)));
-        let of_sibling = sibling.and_then(|id| self.front((id, 0), i64::MIN).before_message(offset));
-        let front = self.front(key, if sibling.is_some() { i64::MIN } else { row.time });
+        let of_sibling =
+            sibling.and_then(|id| self.front((id, 0), i64::MIN, reading.received_at).before_message(offset));
+        let front = self.front(key, if sibling.is_some() { i64::MIN } else { row.time }, reading.received_at);
         let known =
             front.before_message(offset).into_iter().chain(of_sibling).max_by_key(|known| known.offset);
+        let Some(known) = known.filter(|known| row.time < known.time_ms) else {
+            front.advance(timing);
+            return Freshness::Live;
+        };
 
-        if let Some(known) = known.filter(|known| row.time < believed_time_ms(*known, reading)) {
-            let is_present = match first_arrival_ms {
-                // A stored point of the same time proves that it is old.
-                _ if row.revises != 0 => false,
-                // So does the first gateway's order of arrival, unless that gateway's clock was set back.
-                Some(time_ms) if time_ms < known.arrival_ms => front.shows_set_back(
-                    Timing { time_ms, arrival_ms: reading.time, offset },
-                    Clock::FirstGateway,
-                ),
-                // A birth states the present values, whatever its clock says.
-                _ => is_birth || front.shows_set_back(timing, Clock::Device),
-            };
-            if !is_present {
-                return Freshness::Delayed;
+        let is_corrected = row.time.abs_diff(arrival_ms) <= PRESENT_MS && known.time_ms > arrival_ms;
+        let is_set_back = match (first_arrival_ms, reading.old_timestamps) {
+            // A stored point of the same time proves that it is old.
+            _ if row.revises != 0 => false,
+            // So does the first gateway's order of arrival, unless that gateway's clock was set back.
+            (Some(time_ms), _) if time_ms < known.arrival_ms => front.shows_set_back(
+                Timing { time_ms, arrival_ms: reading.received_at, offset },
+                Clock::FirstGateway,
+            ),
+            (_, OldTimestamps::WrongClock) => true,
+            // A birth states the present values, whatever its clock says.
+            _ if is_birth => true,
+            _ if is_corrected && arrival_ms.saturating_sub(known.arrival_ms) <= SET_BACK_MS => {
+                return Freshness::Tentative;
             }
-            let new_front = Timing { time_ms: i64::MIN, ..timing };
-            *front = Front { before: Some(new_front), is_set_back: true, ..Front::default() };
+            (_, OldTimestamps::Buffer) => is_corrected,
+            (_, OldTimestamps::Auto) => is_corrected || front.shows_set_back(timing, Clock::Device),
+        };
+        if !is_set_back {
+            return Freshness::Delayed;
         }
+
+        let new_front = Timing { time_ms: i64::MIN, ..timing };
+        *front = Front { before: Some(new_front), is_set_back: true, ..Front::default() };
         front.advance(timing);
-        Freshness::Live
+        Freshness::SetBack
     }
 
-    /// The front of a series, as far as it matters to a reading of this time.
-    fn front(&mut self, key: Key, time_ms: i64) -> &mut Front {
+    /// The front of a series, as far as it matters to a reading of this time that arrives at `now_ms`.
+    fn front(&mut self, key: Key, time_ms: i64, now_ms: i64) -> &mut Front {
         if self.fronts.0.len() >= self.registry.len() + SPARE_FRONTS_MAX {
             self.fronts.0.retain(|(id, _), _| self.registry.get(*id).is_some_and(|it| it.origin.is_some()));
         }
@@ -198,118 +175,30 @@ impl SeriesStore {
             && time_ms < series.stored_extent().last
         {
             front.is_file_searched = true;
-            front.before = stored_front(&self.file, key.0, series);
+            // The arrival is read from an offset, and offsets leap ahead at a start.
+            front.before = last_live::stored_front(&self.file, key.0, series)
+                .map(|stored| Timing { arrival_ms: stored.arrival_ms.min(now_ms), ..stored });
         }
         front
     }
 }
 
-/// Whether a reading whose time is beyond the retention comes from its device's buffer, and not from a wrong clock. It
-/// does if the series has a front, until such readings keep pace like those of any clock that was set back.
-pub fn is_from_buffer(store: &mut SeriesStore, reading: &Reading, arrival_ms: i64) -> bool {
-    let time_ms = reading.measured_at.filter(|time_ms| arrival_ms.saturating_sub(*time_ms) < BUFFERED_MS_MAX);
-    let Some((time_ms, id)) = time_ms.zip(store.registry.find(&reading.collection, Some(&reading.origin)))
-    else {
-        return false;
-    };
-
-    // The last reading has got its arrival time, so the clock is known to be wrong. That outlasts a restart.
+/// The last timestamp that the series of `reading` has had live. `None` if a later reading has got its arrival time.
+pub fn last_timestamp_ms(store: &mut SeriesStore, reading: &Reading) -> Option<i64> {
+    let id = store.registry.find(&reading.collection, Some(&reading.origin))?;
     let is_last_measured = store.tail(id).last().map(|last| last.row.measured).or_else(|| {
         let series = store.registry.get(id)?;
-        series
-            .staged
-            .records()
-            .last()
-            .map(|last| last.is_measured())
-            .or_else(|| Some(series.newest.as_ref()?.measured))
+        let staged = series.staged.records().last().map(|last| last.is_measured());
+        let newest = series.newest.as_ref().filter(|newest| newest.offset + 1 >= series.extent.offset_end);
+        staged.or_else(|| Some(newest?.measured))
     });
     if is_last_measured == Some(false) {
-        return false;
+        return None;
     }
 
     let offset = store.stream_end(&reading.collection);
-    let front = store.front((id, 0), time_ms);
-    front.before_message(offset).is_some()
-        && !front.shows_set_back(Timing { time_ms, arrival_ms, offset }, Clock::Device)
-}
-
-/// The time before which a front makes readings delayed. A forecast, or a clock that is far ahead, must not hold back
-/// the readings of the present. A gateway that does not trust its own clock cannot tell.
-fn believed_time_ms(front: Timing, reading: &Reading) -> i64 {
-    let arrival_ms = front.arrival_ms.min(reading.time);
-    let is_ahead = reading.estimated.is_none() && front.time_ms > arrival_ms.saturating_add(CLOCK_SKEW_MS);
-    if is_ahead { arrival_ms.saturating_sub(CLOCK_SKEW_MS) } else { front.time_ms }
-}
-
-/// The front that an earlier start has left. The file does not tell where a message ends, so this is the newest of the
-/// live readings that arrived within [`SET_BACK_MS`] of the last one. No clock was followed back among those.
-fn stored_front(file: &SeriesFile, id: SeriesId, series: &Series) -> Option<Timing> {
-    last_live(file, id, series, &[], |is_measured, freshness| is_measured && freshness == Freshness::Live)
-}
-
-/// The time of the reading that states the present of a series, by whichever clock. `None` if none is live.
-pub(crate) fn last_live_ms(
-    file: &SeriesFile,
-    id: SeriesId,
-    series: &Series,
-    tail: &[Pending],
-) -> Option<i64> {
-    last_live(file, id, series, tail, |_, freshness| freshness == Freshness::Live).map(|last| last.time_ms)
-}
-
-fn last_live(
-    file: &SeriesFile,
-    id: SeriesId,
-    series: &Series,
-    tail: &[Pending],
-    is_live: fn(bool, Freshness) -> bool,
-) -> Option<Timing> {
-    let timing =
-        |time_ms, offset: u64| Timing { time_ms, arrival_ms: (offset >> RANK_BITS).cast_signed(), offset };
-    let staged = series.staged.records().filter(|record| is_live(record.is_measured(), record.freshness()));
-    let mut last_live = LastLive::default();
-    last_live.extend(staged.map(|record| timing(record.time, record.offset)));
-    let waiting = tail.iter().map(|pending| &pending.row).filter(|row| is_live(row.measured, row.freshness));
-    last_live.extend(waiting.map(|row| timing(row.time, row.offset)));
-
-    // Where the file cannot be read the front stays unknown, and the reading counts as live.
-    let mut chunks_left = SEARCHED_CHUNKS_MAX;
-    drop(file.read(|view| {
-        view.range_back(&keys::index(id, 0), &keys::index(id, u64::MAX), |key, value| {
-            let Some((offsets, key)) = keys::read_index(key, value) else { return true };
-            let read = || Chunk::read_slots(keys::read_chunk(&key)?.1, &view.get(&key).ok()??, &Slots::none);
-            if let Some(Chunk { times, stamps, .. }) =
-                (offsets.end > last_live.from_offset).then(read).flatten()
-            {
-                let live = (0..times.len()).filter(|at| is_live(stamps.measured[*at], stamps.freshness(*at)));
-                last_live.extend(live.map(|at| timing(times[at], stamps.offsets[at])));
-                chunks_left -= 1;
-            }
-            chunks_left > 0
-                && offsets.start.saturating_add(series.extent.offset_span_max) >= last_live.from_offset
-        })
-    }));
-    last_live.candidates.into_iter().max_by_key(|timing| timing.time_ms)
-}
-
-/// The search for a stored front.
-#[derive(Default)]
-struct LastLive {
-    /// The readings that no later arrival is newer than, the last arrival first.
-    candidates: Vec<Timing>,
-    /// Readings before this offset have arrived too early.
-    from_offset: u64,
-}
-
-impl LastLive {
-    fn extend(&mut self, readings: impl Iterator<Item = Timing>) {
-        self.candidates.extend(readings);
-        self.candidates.compact_sort_by_key(|timing| Reverse(timing.offset));
-        let last_offset = self.candidates.first().map_or(0, |last| last.offset);
-        self.from_offset = last_offset.saturating_sub((SET_BACK_MS.cast_unsigned() - 1) << RANK_BITS);
-        self.candidates.retain(|timing| timing.offset >= self.from_offset);
-        self.candidates.dedup_by(|earlier, later| earlier.time_ms <= later.time_ms);
-    }
+    let front = store.front((id, 0), i64::MIN, reading.received_at);
+    front.before_message(offset).map(|front| front.time_ms)
 }
 
 /// The series of a collection whose clock was set back and is still behind, each with the time and the arrival of its

@@ -20,6 +20,7 @@
 //! | `10`, series 0 | while retention is behind, the wall clock at its last step (8 bytes LE): `retention` |
 //! | `10`, series | the newest time of its readings that went for lack of room (8 bytes LE): `bounds` |
 //! | `10`, series, `255` | its gaps: `gaps` |
+//! | `10`, series 2^32 - 1, name | a note of the store's owner: `notes` |
 //! | `11` | while chunks of format 1 are left, the offset for the next (8 bytes LE): `migration` |
 //! | `12`, number of a transaction (8 bytes BE), number of the piece (4 bytes BE) | a piece of the staging log: `staging` |
 //! | `13`, collection, or nothing for the file | the limits that are in force: `limits` |
@@ -46,6 +47,8 @@ pub(crate) const RETENTION: &[u8] = &[10];
 pub(crate) const EVICTED: u8 = 10;
 /// Earlier versions pass over it, since no series has the number 0.
 pub(crate) const RETENTION_STEP: &[u8] = &[EVICTED, 0, 0, 0, 0];
+/// Earlier versions ignore these too, since no series gets this number.
+pub(crate) const NOTES: &[u8] = &[EVICTED, u8::MAX, u8::MAX, u8::MAX, u8::MAX];
 pub(crate) const MIGRATION: &[u8] = &[11];
 pub(crate) const PIECE: u8 = 12;
 pub(crate) const LIMITS: u8 = 13;
@@ -104,6 +107,11 @@ pub(crate) fn gaps(id: SeriesId) -> Vec<u8> {
 
 pub(crate) fn read_gaps(key: &[u8]) -> Option<SeriesId> {
     series_of(key).filter(|_| matches!(key, [EVICTED, _, _, _, _, u8::MAX]))
+}
+
+/// The name in the key of a note. A shorter key would be that of a series' own record.
+pub(crate) fn read_note(key: &[u8]) -> Option<&[u8]> {
+    key.strip_prefix(NOTES).filter(|name| name.len() >= 2)
 }
 
 /// The first key after this one.

@@ -6,12 +6,10 @@
 
 use std::collections::VecDeque;
 
-use gatewayd_base::freshness::Freshness;
-
 use crate::storage::offsets::Offsets;
 use crate::storage::registry::SeriesId;
 use crate::storage::store::{FlushTo, SeriesStore};
-use crate::terms::reading::{FreshnessMarks, MarkedPage, StreamPage, StreamReading};
+use crate::terms::reading::{StreamPage, StreamReading};
 
 /// A reader that is further behind than this has no shortcut. The readings that wait while a flush is under way
 /// arrive all at once, and must fit.
@@ -25,7 +23,6 @@ pub(crate) struct RecentReading {
     pub series: SeriesId,
     /// The number of the start that estimated its time.
     pub estimated_by: Option<u32>,
-    pub freshness: Freshness,
     pub reading: StreamReading,
 }
 
@@ -102,7 +99,7 @@ impl SeriesStore {
         collection: &str,
         from: u64,
         readings_max: usize,
-    ) -> Option<MarkedPage> {
+    ) -> Option<StreamPage> {
         let recent = self.offsets.get(collection)?.recent.as_ref()?;
         if recent.from != from || recent.transaction != self.last_transaction() || !self.is_unchanged(recent)
         {
@@ -113,18 +110,16 @@ impl SeriesStore {
         let recent = offsets.recent.as_mut()?;
         recent.was_read = true;
         let count = readings_max.min(recent.readings.len());
-        let mut marks = FreshnessMarks::default();
-        let taken = recent
-            .readings
-            .drain(..count)
-            .inspect(|recent| marks.push(recent.reading.offset, recent.freshness));
-        let readings: Vec<_> = taken.map(|recent| recent.reading).collect();
+        let readings: Vec<_> = recent.readings.drain(..count).map(|recent| recent.reading).collect();
         recent.bytes -= readings.iter().map(bytes_of).sum::<usize>();
         recent.readings.shrink_to(2 * recent.readings.len().max(count));
         recent.from = recent.readings.front().map_or(end, |next| next.reading.offset);
-        let page =
-            StreamPage { readings, next: recent.from, caught_up: recent.readings.is_empty(), skipped: false };
-        Some((page, marks))
+        Some(StreamPage {
+            readings,
+            next: recent.from,
+            caught_up: recent.readings.is_empty(),
+            skipped: false,
+        })
     }
 
     /// False when the file is closed, a bound has dropped readings, or estimated times were corrected. Bounds

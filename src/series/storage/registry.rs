@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use gatewayd_base::freshness::Freshness;
 use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
@@ -23,6 +24,9 @@ const ORIGINS_BYTES_MAX: usize = 32 << 20;
 /// The kinds of time of the newest reading's copy. Up to 0.4.0 a measured one was 1, and may have lost its fraction.
 const RECEIVED: u8 = 0;
 const MEASURED_EXACTLY: u8 = 2;
+/// The bits above the kind hold the [`Freshness`]. Earlier versions do without a copy that is not live.
+const FRESHNESS_SHIFT: u32 = 2;
+const KIND_MASK: u8 = (1 << FRESHNESS_SHIFT) - 1;
 
 /// Number of a series, for the life of the file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -61,7 +65,8 @@ impl Extent {
     }
 
     /// The stored form: the numbers (LEB128 each; format 1 has the first six), then the newest reading if it
-    /// is kept: offset, kind of time (byte), payload. Its time is `last`, so one with a fraction is left out.
+    /// is kept: offset, kind of time and mark (byte), payload. Its time is `last`, so one with a fraction is
+    /// left out.
     pub(crate) fn put(&self, out: &mut Vec<u8>, newest: Option<&Row>) {
         let times = [self.first, self.last, self.span_max].map(i64::cast_unsigned);
         for number in [self.readings, self.bytes, self.chunks]
@@ -73,7 +78,8 @@ impl Extent {
         }
         if let Some(newest) = newest.filter(|newest| newest.time == self.last && newest.fraction_ns == 0) {
             put_integer(out, newest.offset);
-            out.push(if newest.measured { MEASURED_EXACTLY } else { RECEIVED });
+            let kind = if newest.measured { MEASURED_EXACTLY } else { RECEIVED };
+            out.push(kind | (newest.freshness as u8) << FRESHNESS_SHIFT);
             out.extend_from_slice(&newest.payload);
         }
     }
@@ -101,12 +107,14 @@ impl SeriesState {
             offset_end: next().unwrap_or(0),
             offset_span_max: next().unwrap_or(0),
         };
-        let newest =
-            next().zip(reader.byte()).filter(|(_, kind)| matches!(*kind, RECEIVED | MEASURED_EXACTLY));
+        let newest = next()
+            .zip(reader.byte())
+            .filter(|(_, kind)| matches!(kind & KIND_MASK, RECEIVED | MEASURED_EXACTLY));
         let newest = newest.map(|(offset, kind)| Row {
             time: extent.last,
             offset,
-            measured: kind != RECEIVED,
+            measured: kind & KIND_MASK != RECEIVED,
+            freshness: Freshness::from_code((kind >> FRESHNESS_SHIFT).into()),
             payload: bytes::Bytes::copy_from_slice(reader.remaining()),
             ..Row::default()
         });

@@ -25,7 +25,9 @@ use crate::storage::database::SeriesFile;
 use crate::storage::keys::{self, ChunkKey};
 use crate::storage::registry::{Series, SeriesId};
 use crate::storage::store::SeriesStore;
-use crate::storage::tail::{Pending, Reading};
+use crate::storage::tail::Pending;
+use crate::terms::reading::{Reading, Timestamp};
+use crate::terms::time::ExactTime;
 
 /// Stored readings of one millisecond that a message is compared with, beyond the number of its own readings.
 const COMPARED_MAX: usize = 1024;
@@ -42,10 +44,6 @@ const AHEAD_STEPS_MAX: u32 = 256;
 const ALL_AHEAD_STEPS_MAX: usize = 1 << 15;
 /// Reading ahead is given up where it meets more stored readings than this for each look-up.
 const AHEAD_READINGS_PER_STEP: usize = 3;
-
-/// Added to the fraction of a forwarded reading whose identifier has not come since the gateway started. Only a twin
-/// from before the start can then be the same reading.
-pub const NEW_SINCE_START: u32 = 1 << 30;
 
 /// What becomes of readings that have the same series and exact time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -216,14 +214,14 @@ impl Repeats {
         *self = Self { start_offsets, skipped_copies, scans, ..Self::new(self.seed) };
     }
 
-    /// Notes in `arrival` whether its next reading is [`NEW_SINCE_START`], and returns the fraction without that mark.
-    pub fn begin_reading(&mut self, collection: &Arc<str>, fraction_ns: u32, arrival: &mut Arrival) -> u32 {
-        arrival.original_end = if fraction_ns & NEW_SINCE_START == 0 {
-            u64::MAX
-        } else {
-            *self.start_offsets.entry(Arc::clone(collection)).or_insert(arrival.first_offset)
+    /// Notes in `arrival` which earlier readings its next one may repeat.
+    pub fn begin_reading(&mut self, reading: &Reading, arrival: &mut Arrival) {
+        arrival.original_end = match reading.timestamp {
+            Timestamp::FirstGateway { is_new: true, .. } => {
+                *self.start_offsets.entry(Arc::clone(&reading.collection)).or_insert(arrival.first_offset)
+            }
+            _ => u64::MAX,
         };
-        fraction_ns & !NEW_SINCE_START
     }
 
     /// The readings of a tail before `offset_end` that have this fingerprint: how many, and where the last is.
@@ -527,9 +525,9 @@ pub struct Simultaneous {
     pub is_measured: bool,
 }
 
-/// The flushed readings that have the origin and the exact time of `reading`, each in its last version.
-pub fn simultaneous(store: &mut SeriesStore, reading: &Reading, fraction_ns: u32) -> Vec<Simultaneous> {
-    let Some(time) = reading.measured_at else { return Vec::new() };
+/// The flushed readings that have the origin of `reading` and this time, each in its last version.
+pub fn simultaneous(store: &mut SeriesStore, reading: &Reading, time: ExactTime) -> Vec<Simultaneous> {
+    let ExactTime { ms: time, fraction_ns } = time;
     let mut row =
         Row { time, fraction_ns, measured: true, payload: reading.payload.clone(), ..Row::default() };
     let arrival = Arrival::new(Twins::Merged, 0, 0);

@@ -1,5 +1,4 @@
-//! Adds a reading to the tail of its series: decides its time, leaves out a repeat, makes a revision, and assigns
-//! its mark and its offset.
+//! Adds a reading to the tail of its series: leaves out a repeat, makes a revision, and assigns its mark and its offset.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -8,55 +7,17 @@ use bytes::Bytes;
 use gatewayd_base::freshness::Freshness;
 
 use crate::encoding::chunk::Row;
-use crate::storage::clock::EstimatedBy;
-use crate::storage::freshness::Provenance;
 use crate::storage::recent::RecentReading;
 use crate::storage::registry::SeriesId;
 use crate::storage::repeats::{Arrival, Lookup, TailIndex, Twins};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::store::{Rules, SeriesStore};
 use crate::terms::origin::{MEASUREMENT_TAG, Origin};
-use crate::terms::reading::{Item, StreamReading};
-
-/// Added to the fraction of a reading whose `measured_at` another gateway has estimated. The store marks that time
-/// as an estimate, and neither corrects it nor judges the reading's age by it.
-pub const ESTIMATED_ELSEWHERE: u32 = 1 << 31;
+use crate::terms::reading::{Reading, StreamReading, Timestamp};
+use crate::terms::time::ExactTime;
 
 /// A tail that has to grow makes room for at least so many readings more.
 const SPARE_READINGS_MIN: usize = 4;
-
-/// A reading that comes in.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Reading {
-    pub collection: Arc<str>,
-    /// Counts the collection's messages since the start. The readings of one message share it.
-    pub sequence: u64,
-    /// When it arrived, milliseconds since 1970.
-    pub time: i64,
-    /// The clock was not trusted then.
-    pub estimated: Option<EstimatedBy>,
-    /// The time that the payload names. It takes the place of `time`.
-    pub measured_at: Option<i64>,
-    /// It arrived before this start and comes out of the row log, which has all before it.
-    pub replayed: bool,
-    pub origin: Origin,
-    pub payload: Bytes,
-}
-
-impl Reading {
-    /// The reading as a query would return it.
-    #[must_use]
-    pub fn item(&self) -> Item<'_> {
-        let measured = self.measured_at.is_some();
-        Item {
-            time: self.measured_at.unwrap_or(self.time),
-            estimated: self.estimated.is_some() && !measured,
-            measured,
-            origin: &self.origin,
-            payload: &self.payload,
-        }
-    }
-}
 
 /// A reading in the tail.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -152,18 +113,25 @@ impl Tail {
     }
 }
 
-/// Taking readings with what is known of their way here.
+/// Taking readings.
 pub trait Intake {
     /// The age beyond which a collection takes no reading.
     fn retention_ms(&self, collection: &str) -> Option<i64>;
 
-    /// As [`SeriesStore::push_each`].
-    fn push_from(
-        &mut self,
-        provenance: &Provenance,
-        readings: impl Iterator<Item = (Reading, u32)>,
-        twins: Twins,
-    );
+    /// Lets the retention of a new file begin at the trusted arrival of a message. A start takes the messages of the row
+    /// log before it has looked at the clock, and must find the same ones too old as the start before it.
+    fn begin_retention(&mut self, arrival_ms: i64);
+
+    /// Takes the readings of one message into their series' tails. Sequences of one collection do not descend.
+    ///
+    /// A reading with a timestamp is left out if it is beyond retention already, or if an earlier message brought it:
+    /// senders repeat what was not acknowledged. With [`Twins::Merged`] it revises the reading that has its time.
+    fn add_message(&mut self, readings: impl Iterator<Item = Reading>, twins: Twins);
+
+    /// Takes a message that is one reading.
+    fn add(&mut self, reading: Reading) {
+        self.add_message(std::iter::once(reading), Twins::Kept);
+    }
 }
 
 impl Intake for SeriesStore {
@@ -171,64 +139,33 @@ impl Intake for SeriesStore {
         self.rules(collection).retention_ms
     }
 
-    fn push_from(
-        &mut self,
-        provenance: &Provenance,
-        readings: impl Iterator<Item = (Reading, u32)>,
-        twins: Twins,
-    ) {
+    fn begin_retention(&mut self, arrival_ms: i64) {
+        self.retention.reached_ms.get_or_insert(arrival_ms);
+    }
+
+    fn add_message(&mut self, readings: impl Iterator<Item = Reading>, twins: Twins) {
         let count = readings.size_hint().0;
         let rules = OnceCell::new();
         let mut arrival = None;
-        for (reading, fraction_ns) in readings {
+        for reading in readings {
             let begin = || Arrival::new(twins, count, self.stream_end(&reading.collection));
             let arrival = arrival.get_or_insert_with(begin);
-            self.push_reading(reading, fraction_ns, &rules, provenance, arrival);
+            self.push_reading(reading, &rules, arrival);
         }
     }
 }
 
 impl SeriesStore {
-    /// Takes a message that is one reading. See [`SeriesStore::push_message`].
-    pub fn push(&mut self, reading: Reading) {
-        self.push_each([(reading, 0)].into_iter(), Twins::Kept);
-    }
-
-    /// Takes the readings of one message into their series' tails. Sequences of one collection do not
-    /// descend. `fractions_ns` has for each reading the nanoseconds after its millisecond; it may end before
-    /// readings that have none.
-    ///
-    /// A reading with a measured time is left out if it is beyond retention already, or if an earlier message
-    /// brought it: senders repeat what was not acknowledged. With [`Twins::Merged`] it revises the reading
-    /// that has its time.
-    pub fn push_message(&mut self, readings: Vec<Reading>, fractions_ns: &[u32], twins: Twins) {
-        let fractions_ns = fractions_ns.iter().copied().chain(std::iter::repeat(0));
-        self.push_each(readings.into_iter().zip(fractions_ns), twins);
-    }
-
-    /// As [`SeriesStore::push_message`], for readings that are made one by one, each with its fraction.
-    pub fn push_each(&mut self, readings: impl Iterator<Item = (Reading, u32)>, twins: Twins) {
-        self.push_from(&Provenance::default(), readings, twins);
-    }
-
     /// `rules` has those of the collection, once a reading of the message has needed them.
-    fn push_reading(
-        &mut self,
-        mut reading: Reading,
-        fraction_ns: u32,
-        rules: &OnceCell<Rules>,
-        provenance: &Provenance,
-        arrival: &mut Arrival,
-    ) {
+    fn push_reading(&mut self, mut reading: Reading, rules: &OnceCell<Rules>, arrival: &mut Arrival) {
         let rules = |store: &Self| *rules.get_or_init(|| store.rules(&reading.collection));
-        let fraction_ns = self.repeats.begin_reading(&reading.collection, fraction_ns, arrival);
-        let is_estimate = fraction_ns & ESTIMATED_ELSEWHERE != 0;
-        let fraction_ns = fraction_ns & !ESTIMATED_ELSEWHERE;
-        if let Some(time) = reading.measured_at
+        self.repeats.begin_reading(&reading, arrival);
+        let is_estimate = matches!(reading.timestamp, Timestamp::FirstGateway { is_estimated: true, .. });
+        if let Some(time) = reading.timestamp.time()
             && !is_estimate
-            && Some(time) < self.earliest_under(rules(self), reading.time)
+            && Some(time.ms) < self.earliest_under(rules(self), reading.received_at)
         {
-            self.count_expired(&reading, time);
+            self.count_expired(&reading, time.ms);
             return;
         }
         let (mut id, identity) = match self.registry.find(&reading.collection, Some(&reading.origin)) {
@@ -238,16 +175,23 @@ impl SeriesStore {
         let (time, estimated) = self.time_of(&reading);
         // No start has the number 0, so its estimates are never corrected.
         let estimated = if is_estimate { Some(0) } else { estimated };
-        let measured = reading.measured_at.is_some();
+        let measured = reading.timestamp != Timestamp::Arrival;
         let payload = std::mem::take(&mut reading.payload);
-        let mut row = Row { time, fraction_ns, measured, payload, identity, ..Row::default() };
+        let mut row = Row {
+            time: time.ms,
+            fraction_ns: time.fraction_ns,
+            measured,
+            payload,
+            identity,
+            ..Row::default()
+        };
         // As in InfluxDB, the lines of a message that have no time all have the same.
         let is_point = || measured || reading.origin.tag(MEASUREMENT_TAG).is_some();
         let may_revise = arrival.twins == Twins::Merged && is_point() && !is_estimate;
-        let is_forwarded = !may_revise && provenance.forwarded_time == Some((time, fraction_ns));
+        let is_forwarded = !may_revise && matches!(reading.timestamp, Timestamp::FirstGateway { .. });
         if is_forwarded {
             // The mark tells by which path it has come.
-            row.freshness = provenance.declared;
+            row.freshness = reading.freshness;
         }
         let is_known = |store: &mut Self, id, row: &Row, arrival: &mut Arrival| {
             measured && (store.is_repeat(id, row, arrival) || is_forwarded && store.is_copy(id, row, arrival))
@@ -278,27 +222,23 @@ impl SeriesStore {
             self.registry.update_schema(id, &reading.collection, &reading.origin, payload);
         }
         let Some(mut row) = new else { return };
-        row.freshness = self.freshness_of(id, &row, &reading, provenance, arrival.first_offset);
+        row.freshness = self.freshness_of(id, &row, &reading, arrival.first_offset);
         let offsets = match self.offsets.get_mut(&*reading.collection) {
             Some(offsets) => offsets,
             None => self.offsets.entry(Box::from(&*reading.collection)).or_default(),
         };
-        row.offset = offsets.assign(reading.time, reading.replayed);
+        row.offset = offsets.assign(reading.received_at, reading.replayed);
         if let Some(recent) = &mut offsets.recent {
             let copy = StreamReading {
                 offset: row.offset,
                 time,
                 estimated: estimated.is_some(),
                 measured,
+                freshness: row.freshness,
                 origin: reading.origin,
                 payload: row.payload.clone(),
             };
-            let has_room = recent.push(RecentReading {
-                series: id,
-                estimated_by: estimated,
-                freshness: row.freshness,
-                reading: copy,
-            });
+            let has_room = recent.push(RecentReading { series: id, estimated_by: estimated, reading: copy });
             if !has_room {
                 offsets.recent = None;
             }
@@ -346,12 +286,12 @@ impl SeriesStore {
     }
 
     /// The reading's time, and the number of the start that estimated it, if it is an estimate.
-    fn time_of(&self, reading: &Reading) -> (i64, Option<u32>) {
+    fn time_of(&self, reading: &Reading) -> (ExactTime, Option<u32>) {
         let estimated = reading.estimated.map(|by| self.starts.number_of(by));
-        match (reading.measured_at, estimated.and_then(|number| self.starts.shift(number))) {
+        match (reading.timestamp.time(), estimated.and_then(|number| self.starts.shift(number))) {
             (Some(measured), _) => (measured, None),
-            (None, Some(shift)) => (reading.time.saturating_add(shift), None),
-            (None, None) => (reading.time, estimated),
+            (None, Some(shift)) => (ExactTime::of_ms(reading.received_at.saturating_add(shift)), None),
+            (None, None) => (ExactTime::of_ms(reading.received_at), estimated),
         }
     }
 }

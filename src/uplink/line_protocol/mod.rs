@@ -46,6 +46,9 @@ pub(super) struct Lines {
     /// The routes of `collector`.
     pub routes: Vec<Route>,
     take: Take,
+    /// Only `compat` sets it: a program's function in place of `take`.
+    #[cfg_attr(clippy, expect(deprecated, reason = "it returns the old shape"))]
+    pub released_take: Option<fn(&Message) -> Option<gatewayd_ingest::compat::Taken>>,
     /// By the name of their uplink.
     far_ends: BTreeMap<String, FarEnd>,
 }
@@ -108,6 +111,7 @@ impl Lines {
             replay_collector: Collector::new(Vec::new()),
             routes: Vec::new(),
             take: take_plainly,
+            released_take: None,
             far_ends: BTreeMap::new(),
         }
     }
@@ -161,7 +165,8 @@ impl FarEnd {
 /// without a value.
 pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<String> {
     let uplink = context.config.name.as_str();
-    let Lines { collector, replay_collector, routes, take, far_ends } = &mut context.shared.lines;
+    let Lines { collector, replay_collector, routes, take, released_take, far_ends } =
+        &mut context.shared.lines;
     let far_end = FarEnd::of(far_ends, context.config, context.broker);
     let takers_max = if far_end.writer.style == LineStyle::InfluxQl { usize::MAX } else { 1 };
     let mut text = String::new();
@@ -172,7 +177,11 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
         let is_replayed = item.is_replayed();
         let place = Place { serial, is_replayed };
         counts.begin_message(place);
-        let Some(taken) = take(&item.held.message) else { continue };
+        let message = &item.held.message;
+        let taken =
+            released_take.map_or_else(|| take(message), |take| take(message).as_ref().map(Into::into));
+        let Some(mut taken) = taken else { continue };
+        taken.gateway = context.shared.protocols.first_gateway(message).map(Into::into);
         let (collector, takers) = if is_replayed && import::is_message(&taken.payload) {
             let collection = item.serial().split('/').next().unwrap_or(uplink).into();
             (&mut *replay_collector, vec![Taken { collection, tag: Some(import::mark()), ..taken }])
@@ -182,11 +191,9 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
             let takers = takers(collector, &taken, uplink);
             (collector, takers)
         };
-        let gateway = context.shared.protocols.first_gateway(&item.held.message);
         let mut all_points = Vec::new();
         for taken in takers.iter().take(takers_max) {
-            let mut points = collector
-                .points_from(taken, gateway.as_deref(), &|topic| far_end.births.before(topic, serial));
+            let mut points = collector.points_of(taken, &|topic| far_end.births.before(topic, serial));
             if let Some(table) = points.birth.take() {
                 far_end.births.add(&taken.topic, serial, table);
             }
@@ -225,7 +232,7 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
 /// The collections that take a message, each with the message as it takes it. A topic that no route takes has the
 /// uplink's name for a collection.
 fn takers(collector: &Collector, taken: &Taken, uplink: &str) -> Vec<Taken> {
-    let mut collections = collector.collections_of(taken);
+    let mut collections = collector.collections_taking(taken);
     if collections.is_empty() {
         collections.push(uplink);
     }

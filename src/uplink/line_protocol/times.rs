@@ -7,7 +7,7 @@ use std::hash::{Hash, Hasher};
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_ingest::{Point, Points};
-use gatewayd_series::{MEASUREMENT_TAG, origin_as_written};
+use gatewayd_series::{ExactTime, MEASUREMENT_TAG, origin_as_written};
 use serde::{Deserialize, Serialize};
 
 const NS_PER_MS: u32 = 1_000_000;
@@ -121,9 +121,9 @@ impl Times {
     /// The time of each point of a message.
     pub fn assign(&mut self, batch: &mut BatchCounts, message: &Points, place: Place) -> Vec<i128> {
         let mut within_message = Counts::new();
-        let time = |Point { reading, fraction_ns, .. }: &Point| {
-            let time_ms = reading.item().time;
-            let is_measured = reading.measured_at.is_some();
+        let time = |Point { reading, .. }: &Point| {
+            let ExactTime { ms: time_ms, fraction_ns } = reading.time();
+            let is_measured = reading.item().measured;
             let moment = hash((
                 &reading.collection,
                 origin_as_written(&reading.collection, &reading.origin),

@@ -107,8 +107,11 @@ fn an_old_reading_changes_nothing_and_a_future_one_blocks_nothing() {
     assert_eq!(send(0, -10), ["alarms/warm/timed/a raised"]);
     assert_eq!(send(-60_000, -20), NOTHING);
     assert_eq!(send(3_600_000, -10), NOTHING);
+
+    // For a minute, a reading of the present may as well be from the buffer of that clock.
+    (0..60).for_each(|_| assert_eq!(send(0, -20), NOTHING));
     assert_eq!(send(0, -20), ["alarms/warm/timed/a ok"]);
-    assert_eq!(site.rule("warm").late, 1);
+    assert_eq!(site.rule("warm").late, 61);
 }
 
 #[test]

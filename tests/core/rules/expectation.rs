@@ -32,6 +32,10 @@ pub struct Expectation {
     heard: Option<Times>,
     value: i64,
     first_late: Option<Times>,
+    /// The newest live reading of the last message that had one, unless that was only tentative.
+    front: Option<Times>,
+    /// The last reading that met `raise` was tentative.
+    is_tentative: bool,
     /// Each message as the level of its topic and its state.
     pub messages: Vec<String>,
 }
@@ -47,6 +51,8 @@ impl Expectation {
             heard: None,
             value: 0,
             first_late: None,
+            front: None,
+            is_tentative: false,
             messages: Vec::new(),
         }
     }
@@ -96,23 +102,34 @@ impl Expectation {
 
     /// Takes the times and values of one message. They are marked in its order, and evaluated by their times.
     pub fn receive(&mut self, gateway_ms: i64, log: &[(i64, i64)]) {
-        // A timestamp that is over five minutes ahead delays no reading of the last five.
-        let mut newest_ms = self.heard.map_or(i64::MIN, |heard| {
-            if heard.own_ms > heard.gateway_ms + 300_000 { heard.gateway_ms - 300_000 } else { heard.own_ms }
-        });
+        let mut front = self.front;
         let mut live = Vec::new();
         for &(own_ms, value) in log {
-            if own_ms < newest_ms && self.keeps_pace(Times { own_ms, gateway_ms }) {
-                newest_ms = i64::MIN;
-            }
-            if own_ms >= newest_ms {
+            let at = Times { own_ms, gateway_ms };
+            let newer = front.filter(|front| own_ms < front.own_ms);
+            let is_corrected =
+                newer.is_some_and(|front| front.own_ms > gateway_ms) && (own_ms - gateway_ms).abs() <= 30_000;
+            if is_corrected && newer.is_some_and(|front| gateway_ms - front.gateway_ms <= 60_000) {
+                live.push((own_ms, value, true));
+            } else if newer.is_none() || is_corrected || self.keeps_pace(at) {
+                front = front.filter(|_| newer.is_none());
                 self.first_late = None;
-                live.push((own_ms, value));
+                live.push((own_ms, value, false));
             }
         }
+
         live.sort_unstable();
-        for (own_ms, value) in live {
-            self.read(Times { own_ms, gateway_ms }, value);
+        for (own_ms, value, is_tentative) in live {
+            let at = Times { own_ms, gateway_ms };
+            let raises = value > self.keys.raise_above;
+            let is_open = self.is_raised != self.wait.is_some();
+            if is_tentative && !raises && is_open && !self.is_tentative && !self.is_silent {
+                self.heard = self.heard.map(|heard| Times { gateway_ms, ..heard });
+                continue;
+            }
+            self.front = if is_tentative { self.front } else { Some(at) };
+            self.is_tentative = if raises { is_tentative } else { self.is_tentative };
+            self.read(at, value);
         }
     }
 

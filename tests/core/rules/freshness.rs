@@ -29,7 +29,7 @@ impl Site {
             .collect()
     }
 
-    fn clock_problem(&self) -> String {
+    pub(super) fn clock_problem(&self) -> String {
         let worker = self.world.workers.series();
         let health = worker.health(&overview::collections(worker.store().unwrap(), worker.collector()));
         format!("{health:?}").split_once("device_clock").map_or("", |(_, rest)| rest).to_owned()
@@ -53,7 +53,9 @@ fn a_spell_in_a_backlog_is_reported_once_wherever_the_power_is_cut() {
         assert_eq!(site.past_alarms(zero_ms), [[15, 40]], "{cut_at}");
         assert_eq!(site.retained("alarms/warm/timed/a"), None);
         let texts: Vec<String> = site.history().into_iter().map(|entry| entry.text).collect();
-        assert_eq!(texts, ["Earlier, timed/a was 12, above 8, for 25 min; it is back to normal"]);
+        let [text] = &texts[..] else { panic!("{texts:?}") };
+        assert!(text.starts_with("Earlier, timed/a was 12, above 8, for 25 min (from 20"), "{text}");
+        assert!(text.ends_with("); it is back to normal"), "{text}");
     }
 }
 
@@ -122,6 +124,7 @@ fn a_clock_in_2020_keeps_its_readings_and_is_a_problem_until_it_is_set() {
     let mut site = Site::new(&format!("{WARM}{MONTH}"));
     for second in 0..150 {
         site.publish("month/a", &json!({"ts": 1_577_836_800 + second, "value": 30}).to_string());
+        site.world.pass(SECOND);
     }
     assert_eq!((site.stored("month").len(), site.states().len()), (150, 1));
     let problem = site.clock_problem();
@@ -139,6 +142,7 @@ fn a_buffered_reading_beyond_the_retention_clears_nothing_unless_its_clock_runs_
             "month/a",
             &json!({"ts": site.now_ms() - behind_days * 24 * HOUR_MS, "value": value}).to_string(),
         );
+        site.world.pass(3 * SECOND);
         assert_eq!((site.states().len(), site.stored("month").len()), (changes, stored));
         site.world.pass(2 * MINUTE);
         if stored == 2 {

@@ -18,6 +18,7 @@ mod series;
 mod summaries;
 mod tiles;
 mod times;
+mod timestamps;
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ use gatewayd_broker::Broker;
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::{Alarm, RuleStatus, Selection};
 use gatewayd_rules::{AlarmFilter, Rules, SeriesFilter};
+use gatewayd_series::StreamPages;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::setup::parse_config;
 use serde_json::Value;
@@ -136,7 +138,7 @@ impl Site {
     fn published(&mut self) -> Vec<(String, Value)> {
         let store = self.world.workers.series_mut().store_mut().unwrap();
         let query = gatewayd_series::Query { collection: "out".into(), ..Default::default() };
-        let page = store.read_stream(&query, gatewayd_series::StreamStart::First).unwrap();
+        let page = store.read_page(&query, gatewayd_series::StreamStart::First).unwrap();
         assert!(page.caught_up);
         let new = page.readings.iter().skip(std::mem::replace(&mut self.seen, page.readings.len()));
         new.map(|one| {

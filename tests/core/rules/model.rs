@@ -250,7 +250,12 @@ fn an_upload_does_what_a_test_of_its_readings_says() {
     site.publish("logs/a", &message(log.map(|(ago_s, value)| (site.now_ms() - ago_s * 1000, value))));
     let without_time = |mut messages: Vec<(String, Value)>| {
         messages.retain(|(topic, _)| topic == "alarms/a/logs/a");
-        messages.iter_mut().for_each(|(_, message)| drop(message["time"].take()));
+        for (_, message) in &mut messages {
+            // A test gets each reading at its own time, so none is old.
+            let text = message["text"].as_str().unwrap().split(" (reading of").next().unwrap().to_owned();
+            message["text"] = text.into();
+            message.as_object_mut().unwrap().retain(|name, _| !name.ends_with("time"));
+        }
         messages
     };
     let published = without_time(site.published());

@@ -7,6 +7,19 @@ use gatewayd_test_support::seeds::Seeds;
 
 use super::{MINUTE, Site};
 
+impl Site {
+    /// The number that a console which has just been opened shows for a field of the only series.
+    pub(super) fn tile(&self, collection: &str, field: &str) -> f64 {
+        let source: &mut dyn Source = &mut self.world.workers.series_store();
+        let query = Query { collection: collection.into(), ..Query::default() };
+        let snapshot = source.snapshot(&query).unwrap().unwrap();
+        let mut fields = LastFields::default();
+        let scan = &mut Scan::new(&snapshot, source);
+        fields.refresh(scan, &snapshot.members()[0], &[], self.now_ms()).unwrap();
+        fields.values[field].0.number().unwrap()
+    }
+}
+
 /// The oracle is the value that the device has measured last, whatever its clock says.
 #[test]
 fn a_tile_has_the_last_live_value_after_a_clock_was_set_back() {

@@ -27,7 +27,7 @@ fn field(keys: &str) -> Field {
 fn read(keys: &str, payload: impl AsRef<[u8]>) -> String {
     let config = parse_config(&route(keys)).unwrap();
     let mut collector = Collector::with_routes(config.route_settings().collect());
-    let taken = gatewayd_ingest::Taken { collection: "r".into(), ..message(payload.as_ref()) };
+    let taken = gatewayd::ingest::Taken { collection: "r".into(), ..message(payload.as_ref()) };
     shown(collector.decode(&taken, None))
 }
 

@@ -104,7 +104,7 @@ impl Counted {
             let page = self.site.read_page(&request);
             let Site { machine, now, .. } = &mut self.site;
             let work = machine.gateway.stream_work();
-            machine.gateway.stream_answered(*now, id, page);
+            gatewayd_gateway::deliver_page(&mut machine.gateway, *now, id, page);
             self.step_work_max = self.step_work_max.max((machine.gateway.stream_work() - work) / 2);
         }
         self.site.backlog_step();

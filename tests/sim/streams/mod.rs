@@ -15,7 +15,7 @@ use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_gateway::{DirectPublish, GatewayOutput, Outputs, Ticket};
 use gatewayd_protocols::stream::{PageRequest, ReaderId, Selector};
-use gatewayd_series::{DefaultLimits, Query, Rules, SeriesStore, StreamPage, StreamStart};
+use gatewayd_series::{DefaultLimits, Query, Rules, SeriesStore, StreamPage, StreamPages, StreamStart};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::{Seeds, is_replay, is_traced};
 
@@ -137,17 +137,12 @@ impl Site {
 
     /// A page for a reader; `None` when the disk fails.
     fn read_page(&mut self, request: &PageRequest) -> Option<StreamPage> {
-        self.machine
-            .workers
-            .series_mut()
-            .read_stream(&request.query, request.start)
-            .ok()
-            .map(|(page, _)| page)
+        self.machine.workers.series_mut().read_stream(&request.query, request.start).ok()
     }
 
     fn page_step(&mut self) {
         if let Some((id, page)) = self.answer.take() {
-            self.machine.gateway.stream_answered(self.now, id, page);
+            gatewayd_gateway::deliver_page(&mut self.machine.gateway, self.now, id, page);
         } else if let Some((id, request)) = self.requests.pop_front() {
             self.answer = Some((id, self.read_page(&request)));
         }
@@ -415,7 +410,7 @@ fn a_filter_spares_the_flash_the_chunks_of_other_series() {
             Query { collection: COLLECTION.into(), condition: selector.into_condition(), ..Query::default() };
         let (before, mut page) = (site.machine.disk.reads(), StreamPage::default());
         while !page.caught_up {
-            page = site.store().read_stream(&query, StreamStart::Offset(page.next)).unwrap();
+            page = site.store().read_page(&query, StreamStart::Offset(page.next)).unwrap();
         }
         site.machine.disk.reads() - before
     });

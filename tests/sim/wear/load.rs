@@ -7,8 +7,8 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_base::time::Mono;
 use gatewayd_config::SiteConfig;
 use gatewayd_gateway::SeriesRequest;
-use gatewayd_ingest::{Declared, Taken};
-use gatewayd_series::{FlushTo, Origin, Reading};
+use gatewayd_ingest::Taken;
+use gatewayd_series::{FlushTo, Intake, Origin, Reading};
 use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::driver::{Setup, World};
@@ -56,9 +56,9 @@ impl LoadedSite {
         let store = world.workers.series_mut().store_mut().unwrap();
         for mib in 0..size_mib {
             for number in mib * 256..(mib + 1) * 256 {
-                store.push(Reading {
+                store.add(Reading {
                     collection: "ballast".into(),
-                    time: (world.now.wall.0 - 86_400_000 + number).cast_signed(),
+                    received_at: (world.now.wall.0 - 86_400_000 + number).cast_signed(),
                     origin: Origin { topic: "ballast".into(), tags: Vec::new() },
                     payload: Vec::from_iter((0..470).flat_map(|_| self.random.next().to_le_bytes())).into(),
                     ..Reading::default()
@@ -83,7 +83,7 @@ impl LoadedSite {
                 ..Taken::default()
             };
             let worker = world.workers.series_mut();
-            worker.handle((SeriesRequest::Take(taken), Declared::default()), &mut |_| {});
+            worker.handle(SeriesRequest::Take(taken), &mut |_| {});
             if number % 8192 == 0 || number == readings {
                 worker.store_mut().unwrap().flush(Some(now_ms), &flush_of(COLLECTION)).unwrap();
             }

@@ -8,7 +8,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use gatewayd_ingest::{Declared, Forwarded, Taken};
+use gatewayd_base::freshness::Freshness;
+use gatewayd_ingest::{Forwarded, Taken};
 use gatewayd_series::EstimatedBy;
 
 use super::SeriesRequest;
@@ -30,29 +31,29 @@ enum Entry {
     /// A message, by the places of its parts in the batch.
     Copied {
         arrival: Arrival,
-        declared: Declared,
         collection: usize,
         topic: Range<usize>,
         payload: Range<usize>,
     },
-    Whole(Box<SeriesRequest>, Declared),
+    Whole(Box<SeriesRequest>),
 }
 
 /// When and how a collection got a message. The fields are those of [`Taken`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Arrival {
     pub sequence: u64,
     pub received_at: i64,
     pub estimated: Option<EstimatedBy>,
     pub replayed: bool,
     pub forwarded: Option<Forwarded>,
+    pub gateway: Option<Arc<str>>,
+    pub freshness: Freshness,
 }
 
 /// A [`Taken`] that borrows from the broker's message, and has no collection yet.
 #[derive(Clone, Debug)]
 pub(super) struct Lent<'m> {
     pub arrival: Arrival,
-    pub declared: Declared,
     pub topic: &'m str,
     pub tag: Option<(&'static str, Box<str>)>,
     pub payload: &'m Bytes,
@@ -60,7 +61,7 @@ pub(super) struct Lent<'m> {
 
 impl Arrival {
     fn taken(self, collection: Arc<str>, topic: &str, payload: Bytes) -> Taken {
-        let Self { sequence, received_at, estimated, replayed, forwarded } = self;
+        let Self { sequence, received_at, estimated, replayed, forwarded, gateway, freshness } = self;
         Taken {
             collection,
             sequence,
@@ -70,6 +71,8 @@ impl Arrival {
             replayed,
             tag: None,
             forwarded,
+            gateway,
+            freshness,
             payload,
         }
     }
@@ -97,38 +100,37 @@ impl SeriesBatch {
     pub fn has_only_messages(&self) -> bool {
         self.entries.iter().all(|entry| match entry {
             Entry::Copied { .. } => true,
-            Entry::Whole(request, _) => matches!(**request, SeriesRequest::Take(_)),
+            Entry::Whole(request) => matches!(**request, SeriesRequest::Take(_)),
         })
     }
 
-    /// The requests, with what their messages declare. Each is made when it is asked for.
-    pub fn into_requests(self) -> impl Iterator<Item = (SeriesRequest, Declared)> {
+    /// The requests. Each is made when it is asked for.
+    pub fn into_requests(self) -> impl Iterator<Item = SeriesRequest> {
         let Self { entries, collections, topics, payloads } = self;
         entries.into_iter().map(move |entry| match entry {
-            Entry::Whole(request, declared) => (*request, declared),
-            Entry::Copied { arrival, declared, collection, topic, payload } => {
+            Entry::Whole(request) => *request,
+            Entry::Copied { arrival, collection, topic, payload } => {
                 let topic = topics.get(topic).expect("a whole topic was put there");
                 let payload = Bytes::copy_from_slice(&payloads[payload]);
                 let taken = arrival.taken(Arc::clone(&collections[collection]), topic, payload);
-                (SeriesRequest::Take(taken), declared)
+                SeriesRequest::Take(taken)
             }
         })
     }
 
     pub(super) fn push(&mut self, request: SeriesRequest) {
-        self.entries.push(Entry::Whole(Box::new(request), Declared::default()));
+        self.entries.push(Entry::Whole(Box::new(request)));
     }
 
     pub(super) fn push_front(&mut self, request: SeriesRequest) {
-        self.entries.insert(0, Entry::Whole(Box::new(request), Declared::default()));
+        self.entries.insert(0, Entry::Whole(Box::new(request)));
     }
 
     /// Adds a [`SeriesRequest::Take`].
     pub(super) fn push_message(&mut self, collection: &Arc<str>, message: Lent<'_>) {
         if message.tag.is_some() || message.payload.len() > COPIED_BYTES_MAX {
-            let declared = message.declared.clone();
             let request = SeriesRequest::Take(message.into_taken(Arc::clone(collection)));
-            self.entries.push(Entry::Whole(Box::new(request), declared));
+            self.push(request);
             return;
         }
         let collection = self.place_of(collection);
@@ -136,13 +138,7 @@ impl SeriesBatch {
         let payload = self.payloads.len()..self.payloads.len() + message.payload.len();
         self.topics.push_str(message.topic);
         self.payloads.extend_from_slice(message.payload);
-        self.entries.push(Entry::Copied {
-            arrival: message.arrival,
-            declared: message.declared,
-            collection,
-            topic,
-            payload,
-        });
+        self.entries.push(Entry::Copied { arrival: message.arrival, collection, topic, payload });
     }
 
     fn place_of(&mut self, collection: &Arc<str>) -> usize {
@@ -155,7 +151,6 @@ impl SeriesBatch {
 
 #[cfg(test)]
 mod tests {
-    use gatewayd_base::freshness::Freshness;
     use gatewayd_base::random::Random;
 
     use super::*;
@@ -166,7 +161,7 @@ mod tests {
         let mut random = Random::new(1);
         let mut below = |bound| usize::try_from(random.below(bound)).unwrap();
         let mut batch = SeriesBatch::default();
-        let mut expected = vec![(SeriesRequest::Correct { ahead_ms: 1 }, Declared::default())];
+        let mut expected = vec![SeriesRequest::Correct { ahead_ms: 1 }];
         for sequence in 0..1000u64 {
             let collection = &collections[below(3)];
             let arrival = Arrival {
@@ -174,25 +169,24 @@ mod tests {
                 received_at: sequence.cast_signed() / 3,
                 estimated: (below(2) == 0).then_some(EstimatedBy::ThisStart),
                 replayed: below(2) == 0,
-                forwarded: (below(2) == 0).then_some(Forwarded { received_at: 5, id_hash: 6 }),
+                forwarded: (below(2) == 0).then_some(Forwarded {
+                    received_at: 5,
+                    id_hash: 6,
+                    ..Forwarded::default()
+                }),
+                gateway: (below(2) == 0).then(|| "north".into()),
+                freshness: Freshness::from_code(sequence.cast_signed() % 3),
             };
             let message = Lent {
                 arrival,
-                declared: Declared {
-                    freshness: Freshness::from_code(sequence.cast_signed() % 3),
-                    gateway: (below(2) == 0).then(|| "north".into()),
-                },
                 topic: &format!("ä{sequence}").repeat(below(4)),
                 tag: (below(9) == 0).then(|| ("name", "value".into())),
                 payload: &sequence.to_le_bytes().repeat(below(40)).into(),
             };
-            expected.push((
-                SeriesRequest::Take(message.clone().into_taken(Arc::clone(collection))),
-                message.declared.clone(),
-            ));
+            expected.push(SeriesRequest::Take(message.clone().into_taken(Arc::clone(collection))));
             batch.push_message(collection, message);
         }
-        batch.push_front(expected[0].0.clone());
+        batch.push_front(expected[0].clone());
         assert_eq!(Vec::from_iter(batch.into_requests()), expected);
     }
 }

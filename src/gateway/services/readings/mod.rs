@@ -56,6 +56,8 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 const RETRY_HOLD_MAX: Duration = Duration::from_secs(1);
 /// A flush that finds its readings still waiting for their rows is tried again after this pause.
 const ROWS_PAUSE: Duration = Duration::from_secs(1);
+/// No reading waits longer for the next message of its series, however the wall clock is set meanwhile.
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// A request to the owner of the series store. Requests are carried out in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -80,6 +82,10 @@ pub enum SeriesRequest {
     /// The wall clock is trusted and so far ahead of the monotonic one: estimates are corrected.
     Correct {
         ahead_ms: i64,
+    },
+    /// All messages that arrived by this deadline have been taken, so the readings that waited for one go on.
+    EndWaits {
+        deadline_ms: i64,
     },
 }
 
@@ -124,6 +130,8 @@ pub struct Readings {
     is_resume_due: bool,
     /// When expired readings are next removed from idle collections.
     trim_due: Mono,
+    /// When to send [`SeriesRequest::EndWaits`], and its deadline.
+    waits_end: Option<(Mono, i64)>,
     /// A flush of all waiting readings has been requested.
     wanted: bool,
     /// Some readings may have estimated times, because the wall clock is or was not trusted.
@@ -192,7 +200,7 @@ impl Service for Readings {
         if self.is_resume_due {
             return Some(Mono::ZERO);
         }
-        let keep = self.unsynced.deadline();
+        let keep = self.unsynced.deadline().into_iter().chain(self.waits_end.map(|(at, _)| at)).min();
         if self.flushing.is_some() {
             return keep;
         }
@@ -252,6 +260,9 @@ impl Readings {
         for index in std::mem::take(&mut self.dropped) {
             self.forget_dropped(context.broker, index, &mut requests);
         }
+        if let Some((_, deadline_ms)) = self.waits_end.take_if(|(at, _)| *at <= context.now.mono) {
+            requests.push(SeriesRequest::EndWaits { deadline_ms });
+        }
         self.flush_if_due(context, &mut requests);
         self.unsynced.write_overdue(context.now, context.broker);
         if context.now.wall_trusted && context.now.mono >= self.trim_due {
@@ -260,6 +271,14 @@ impl Readings {
                 .push(SeriesRequest::Trim { now_ms: i64::try_from(context.now.wall.0).unwrap_or(i64::MAX) });
         }
         requests
+    }
+
+    /// Readings wait for a message until this time of the wall clock. The timer runs here and not in the series worker,
+    /// because only here it cannot overtake a message that has arrived in time.
+    pub(crate) fn end_waits_at(&mut self, now: Now, deadline_ms: i64) {
+        let left_ms = deadline_ms.saturating_add(1).saturating_sub_unsigned(now.wall.0);
+        let left = Duration::from_millis(left_ms.try_into().unwrap_or(0)).min(WAIT_MAX);
+        self.waits_end = Some((now.mono + left, deadline_ms));
     }
 
     /// The flush that was asked for is synced: its readings need no row any more.
@@ -520,15 +539,18 @@ fn lend(message: &Message) -> Option<Lent<'_>> {
     }
     let is_import = message.exchange.as_deref() == Some(writes::IMPORT_MARK);
     let tag = if is_import { Some(ingest::import::mark()) } else { filter_tag(message) };
-    let (forwarded, declared) = gatewayd_uplink::provenance(super::uplinks::PROTOCOLS, message);
+    let freshness = super::uplinks::PROTOCOLS.freshness(message);
+    let (forwarded, gateway) = gatewayd_uplink::provenance(super::uplinks::PROTOCOLS, message, freshness);
     let arrival = Arrival {
         sequence: 0,
         received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
         estimated: (!message.received_trusted).then_some(EstimatedBy::ThisStart),
         replayed: false,
         forwarded,
+        gateway,
+        freshness,
     };
-    Some(Lent { arrival, declared, topic: &message.address, tag, payload: &message.body })
+    Some(Lent { arrival, topic: &message.address, tag, payload: &message.body })
 }
 
 /// The readings that are not in the series store yet.

@@ -33,6 +33,7 @@ use crate::storage::keys;
 use crate::storage::limits::Limits;
 use crate::storage::migration::Migration;
 use crate::storage::names::NamesFile;
+use crate::storage::notes::{self, Flush};
 use crate::storage::offsets::{OFFSET_FIRST, Offsets};
 use crate::storage::packing::TAKEN_MAX;
 use crate::storage::registry::{Extent, Registry, Series, SeriesId};
@@ -168,6 +169,8 @@ pub struct SeriesStore {
     pub(super) offsets: BTreeMap<Box<str>, Offsets>,
     pub(super) repeats: Repeats,
     pub(super) fronts: Fronts,
+    /// The notes of the file, until the owner takes them.
+    pub(super) opened_notes: Vec<(Vec<u8>, Vec<u8>)>,
     pub(super) retention: RetentionClock,
     pub(super) limits: Limits,
     pub(super) taken_over: TakenOver,
@@ -210,6 +213,7 @@ impl SeriesStore {
             tails: hash_map::map(options.seed),
             repeats: Repeats::new(options.seed),
             fronts: Fronts::new(options.seed),
+            opened_notes: Vec::new(),
             starts: Starts::new(options.start),
             unwritten_start: None,
             useless_starts: Vec::new(),
@@ -274,15 +278,20 @@ impl SeriesStore {
     /// See [`StoreError`]; none of the readings is stored then. Earlier readings can still be read, unless
     /// the file cannot even be opened again.
     pub fn flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo]) -> Result<(), StoreError> {
+        self.flush_all(Flush { now_ms, parts, notes: &[] })
+    }
+
+    pub(super) fn flush_all(&mut self, flush: Flush<'_>) -> Result<(), StoreError> {
         self.repair_if_damaged();
         if !self.is_open {
             self.reopen()?;
         }
-        let now_ms = self.advance_retention(now_ms);
+        let now_ms = self.advance_retention(flush.now_ms);
         let now_ms = now_ms.filter(|now_ms| self.retention.is_due(*now_ms, self.registry.len()));
+        let flush = Flush { now_ms, ..flush };
         let repairs = self.integrity.repairs;
-        match room::flush(self, now_ms, parts) {
-            Err(_) if self.is_open && self.integrity.repairs > repairs => room::flush(self, now_ms, parts)?,
+        match room::flush(self, flush) {
+            Err(_) if self.is_open && self.integrity.repairs > repairs => room::flush(self, flush)?,
             flushed => flushed?,
         }
         self.taken_over.restart();
@@ -292,11 +301,13 @@ impl SeriesStore {
     }
 
     /// One attempt at a flush. The readings are halved `halvings` times, and only the newest are stored.
-    fn try_flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo], halvings: u32) -> Result<(), StoreError> {
+    fn try_flush(&mut self, flush: Flush<'_>, halvings: u32) -> Result<(), StoreError> {
+        let Flush { now_ms, parts, notes } = flush;
         let number = self.last_transaction + 1;
         self.unsure = Some((number, parts.to_vec()));
         let stored = self.transact(|change, rows| {
             change.store_tails(rows, parts, halvings, now_ms)?;
+            notes::write(rows, notes)?;
             change.keep_bounds(rows, now_ms)
         });
         if let Err(error) = stored {

@@ -165,6 +165,9 @@ impl SeriesStore {
             })?;
             self.read_offsets(view)?;
             self.read_clocks(view)?;
+            if !self.is_loaded {
+                self.opened_notes = crate::storage::notes::read(view)?;
+            }
             self.find_common_gap(view)?;
             read_watermarks(view, false)
         })

@@ -4,7 +4,8 @@
 use gatewayd_store::StoreError;
 
 use crate::storage::change::CHUNKS_MAX;
-use crate::storage::store::{FlushTo, SeriesStore};
+use crate::storage::notes::Flush;
+use crate::storage::store::SeriesStore;
 
 /// When the cap refuses a flush, at least this many bytes of the oldest chunks are removed; twice as many
 /// each retry.
@@ -15,14 +16,10 @@ const HALVINGS_MAX: u32 = 32;
 /// The usable bytes divided by this are freed in addition, so that not every flush has to remove chunks.
 const SPARE: u64 = 16;
 
-/// Stores the readings of `parts`, after making room for them if that is needed.
-pub(super) fn flush(
-    store: &mut SeriesStore,
-    now_ms: Option<i64>,
-    parts: &[FlushTo],
-) -> Result<(), StoreError> {
+/// Stores the readings of a flush, after making room for them if that is needed.
+pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>) -> Result<(), StoreError> {
     let usable = store.usable_bytes().saturating_sub(store.log.bytes());
-    let due = store.due_bytes(parts).min(usable / 2);
+    let due = store.due_bytes(flush.parts).min(usable / 2);
     if chunk_bytes(store) + due > usable {
         keep_newest(store, usable - due - usable / SPARE)?;
     }
@@ -31,7 +28,7 @@ pub(super) fn flush(
     let mut has_full_length = false;
     let mut has_packed = false;
     loop {
-        let Err(error) = store.try_flush(now_ms, parts, halvings) else { return Ok(()) };
+        let Err(error) = store.try_flush(flush, halvings) else { return Ok(()) };
         if !store.is_capped() || !store.is_open() {
             return Err(error);
         }

@@ -1,0 +1,53 @@
+//! The requests to the series store in their released shape.
+
+use std::sync::Arc;
+
+use gatewayd_ingest::compat::Taken;
+use gatewayd_series::FlushTo;
+
+/// A request to the owner of the series store. Requests are carried out in order.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SeriesRequest {
+    Take(Taken),
+    /// Readings of the collection before this sequence are settled or lost.
+    Forget {
+        collection: Arc<str>,
+        before: u64,
+    },
+    /// Store, sync, and answer with [`crate::Gateway::series_flushed`] or [`crate::Gateway::series_failing`]. Not asked
+    /// again before.
+    Flush {
+        parts: Vec<FlushTo>,
+        /// The wall clock, if it is trusted.
+        now_ms: Option<i64>,
+    },
+    /// Remove the readings that are older than their retention.
+    Trim {
+        now_ms: i64,
+    },
+    /// The wall clock is trusted and so far ahead of the monotonic one: estimates are corrected.
+    Correct {
+        ahead_ms: i64,
+    },
+}
+
+impl SeriesRequest {
+    /// `None` for a request that follows only an answer of the series worker, which the library does not have.
+    pub(super) fn of(request: crate::SeriesRequest) -> Option<Self> {
+        Some(match request {
+            crate::SeriesRequest::Take(taken) => Self::Take(taken.into()),
+            crate::SeriesRequest::Forget { collection, before } => Self::Forget { collection, before },
+            crate::SeriesRequest::Flush { parts, now_ms } => Self::Flush { parts, now_ms },
+            crate::SeriesRequest::Trim { now_ms } => Self::Trim { now_ms },
+            crate::SeriesRequest::Correct { ahead_ms } => Self::Correct { ahead_ms },
+            crate::SeriesRequest::EndWaits { .. } => return None,
+        })
+    }
+
+    /// Whether the request may write to the flash, and so may take long.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn may_write(&self) -> bool {
+        !matches!(self, Self::Take(_) | Self::Forget { .. })
+    }
+}
