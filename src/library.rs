@@ -300,9 +300,8 @@ pub mod ids {
 }
 
 pub mod influx {
-    pub use gatewayd_influx::{
-        Changes, DATABASE_OF_ALL, Refusal, Request, VERSION, answer, answer_with_changes, unit_ns,
-    };
+    pub use gatewayd_influx::compat::{Changes, answer, answer_with_changes};
+    pub use gatewayd_influx::{DATABASE_OF_ALL, Refusal, Request, VERSION, unit_ns};
     pub mod write {
         pub use gatewayd_influx::write::{BODY_BYTES_MAX, Batch, inflate};
     }
@@ -413,14 +412,16 @@ pub mod rules {
 }
 
 pub mod series {
-    pub use gatewayd_series::compat::{Reading, StreamPage, StreamReading};
+    pub use gatewayd_series::compat::{
+        Account, Aggregate, Charge, Function, Query, QueryError, Reading, Scan, Source, StreamPage,
+        StreamReading, Writer, gauges, run, wants,
+    };
     pub use gatewayd_series::{
-        Account, Aggregate, Alignment, Allowed, Bucket, Cause, Charge, Condition, ConditionError,
-        DefaultLimits, Dialect, EstimatedBy, Extent, Field, FieldRef, FieldType, FlushTo, Format, Function,
-        Item, Limit, MEASUREMENT_TAG, Member, OpenReport, Origin, Out, Outlook, Path, Query, QueryError,
-        Removal, Report, Rules, Scan, Series, SeriesCounters, SeriesId, SeriesOptions, SeriesStore, Sink,
-        Snapshot, Source, Start, StreamStart, Twins, UNCONFIGURED_MAX, Value, Writer, check_collection_name,
-        elements, field_types, gauges, line_name, members, put_json, put_label_value, run, wants,
+        Alignment, Allowed, Bucket, Cause, Condition, ConditionError, DefaultLimits, Dialect, EstimatedBy,
+        Extent, Field, FieldRef, FieldType, FlushTo, Format, Item, Limit, MEASUREMENT_TAG, Member,
+        OpenReport, Origin, Out, Outlook, Path, Removal, Report, Rules, Series, SeriesCounters, SeriesId,
+        SeriesOptions, SeriesStore, Sink, Snapshot, Start, StreamStart, Twins, UNCONFIGURED_MAX, Value,
+        check_collection_name, elements, field_types, line_name, members, put_json, put_label_value,
     };
     #[doc(hidden)]
     pub use gatewayd_series::{FieldRef as Place, OpenReport as Found};
@@ -490,10 +491,10 @@ pub mod store {
 }
 
 pub mod stream {
-    pub use gatewayd_protocols::compat::MessageForms;
+    pub use gatewayd_protocols::compat::{MessageForms, PageRequest};
     pub use gatewayd_protocols::stream::{
-        FILTER_VALUE, MessageFilter, Operand, PageRequest, ReaderId, ReaderRefused, START_FORMS, Selector,
-        StreamStart, Streams, exists, is_collection, means_collection, parse_start,
+        FILTER_VALUE, MessageFilter, Operand, ReaderId, ReaderRefused, START_FORMS, Selector, StreamStart,
+        Streams, exists, is_collection, means_collection, parse_start,
     };
 }
 

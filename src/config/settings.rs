@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::time::Duration;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_ingest::binary::Layout;
 use gatewayd_ingest::route::RouteSettings;
+use gatewayd_series::Aggregate;
 use gatewayd_series::captions::RateMax;
 
 use super::rules::{OnCall, Rule};
@@ -50,6 +52,8 @@ pub struct UplinkSettings {
 pub struct RuleSettings {
     pub base: Rule,
     pub on_call: OnCall,
+    /// The `fields` of a summary rule.
+    pub aggregates: BTreeMap<String, Aggregate>,
     /// It republishes imported and replayed readings too.
     pub include_history: bool,
     /// The largest rates of its counters, by the key of the field.
@@ -92,6 +96,7 @@ impl SiteConfig {
         self.rules.iter().map(|(name, rule)| {
             let settings = RuleSettings {
                 base: rule.clone(),
+                aggregates: aggregates_of(rule),
                 on_call: self.on_call.of(name).clone(),
                 include_history: self.republishing.of(name).include_history,
                 rate_max: self.counting.of(name).rate_max.clone(),
@@ -115,6 +120,11 @@ impl SiteConfig {
     }
 }
 
+pub(super) fn aggregates_of(rule: &Rule) -> BTreeMap<String, Aggregate> {
+    let fields = rule.fields.iter().filter(|_| rule.every_ms.is_some());
+    fields.filter_map(|(name, formula)| Some((name.clone(), formula.value.0.clone()?.into()))).collect_tree()
+}
+
 /// The later keys have their defaults.
 impl From<Uplink> for UplinkSettings {
     fn from(base: Uplink) -> Self {
@@ -131,7 +141,13 @@ impl From<Uplink> for UplinkSettings {
 /// The later keys have their defaults.
 impl From<Rule> for RuleSettings {
     fn from(base: Rule) -> Self {
-        Self { base, on_call: OnCall::default(), include_history: false, rate_max: BTreeMap::new() }
+        Self {
+            aggregates: aggregates_of(&base),
+            base,
+            on_call: OnCall::default(),
+            include_history: false,
+            rate_max: BTreeMap::new(),
+        }
     }
 }
 

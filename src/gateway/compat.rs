@@ -19,6 +19,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{BrokerStatus, Policy, QueueKind, RecoverySummary};
 use gatewayd_config::Config;
 use gatewayd_documents::{self as documents, Page, QueuedMessage, Selection, UplinkStatus};
+use gatewayd_protocols::compat::PageRequest;
 use gatewayd_protocols::stream::ReaderId;
 use gatewayd_rules::{ReplayRefused, Trial};
 use gatewayd_series::compat::StreamPage;
@@ -449,6 +450,11 @@ impl Gateway {
             let forgotten = services.rules.rules.forget(now, context.broker, rule, filter)?;
             Some((forgotten, context.commit()))
         })
+    }
+
+    /// The pages to fetch; `None` cancels a reader's request. To be asked in every round.
+    pub fn stream_requests(&mut self) -> Vec<(ReaderId, Option<PageRequest>)> {
+        self.streams.requests(&self.broker)
     }
 
     /// A trial of a running rule, whose messages are for [`Gateway::publish_replayed`].

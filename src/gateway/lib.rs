@@ -69,7 +69,7 @@ pub use policy::{GatewayPolicy, broker_policy};
 pub use problem::ProblemKind;
 pub use protocols::close_reason::CloseReason;
 pub use protocols::endpoint::ListenerTerms;
-pub use protocols::streams::deliver_page;
+pub use protocols::streams::{deliver_page, page_requests};
 pub use protocols::topology::{Undeclared, check_topology};
 pub use reconfigure::apply_settings;
 pub use refusal::Refusal;

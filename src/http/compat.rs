@@ -1,11 +1,14 @@
 //! The released forms of operations, routes and calls, and their conversions. They know the routes of 0.4.0.
 //! The gateway itself uses the types of [`routes`](mod@routes), which may grow.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
+
 use std::sync::LazyLock;
 
 use gatewayd_base::time::Now;
 use gatewayd_documents::Selection;
-use gatewayd_series::{Allowed, Format, Query};
+use gatewayd_series::compat::Query;
+use gatewayd_series::{Allowed, Format};
 
 use crate::routes::{self, Access, Answer, Parameter};
 use crate::{Response, collections, influx, inventory, request, rules, uplinks};
@@ -277,7 +280,7 @@ pub fn call(route: &'static Route, names: Vec<String>, parameters: &str) -> Resu
 /// # Errors
 /// A message about the parameter that is wrong.
 pub fn collection_query(now: Now, call: &Call) -> Result<(Query, Format), String> {
-    collections::query(now, &current_call(call))
+    collections::query(now, &current_call(call)).map(|(query, format)| (query.into(), format))
 }
 
 /// The request to `/query` of a URL and a form.

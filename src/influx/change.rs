@@ -35,7 +35,6 @@ pub trait Changes {
     ///
     /// # Errors
     /// The flash fails.
-    #[doc(hidden)]
     fn delete_exactly(&mut self, query: Query, margins: Margins) -> Result<(), String> {
         let since = query.since.map(|_| margins.cut(query.since, None).start.ceiling_ms());
         self.delete(Query { since, ..query })

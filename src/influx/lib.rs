@@ -9,6 +9,8 @@ mod answer;
 mod budget;
 mod catalogue;
 mod change;
+#[cfg_attr(clippy, deprecated)]
+pub mod compat;
 mod csv;
 mod filter;
 mod groups;
@@ -81,29 +83,16 @@ pub enum Refusal {
     Forbidden(String),
 }
 
-/// As [`answer_with_changes`], for a client that only reads.
+/// As [`answer_as`] in JSON, for a client that only reads.
 ///
 /// # Errors
 /// The text is no InfluxQL, or it deletes; nothing was written then.
 pub fn answer(request: &Request, source: &mut dyn Source, out: &mut Out<'_>) -> Result<(), String> {
-    answer_with_changes(request, source, &mut change::ReadOnly, out)
+    answer_as(Form::Json, request, source, &mut change::ReadOnly, out)
         .map_err(|(Refusal::Syntax(why) | Refusal::Forbidden(why))| why)
 }
 
 /// Answers all statements of a request. The error of a statement stands in its result.
-///
-/// # Errors
-/// See [`Refusal`]; nothing was written then.
-pub fn answer_with_changes(
-    request: &Request,
-    source: &mut dyn Source,
-    changes: &mut dyn Changes,
-    out: &mut Out<'_>,
-) -> Result<(), Refusal> {
-    answer_as(Form::Json, request, source, changes, out)
-}
-
-/// As [`answer_with_changes`], in any form.
 ///
 /// # Errors
 /// See [`Refusal`]; nothing was written then.

@@ -2,13 +2,15 @@
 
 #![cfg_attr(clippy, expect(deprecated, reason = "these items take the old shapes"))]
 
+use std::time::Duration;
+
 use gatewayd_auth::{Acl, Shown};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::{Broker, QueueIndex};
 use gatewayd_codec::mqtt::ControlPacket;
-use gatewayd_series::compat::{StreamPage, StreamReading};
+use gatewayd_series::compat::{Query, StreamPage, StreamReading};
 
 use crate::batches::{Batch, Unpacked, Unpacker};
 use crate::endpoint::Peer;
@@ -37,7 +39,28 @@ impl Default for MessageForms {
     }
 }
 
+/// A page that the driver is to fetch for [`Streams::fill`].
+#[derive(Debug)]
+pub struct PageRequest {
+    pub query: Query,
+    pub start: StreamStart,
+    /// The answer is to wait until there is a reading.
+    pub waits: bool,
+    pub delay: Option<Duration>,
+}
+
 impl Streams {
+    /// The new requests to the series store; `None` cancels one.
+    pub fn requests(&mut self, _broker: &Broker) -> Vec<(ReaderId, Option<PageRequest>)> {
+        let released = |stream::PageRequest { query, start, waits, delay }| PageRequest {
+            query: query.into(),
+            start,
+            waits,
+            delay,
+        };
+        self.take_requests().into_iter().map(|(reader, request)| (reader, request.map(released))).collect()
+    }
+
     #[must_use]
     pub fn new(MessageForms { of_reading, with_offset, is_selected }: MessageForms) -> Self {
         let of_released_reading = Some(of_reading);

@@ -76,7 +76,7 @@ impl ArchiveRule {
             return Some(number.unwrap_or(name).to_owned());
         }
 
-        let Aggregate { function, field } = self.0.settings.fields.get(name)?.value.0.clone()?;
+        let Aggregate { function, field } = self.0.settings.aggregates.get(name)?.clone();
         let is_level = !matches!(
             function,
             Function::Count
@@ -110,8 +110,8 @@ impl ArchiveRule {
 
         if !self.has_default_fields() {
             let name_of = |field: Option<FieldRef>| {
-                let wanted = Some(Aggregate { function, field });
-                self.0.settings.fields.iter().find(|(_, formula)| formula.value.0 == wanted)
+                let wanted = Aggregate { function, field };
+                self.0.settings.aggregates.iter().find(|(_, aggregate)| **aggregate == wanted)
             };
             let may_be_implied = function == Function::Count || *field == FieldRef::default_field();
             let (name, _) =

@@ -8,11 +8,13 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
 use gatewayd_config::{Config, SiteConfig};
 use gatewayd_documents::compat::{Alarm, Alarms, reshaped};
-use gatewayd_documents::{Page, Selection};
-use gatewayd_series::compat::StreamPage;
+use gatewayd_documents::{Page, RuleRun, Selection};
+use gatewayd_series::compat::{CurrentSource, QueryError, Source, StreamPage};
 use gatewayd_series::{Allowed, StreamStart};
 
-use crate::{AlarmFilter, Rules, Running, SeriesFilter, SummaryJob, Trial};
+use crate::{
+    AlarmFilter, Output, Rules, Running, SeriesFilter, SummaryJob, SummaryPage, Trial, run_job, run_trial,
+};
 
 /// Brings the readings of collections, a page at a time and in the order of their offsets.
 pub trait Feed {
@@ -123,6 +125,30 @@ impl Rules {
     #[must_use]
     pub fn alarm_history(broker: &Broker, filter: AlarmFilter<'_>, selection: &Selection) -> Page<Alarm> {
         released(&Self::history(broker, filter, selection))
+    }
+}
+
+impl SummaryJob {
+    /// Makes the next summaries.
+    ///
+    /// # Errors
+    /// The collection cannot be read.
+    pub fn run(&self, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
+        Ok(run_job(self, &mut CurrentSource(source))?)
+    }
+}
+
+impl Trial {
+    /// Calls `each` with every message that the rule makes, until that returns false.
+    ///
+    /// # Errors
+    /// The collection cannot be read.
+    pub fn run(
+        &self,
+        source: &mut dyn Source,
+        each: &mut dyn FnMut(Output) -> bool,
+    ) -> Result<RuleRun, QueryError> {
+        Ok(run_trial(self, &mut CurrentSource(source), each)?)
     }
 }
 

@@ -80,8 +80,8 @@ use rule::{Machine, Rule, identity};
 pub use skipped_history::SkippedHistory;
 pub use status::{AlarmFilter, awaiting_fields, awaiting_topics, history_complete_after_ms};
 pub use step::Output;
-pub use summary::{SummaryJob, SummaryPage};
-pub use trial::{ReplayRefused, Trial};
+pub use summary::{SummaryJob, SummaryPage, run_job};
+pub use trial::{ReplayRefused, Trial, run_trial};
 use turn::Turn;
 
 /// Brings the readings of collections, a page at a time and in the order of their offsets.

@@ -4,7 +4,7 @@ use gatewayd_base::text::excerpt;
 use gatewayd_config::rules::{Rule, RuleKind, is_typo};
 use gatewayd_series::condition::Expression;
 use gatewayd_series::condition::required_fields;
-use gatewayd_series::{FieldRef, Function, Item, Value, members};
+use gatewayd_series::{Aggregate, FieldRef, Function, Item, Value, members};
 
 use crate::observation::Observation;
 
@@ -128,13 +128,14 @@ fn named_fields(rule: &Rule) -> Vec<(&'static str, FieldRef)> {
     }
 
     for formula in rule.fields.values() {
-        match (&formula.value, rule.kind()) {
+        let (aggregate, expression) = &formula.value;
+        match (aggregate.clone().map(Aggregate::from), rule.kind()) {
             // To count a field is to ask whether it exists.
-            ((Some(aggregate), _), RuleKind::Summary) if aggregate.function == Function::Count => {}
-            ((Some(aggregate), _), RuleKind::Summary) => {
-                named.push(("fields", aggregate.field.clone().unwrap_or_else(FieldRef::default_field)));
+            (Some(aggregate), RuleKind::Summary) if aggregate.function == Function::Count => {}
+            (Some(aggregate), RuleKind::Summary) => {
+                named.push(("fields", aggregate.field.unwrap_or_else(FieldRef::default_field)));
             }
-            ((_, expression), _) => {
+            _ => {
                 let fields = expression.iter().flat_map(Expression::field_refs);
                 named.extend(fields.map(|field| ("fields", field.clone())));
             }

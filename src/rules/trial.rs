@@ -21,7 +21,7 @@ use crate::meters::DeclaredMeters;
 use crate::plan::Plan;
 use crate::rule::{Machine, Rule, Surroundings};
 use crate::step::{Delivery, Moment, Output};
-use crate::summary::{Pass, Scope, Summarised, SummaryJob, Windows};
+use crate::summary::{Pass, Scope, Summarised, SummaryJob, Windows, run_job};
 use crate::turn::Turn;
 
 /// Why a rule cannot be replayed.
@@ -136,12 +136,20 @@ impl Rules {
     }
 }
 
+/// Calls `each` with every message that the rule makes, until that returns false.
+///
+/// # Errors
+/// The collection cannot be read.
+pub fn run_trial(
+    trial: &Trial,
+    source: &mut dyn Source,
+    each: &mut dyn FnMut(Output) -> bool,
+) -> Result<RuleRun, QueryError> {
+    trial.emit_messages(source, each)
+}
+
 impl Trial {
-    /// Calls `each` with every message that the rule makes, until that returns false.
-    ///
-    /// # Errors
-    /// The collection cannot be read.
-    pub fn run(
+    fn emit_messages(
         &self,
         source: &mut dyn Source,
         each: &mut dyn FnMut(Output) -> bool,
@@ -221,7 +229,7 @@ impl Trial {
             let scope = Scope::Pass(pass.clone());
             let meters = self.meters.clone();
             let job = SummaryJob { ticket: 0, plan: Arc::clone(&self.plan), scope, revision, now_ms, meters };
-            let page = job.run(source)?;
+            let page = run_job(&job, source)?;
             page.fault.into_iter().for_each(|fault| rule.counters.note_fault(fault));
             page.withheld.into_iter().for_each(|spans| summarised.withhold(spans));
             for summary in page.summaries {

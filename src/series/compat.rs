@@ -1,15 +1,19 @@
 //! What the library of 0.4.0 offers of this crate, and the daemon no longer uses.
 
-#![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
+mod query;
+mod scan;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use gatewayd_base::freshness::Freshness;
 
+pub use query::{Aggregate, Function, Query, QueryError};
+pub use scan::{Account, Charge, CurrentSource, Scan, Source, Writer, gauges, run, wants};
+
 use crate::{
-    Condition, EstimatedBy, ExactTime, FieldRef, Intake, Item, Origin, Query, QueryError, SeriesStore,
-    StreamPages, StreamStart, Timestamp, Twins,
+    Condition, EstimatedBy, ExactTime, FieldRef, Intake, Item, Origin, SeriesStore, StreamPages, StreamStart,
+    Timestamp, Twins,
 };
 
 impl Condition {
@@ -159,6 +163,6 @@ impl SeriesStore {
     /// # Errors
     /// See [`QueryError`].
     pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
-        self.read_page(query, start).map(Into::into)
+        Ok(self.read_page(&query.current(), start)?.into())
     }
 }

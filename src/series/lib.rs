@@ -38,7 +38,7 @@ pub use query::last_fields::LastFields;
 pub use query::memory::{Account, Charge};
 pub use query::meters::{MeteredSource, Meters};
 pub use query::permission::Allowed;
-pub use query::snapshot::{Member, Snapshot};
+pub use query::snapshot::{Member, Snapshot, Snapshots};
 pub use query::stream::{StreamPages, StreamStart};
 pub use query::window::Alignment;
 pub use query::{

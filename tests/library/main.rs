@@ -11,6 +11,7 @@
 mod calls;
 mod connections;
 mod links;
+mod queries;
 #[rustfmt::skip]
 mod released;
 

@@ -12,7 +12,7 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_base::topic::matches_text;
 use gatewayd_series::{
     Aggregate, Bucket, Condition, EstimatedBy, FieldRef, FlushTo, Intake, Item, Origin, Query, QueryError,
-    Reading, Rules, SeriesOptions, SeriesStore, Sink, Snapshot, Source, Start, run,
+    Reading, Rules, SeriesOptions, SeriesStore, Sink, Snapshot, Snapshots, Source, Start, run,
 };
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
@@ -475,7 +475,7 @@ struct Shared<'s>(&'s RefCell<SeriesStore>);
 
 impl Source for Shared<'_> {
     fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
-        self.0.borrow().snapshot(query)
+        self.0.borrow().take_snapshot(query)
     }
 }
 

@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use gatewayd_series::{
     Account, Aggregate, Bucket, Charge, Condition, EstimatedBy, ExactTime, Function, Intake, Item, Member,
-    Origin, Query, QueryError, Reading, Rules, Scan, SeriesOptions, SeriesStore, Snapshot, Source, Start,
-    Timestamp, Twins, Value, wants,
+    Origin, Query, QueryError, Reading, Rules, Scan, SeriesOptions, SeriesStore, Snapshot, Snapshots, Source,
+    Start, Timestamp, Twins, Value, wants,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
@@ -98,7 +98,7 @@ struct Busy<'s> {
 
 impl Source for Busy<'_> {
     fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
-        self.site.borrow().store.snapshot(query)
+        self.site.borrow().store.take_snapshot(query)
     }
 
     fn check(&mut self) -> Result<(), QueryError> {
@@ -182,7 +182,7 @@ fn a_query_that_a_correction_of_times_overtakes_says_so() {
     (0..10)
         .for_each(|n| store.add(Reading { estimated: Some(EstimatedBy::ThisStart), ..reading(n, "a", n) }));
     flush(&mut store, None);
-    let snapshot = store.snapshot(&everything()).unwrap().unwrap();
+    let snapshot = store.take_snapshot(&everything()).unwrap().unwrap();
     store.correct_times(NOW).unwrap();
     let read =
         Scan::new(&snapshot, &mut &store).readings(&[&snapshot.members()[0]], &everything(), &mut |_| true);
@@ -302,7 +302,7 @@ fn compare(site: &mut Site, seed: u64) {
     starts.sort_unstable();
     starts.dedup();
 
-    let snapshot = site.store.snapshot(&query).expect("the store is open").expect("it is configured");
+    let snapshot = site.store.take_snapshot(&query).expect("the store is open").expect("it is configured");
     let members: Vec<&Member> = snapshot.members().iter().collect();
     let mut source = &site.store;
     let mut scan = Scan::new(&snapshot, &mut source);

@@ -3,7 +3,7 @@
 
 use gatewayd_series::{
     Cause, FieldRef, Format, Intake, Item, Query, QueryError, Reading, Rules, Scan, SeriesStore, Snapshot,
-    Source, StreamPages, StreamStart, Timestamp, Writer, run,
+    Snapshots, Source, StreamPages, StreamStart, Timestamp, Writer, run,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
@@ -46,7 +46,7 @@ fn an_abandoned_query_ends_at_the_next_chunk() {
     struct Impatient<'s>(&'s SeriesStore, u32);
     impl Source for Impatient<'_> {
         fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
-            self.0.snapshot(query)
+            self.0.take_snapshot(query)
         }
         fn check(&mut self) -> Result<(), QueryError> {
             self.1 += 1;
@@ -204,7 +204,7 @@ fn a_shared_series_is_split_in_one_pass_for_as_many_groups_as_fit() {
     (0..3000).for_each(|n| store.add(reading(NOW + n, n % 1000, n)));
     flush(&mut store, None);
     let (query, mut source) = (everything(), &store);
-    let snapshot = store.snapshot(&query).unwrap().unwrap();
+    let snapshot = store.take_snapshot(&query).unwrap().unwrap();
     let origins: Vec<_> = (0..1000).map(|topic| reading(0, topic, 0).origin).collect();
     let groups: Vec<_> = origins.iter().map(|origin| vec![origin]).collect();
     let mut scan = Scan::new(&snapshot, &mut source);
@@ -228,8 +228,8 @@ struct Whole<'s>(&'s SeriesStore, usize);
 
 impl Source for Whole<'_> {
     fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
-        self.1 += self.0.snapshot(query)?.map_or(0, |asked| asked.members().len());
-        self.0.snapshot(&Query { condition: None, ..query.clone() })
+        self.1 += self.0.take_snapshot(query)?.map_or(0, |asked| asked.members().len());
+        self.0.take_snapshot(&Query { condition: None, ..query.clone() })
     }
 }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::copy::{self, Restoring, SeriesEntry};
 use gatewayd_series::{
-    EstimatedBy, ExactTime, FlushTo, Query, Reading, Rules, Scan, SeriesOptions, SeriesStore, Start,
-    StreamStart, Twins,
+    EstimatedBy, ExactTime, FlushTo, Query, Reading, Rules, Scan, SeriesOptions, SeriesStore, Snapshots,
+    Start, StreamStart, Twins,
 };
 use gatewayd_series::{Intake, Timestamp};
 use gatewayd_store::StoreError;
@@ -178,7 +178,7 @@ fn a_query_sees_each_point_once_while_its_revision_is_packed() {
     flush(&mut store, None);
     for newest_first in [false, true] {
         let query = Query { newest_first, ..everything() };
-        let snapshot = store.snapshot(&query).unwrap().unwrap();
+        let snapshot = store.take_snapshot(&query).unwrap().unwrap();
         write(0, 2 + u64::from(newest_first)).push(&mut store, 0);
         flush(&mut store, None);
         let mut seen = 0;

@@ -12,6 +12,7 @@ use gatewayd_config::GatewayId;
 use gatewayd_gateway::{
     Findings, Gateway, Host, Maintenance, MaintenanceRequest, SeriesAnswer, SeriesRequest, SeriesSettings,
     SeriesWorker, StartError, Started, StoreAnswer, StoreRequest, StoreWorker, apply_settings, deliver_page,
+    page_requests,
 };
 use gatewayd_protocols::stream::{PageRequest, ReaderId};
 use gatewayd_series::{Bucket, Item, Query, QueryError, SeriesStore, Sink, copy, put_json, run};
@@ -253,7 +254,7 @@ impl Workers {
     pub fn run_rules(&self, gateway: &mut Gateway, now: Now) -> bool {
         let Some(job) = gateway.run_rules(now) else { return false };
         let store = self.series().readable_store().ok_or(QueryError::Store(StoreError::NotOpen));
-        let result = store.and_then(|mut store| job.run(&mut store));
+        let result = store.and_then(|mut store| gatewayd_rules::run_job(&job, &mut store));
         gateway.summarised(now, job.ticket, result.map_err(|error| error.to_string()));
         true
     }
@@ -264,7 +265,7 @@ impl Workers {
             return false;
         }
         let mut requests = std::mem::take(&mut self.page_requests);
-        for (reader, request) in gateway.stream_requests() {
+        for (reader, request) in page_requests(gateway) {
             requests.remove(&reader);
             requests.extend(
                 request.map(|request| (reader, (now.mono + request.delay.unwrap_or_default(), request))),

@@ -9,7 +9,7 @@ use gatewayd_base::topic::matches_text;
 use gatewayd_base::units::{DAY, show_duration};
 use gatewayd_ingest::route::{Filter, Path, Route, TimeFormat, Zone};
 use gatewayd_series::captions::field_key;
-use gatewayd_series::{Aggregate, Alignment, FieldRef, Function};
+use gatewayd_series::{Alignment, FieldRef, Function};
 
 use super::collisions::{self, hides_id_tag};
 use super::cycles::cycles;
@@ -18,6 +18,7 @@ use super::topics::{Level, Topics, has_payload_tags, inputs, is_written_topic, o
 use super::{Rule, RuleKind, SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME, Severity, corrected_filter};
 use crate::findings::{Findings, join};
 use crate::ingest::readings_bytes_max;
+use crate::settings::aggregates_of;
 use crate::spelling::nearest;
 use crate::{Config, SiteConfig};
 
@@ -132,11 +133,9 @@ pub(crate) fn check_counting(config: &mut SiteConfig, findings: &mut Findings) {
         let is_sound = !findings.unsound.iter().any(|key| key.starts_with(&prefix));
         let Some(rule) = config.rules.get(name).filter(|_| is_sound) else { continue };
 
-        let aggregates = rule.fields.values().filter_map(|formula| Aggregate::parse(&formula.text, None));
-        let counted: Vec<String> = aggregates
-            .filter(|one| {
-                rule.every_ms.is_some() && matches!(one.function, Function::Increase | Function::Rate)
-            })
+        let counted: Vec<String> = aggregates_of(rule)
+            .into_values()
+            .filter(|one| matches!(one.function, Function::Increase | Function::Rate))
             .map(|one| field_key(&one.field.unwrap_or_else(FieldRef::default_field).to_string()))
             .collect();
         if let Some(field) = counting.rate_max.keys().find(|field| !counted.contains(field)) {

@@ -7,7 +7,7 @@ use gatewayd_base::topic::TopicName;
 use gatewayd_base::units::show_duration;
 use gatewayd_ingest::route::references;
 use gatewayd_series::condition::Expression;
-use gatewayd_series::{Aggregate, Alignment, Condition, ConditionError, FieldRef};
+use gatewayd_series::{Alignment, Condition, ConditionError, FieldRef};
 use toml::de::DeValue;
 
 use super::template::Template;
@@ -45,7 +45,9 @@ impl<T> Eq for Parsed<T> {}
 
 /// A field of a rule's output. A word such as `count` is both an aggregate and the name of a field, so the
 /// rule's kind decides which of the two it means.
-pub type Formula = Parsed<(Option<Aggregate>, Result<Expression, ConditionError>)>;
+/// The daemon reads the aggregates from [`RuleSettings`](crate::RuleSettings).
+#[cfg_attr(clippy, expect(deprecated, reason = "the frozen `Rule` holds the released shape"))]
+pub type Formula = Parsed<(Option<gatewayd_series::compat::Aggregate>, Result<Expression, ConditionError>)>;
 
 /// The distance by which a field may move without being reported. It is finite and not negative.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -63,7 +65,8 @@ impl Form<BTreeMap<String, Formula>> for Formulas {
         }
         all(written.members().map(|(name, value)| {
             let text = written.member(name.get_ref(), value).text("a formula in quotes")?.to_owned();
-            let value = (Aggregate::parse(&text, None), Expression::parse(&text));
+            let value =
+                (gatewayd_series::Aggregate::parse(&text, None).map(Into::into), Expression::parse(&text));
             Some((name.get_ref().to_string(), Parsed { text, value }))
         }))
     }

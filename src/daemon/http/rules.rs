@@ -29,6 +29,7 @@ use gatewayd_http::routes::Call;
 use gatewayd_http::rules::RuleOperation;
 use gatewayd_rules::{
     ActionRefused, Actor, AlarmFilter, Output, ReplayRefused, Rules, SeriesFilter, history_complete_after_ms,
+    run_trial,
 };
 use gatewayd_series::Gaps;
 
@@ -228,7 +229,7 @@ async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpRes
     let run = on_query_thread(core, move |source| {
         let mut first = Vec::new();
         let gaps = Gaps::default();
-        let run = trial.run(&mut gaps.watch(source), &mut |output| {
+        let run = run_trial(&trial, &mut gaps.watch(source), &mut |output| {
             first.extend(((first.len() as u64) < limit).then(|| listed(&output)));
             true
         })?;
@@ -262,7 +263,7 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpR
         let mut batch = Vec::new();
         let mut bytes = 0;
         let gaps = Gaps::default();
-        let run = trial.run(&mut gaps.watch(source), &mut |output| {
+        let run = run_trial(&trial, &mut gaps.watch(source), &mut |output| {
             bytes += output.payload.len();
             batch.push(output);
             if batch.len() < BATCH_MESSAGES_MAX && bytes < BATCH_BYTES_MAX {

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use crate::core::Core;
 use crate::spawn::spawn_local;
 use gatewayd_base::time::Now;
-use gatewayd_rules::SummaryJob;
+use gatewayd_rules::{SummaryJob, run_job};
 use gatewayd_series::{QueryError, Source};
 use gatewayd_store::StoreError;
 
@@ -27,7 +27,7 @@ pub(crate) fn run_rules(core: &Rc<Core>, now: Now) {
 
 async fn summarise(core: Rc<Core>, job: SummaryJob) {
     let ticket = job.ticket;
-    let result = on_query_thread(&core, move |source| job.run(source)).await;
+    let result = on_query_thread(&core, move |source| run_job(&job, source)).await;
     core.with_gateway(|gateway, now| {
         gateway.summarised(now, ticket, result.map_err(|error| error.to_string()))
     });

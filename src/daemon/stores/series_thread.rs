@@ -27,8 +27,8 @@ use gatewayd_ingest::last_values::{self, Latest};
 use gatewayd_ingest::{Taken, import, overview};
 use gatewayd_series::copy::{CopyPage, last_page};
 use gatewayd_series::{
-    Gaps, Margins, Query, QueryError, Reading, Salvaging, SeriesStore, Snapshot, StreamPage, StreamStart,
-    put_json, wants,
+    Gaps, Margins, Query, QueryError, Reading, Salvaging, SeriesStore, Snapshot, Snapshots, StreamPage,
+    StreamStart, put_json, wants,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::ScrubSlice;
@@ -365,7 +365,7 @@ impl SeriesServer {
             }
             Request::Snapshot(query, reply) => {
                 let store = worker.readable_store().ok_or(QueryError::Store(StoreError::NotOpen));
-                drop(reply.send(store.and_then(|store| store.snapshot(&query))));
+                drop(reply.send(store.and_then(|store| store.take_snapshot(&query))));
             }
             Request::Reconfigure(settings, reply) => {
                 let unheard = reply.send(worker.reconfigure(settings)).err();

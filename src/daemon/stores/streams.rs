@@ -8,7 +8,7 @@ use tokio::task::AbortHandle;
 
 use crate::core::Core;
 use crate::spawn::spawn_local;
-use gatewayd_gateway::deliver_page;
+use gatewayd_gateway::{deliver_page, page_requests};
 use gatewayd_protocols::stream::{PageRequest, ReaderId};
 use gatewayd_series::{QueryError, StreamPage, StreamStart};
 
@@ -26,7 +26,7 @@ impl PageTasks {
                  the collection"
             );
         }
-        for (reader, request) in core.gateway_mut().stream_requests() {
+        for (reader, request) in page_requests(&mut core.gateway_mut()) {
             let mut tasks = self.0.borrow_mut();
             if let Some(request) = request {
                 let waits = request.waits;

@@ -28,12 +28,12 @@ pub(crate) const FORMS: MessageForms = MessageForms {
     of_released_reading: None,
 };
 
-impl Gateway {
-    /// The pages to fetch; `None` cancels a reader's request. To be asked in every round.
-    pub fn stream_requests(&mut self) -> Vec<(ReaderId, Option<PageRequest>)> {
-        self.streams.requests(&self.broker)
-    }
+/// The pages to fetch; `None` cancels a reader's request. To be asked in every round.
+pub fn page_requests(gateway: &mut Gateway) -> Vec<(ReaderId, Option<PageRequest>)> {
+    gateway.streams.take_requests()
+}
 
+impl Gateway {
     /// A collection whose name a new queue has taken, for the log.
     pub fn take_hidden_collection(&mut self) -> Option<Box<str>> {
         self.streams.take_hidden()

@@ -9,7 +9,7 @@ use super::feed::Source;
 use super::page::{MessageForms, Page, Wanted};
 use super::reader::{Reader, State};
 use super::steps::RETRY_AFTER;
-use super::{PAGE_READINGS_MAX, ReaderId, Streams};
+use super::{PAGE_READINGS_MAX, PageRequest, ReaderId, Streams};
 
 impl Streams {
     /// Begins to follow a collection. Until a page has caught up, each comes from a request to the store that
@@ -39,6 +39,10 @@ pub trait ReadingPages {
     #[must_use]
     fn with_forms(forms: MessageForms) -> Self;
 
+    /// The new requests to the series store; `None` cancels one. The page of a reader that is behind is asked
+    /// for only when no other is being read, so a flush or a query never waits for more than one.
+    fn take_requests(&mut self) -> Vec<(ReaderId, Option<PageRequest>)>;
+
     /// Takes the answer to a request, and does a [step](Streams::step). `page` is `None` when the store has failed.
     fn put_page(&mut self, broker: &mut Broker, now: Now, id: ReaderId, page: Option<StreamPage>);
 
@@ -49,6 +53,15 @@ pub trait ReadingPages {
 impl ReadingPages for Streams {
     fn with_forms(forms: MessageForms) -> Self {
         Self { forms, ..Self::default() }
+    }
+
+    fn take_requests(&mut self) -> Vec<(ReaderId, Option<PageRequest>)> {
+        while self.asking.is_empty()
+            && let Some(id) = self.page_line.pop_front()
+        {
+            self.request_page(id);
+        }
+        std::mem::take(&mut self.requests)
     }
 
     fn put_page(&mut self, broker: &mut Broker, now: Now, id: ReaderId, page: Option<StreamPage>) {

@@ -257,17 +257,6 @@ impl Streams {
         reader.state != State::Records || tail.is_some_and(|tail| tail.has_more)
     }
 
-    /// The new requests to the series store; `None` cancels one. The page of a reader that is behind is asked
-    /// for only when no other is being read, so a flush or a query never waits for more than one.
-    pub fn requests(&mut self, _broker: &Broker) -> Vec<(ReaderId, Option<PageRequest>)> {
-        while self.asking.is_empty()
-            && let Some(id) = self.page_line.pop_front()
-        {
-            self.request_page(id);
-        }
-        std::mem::take(&mut self.requests)
-    }
-
     /// Puts a reader of a collection in line for a page of its own.
     fn ask_for_page(&mut self, id: ReaderId) {
         let Some(reader) = self.readers.get_mut(&id) else { return };

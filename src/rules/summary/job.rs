@@ -120,12 +120,16 @@ pub struct SummaryJob {
     pub(crate) meters: DeclaredMeters,
 }
 
+/// Makes the next summaries.
+///
+/// # Errors
+/// The collection cannot be read.
+pub fn run_job(job: &SummaryJob, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
+    job.next_page(source)
+}
+
 impl SummaryJob {
-    /// Makes the next summaries.
-    ///
-    /// # Errors
-    /// The collection cannot be read.
-    pub fn run(&self, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
+    fn next_page(&self, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
         let gaps = Gaps::default();
         let settings = &self.plan.settings;
         let mut meters = self.meters.clone();
@@ -351,7 +355,7 @@ impl SummaryJob {
             matches!(self.scope, Scope::Revision(..)) && self.plan.tagging.may_replace(&origin.topic);
         let unfiltered =
             (may_be_emptied && query.condition.is_some()).then(|| Query { condition: None, ..query.clone() });
-        let fields = &self.plan.settings.fields;
+        let fields = &self.plan.settings.aggregates;
         let named: Vec<(String, Aggregate)> = if fields.is_empty() {
             default_fields(&self.numbers(
                 scan,
@@ -361,10 +365,7 @@ impl SummaryJob {
                 page,
             )?)
         } else {
-            fields
-                .iter()
-                .filter_map(|(name, formula)| Some((name.clone(), formula.value.0.clone()?)))
-                .collect()
+            fields.clone().into_iter().collect()
         };
         let (names, aggregates): (Vec<String>, _) = named.into_iter().unzip();
         query.aggregates = aggregates;

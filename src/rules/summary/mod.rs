@@ -29,7 +29,7 @@ use causes::Causes;
 pub(crate) use emptied::Summarised;
 use job::Summary;
 pub(crate) use job::{Pass, Scope};
-pub use job::{SummaryJob, SummaryPage};
+pub use job::{SummaryJob, SummaryPage, run_job};
 use provisional::{Provisional, Review};
 use windows::Spans;
 pub(crate) use windows::Windows;

@@ -151,14 +151,12 @@ impl<'o> Writer<'o> {
     }
 
     /// Makes CSV show its times as a spreadsheet reads them: as dates of this zone, to the second.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_dates(self, date_zone: Option<TimeZone>) -> Self {
         Self { date_zone, ..self }
     }
 
     /// Makes CSV show names and units.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_captions(self, query: &Query, captions: Option<CsvCaptions>) -> Self {
         let Some(captions) = captions else { return self };

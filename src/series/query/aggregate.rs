@@ -22,6 +22,8 @@ pub enum Function {
     /// Readings that have the field; without a field, all readings.
     Count,
     Average,
+    /// The mean in which each number counts for as long as it holds.
+    TimeAverage,
     Sum,
     Min,
     Max,
@@ -52,7 +54,7 @@ const NAMES: [(&str, Function); 14] = [
     ("count", Function::Count),
     ("avg", Function::Average),
     ("mean", Function::Average),
-    ("time_avg", Function::TIME_AVERAGE),
+    ("time_avg", Function::TimeAverage),
     ("sum", Function::Sum),
     ("min", Function::Min),
     ("max", Function::Max),
@@ -66,16 +68,10 @@ const NAMES: [(&str, Function); 14] = [
 ];
 
 impl Function {
-    /// The mean in which each number counts for as long as it holds. The enumeration cannot grow, so this is a
-    /// percentile that no name stands for.
-    #[doc(hidden)]
-    pub const TIME_AVERAGE: Self = Self::Percentile(0);
-
     /// True when the result for a window depends on the readings before it.
-    #[doc(hidden)]
     #[must_use]
     pub const fn looks_back(self) -> bool {
-        matches!(self, Self::Increase | Self::Rate | Self::TIME_AVERAGE)
+        matches!(self, Self::Increase | Self::Rate | Self::TimeAverage)
     }
 
     /// The function of a name in small letters.
@@ -149,7 +145,7 @@ pub(crate) struct Needs {
 impl Needs {
     pub const fn add(&mut self, function: Function) {
         match function {
-            Function::TIME_AVERAGE => self.held = true,
+            Function::TimeAverage => self.held = true,
             Function::Percentile(_) | Function::RoundedPercentile(_) | Function::Median => {
                 self.percentiles = true
             }
@@ -350,11 +346,11 @@ impl Cell {
             Function::Mode => return self.mode(),
             Function::First => return self.first.1.clone(),
             Function::Last => return self.last.1.clone(),
-            Function::TIME_AVERAGE if self.held_ms > 0.0 => self.area.total() / self.held_ms,
+            Function::TimeAverage if self.held_ms > 0.0 => self.area.total() / self.held_ms,
             _ if count == 0 => return Value::Missing,
             Function::Min => return extreme(&self.min),
             Function::Max => return extreme(&self.max),
-            Function::Average | Function::TIME_AVERAGE => self.sum.total() / count as f64,
+            Function::Average | Function::TimeAverage => self.sum.total() / count as f64,
             Function::Sum => self.sum.total(),
             Function::Spread => self.max.number - self.min.number,
             Function::Deviation if count == 1 => return Value::Null,

@@ -37,7 +37,7 @@ impl Query {
             source.snapshot(&self)?.ok_or_else(|| QueryError::NoCollection(self.collection.clone()))?;
         let mut scan = Scan::new(&snapshot, source);
         let mut found = Found::default();
-        let holds_earlier = self.aggregates.iter().any(|one| one.function == Function::TIME_AVERAGE);
+        let holds_earlier = self.aggregates.iter().any(|one| one.function == Function::TimeAverage);
         let since = self.since.filter(|_| !holds_earlier);
         let mut sample = Self { condition: None, since, ..self.clone() };
         for member in snapshot.members() {

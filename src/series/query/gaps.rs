@@ -16,7 +16,7 @@ use gatewayd_documents::{Incomplete, ReadingsGap, ReadingsNotices};
 
 use crate::query::memory::Charge;
 use crate::query::notices::{self, Notice};
-use crate::query::snapshot::{Member, Snapshot};
+use crate::query::snapshot::{Member, Snapshot, Snapshots};
 use crate::query::{Query, QueryError, Source};
 use crate::storage::store::SeriesStore;
 use crate::terms::origin::Origin;
@@ -140,7 +140,7 @@ impl Gaps {
             return gaps;
         }
 
-        let snapshot = store.snapshot(&Query { collection: collection.into(), ..Query::default() });
+        let snapshot = store.take_snapshot(&Query { collection: collection.into(), ..Query::default() });
         let members = snapshot.iter().flatten().flat_map(Snapshot::members);
         for member in members.filter(|member| member.origin().is_some_and(|origin| is_wanted(&origin.topic)))
         {

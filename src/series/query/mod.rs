@@ -51,7 +51,7 @@ use memory::Charge;
 use merge::Merge;
 use order::Order;
 use permission::Allowed;
-use snapshot::{Member, Snapshot, TIMES_MOVED};
+use snapshot::{Member, Snapshot, Snapshots};
 use walk::Context;
 use window::Alignment;
 
@@ -106,11 +106,10 @@ impl Query {
 
     /// Ends the span with the present if one of `functions` lets the last value hold until the span ends, since
     /// nobody knows that it holds any longer. True if that has changed the span.
-    #[doc(hidden)]
     pub fn limit_to_present(&mut self, functions: &[Function], now_ms: i64) -> bool {
         let present = now_ms.saturating_add(1);
         let is_limited =
-            functions.contains(&Function::TIME_AVERAGE) && self.until.is_none_or(|until| until > present);
+            functions.contains(&Function::TimeAverage) && self.until.is_none_or(|until| until > present);
         if is_limited {
             self.until = Some(present);
         }
@@ -172,7 +171,7 @@ pub trait Source {
 /// For queries that the owner of the store runs itself.
 impl Source for &SeriesStore {
     fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
-        SeriesStore::snapshot(self, query)
+        self.take_snapshot(query)
     }
 }
 
@@ -200,6 +199,8 @@ impl Source for Succession<'_> {
 pub enum QueryError {
     NoCollection(Box<str>),
     Store(StoreError),
+    /// Estimated times were corrected, which has moved readings that the query had yet to read.
+    TimesMoved,
     /// The owner of the store is gone.
     Gone,
     /// The client that asked is gone.
@@ -216,11 +217,13 @@ impl fmt::Display for QueryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoCollection(name) => write!(f, "no collection {name}"),
-            Self::Store(StoreError::Io(why)) if why == TIMES_MOVED => f.write_str(why),
             Self::Store(StoreError::NotOpen) => f.write_str(
                 "series.redb is being repaired or does not open; see gatewayd status, and try again",
             ),
             Self::Store(error) => error.fmt(f),
+            Self::TimesMoved => {
+                f.write_str("the times of readings were corrected while the query read them; ask again")
+            }
             Self::Gone => f.write_str("the gateway is stopping"),
             Self::Abandoned => f.write_str("nobody waits for the answer"),
             Self::TimeLimit(limit) => {

@@ -26,10 +26,6 @@ use crate::storage::tail::Pending;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 
-/// The error of a query that a correction has overtaken. [`QueryError`] cannot get a variant for it.
-pub(super) const TIMES_MOVED: &str =
-    "the times of readings were corrected while the query read them; ask again";
-
 /// The series of a query at one moment, with their tails, so that it can run beside the store's
 /// owner.
 #[derive(Debug)]
@@ -84,10 +80,10 @@ impl FileState {
     }
 
     /// Reads the file as it is now, within one transaction.
-    pub fn read(&self, call: impl FnOnce(&ReadView<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
+    pub fn read(&self, call: impl FnOnce(&ReadView<'_>) -> Result<(), StoreError>) -> Result<(), QueryError> {
         self.file.read(call)?;
         if self.corrections.load(Ordering::SeqCst) != self.corrections_before {
-            return Err(StoreError::Io(TIMES_MOVED.to_owned()));
+            return Err(QueryError::TimesMoved);
         }
         Ok(())
     }
@@ -221,15 +217,22 @@ impl Member {
     }
 }
 
-impl SeriesStore {
+/// Taking snapshots of a store.
+pub trait Snapshots {
     /// The series that `query` may find readings in; `None` when there is no such collection.
     ///
     /// # Errors
     /// The file is not open.
-    pub fn snapshot(&self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+    fn take_snapshot(&self, query: &Query) -> Result<Option<Snapshot>, QueryError>;
+}
+
+impl Snapshots for SeriesStore {
+    fn take_snapshot(&self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
         self.snapshot_from(query, 0)
     }
+}
 
+impl SeriesStore {
     /// Time and payload of a series' newest reading; `None` when it has none that can be read.
     #[must_use]
     pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
@@ -262,7 +265,7 @@ impl SeriesStore {
         })
     }
 
-    /// As [`SeriesStore::snapshot`], for readings from `offset` on.
+    /// As [`Snapshots::take_snapshot`], for readings from `offset` on.
     pub(crate) fn snapshot_from(&self, query: &Query, offset: u64) -> Result<Option<Snapshot>, QueryError> {
         let collections = self.collections();
         if !query.all_collections && !collections.contains(&query.collection) {

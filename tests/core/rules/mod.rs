@@ -197,7 +197,7 @@ impl Site {
             messages.push((output.topic.to_string(), serde_json::from_slice(&output.payload).unwrap()));
             true
         };
-        trial.run(&mut self.world.workers.series_store(), &mut each).unwrap();
+        gatewayd_rules::run_trial(&trial, &mut self.world.workers.series_store(), &mut each).unwrap();
         messages
     }
 

@@ -219,7 +219,7 @@ fn a_summary_follows_points_that_are_rewritten_or_deleted() {
         outputs.push(output);
         true
     };
-    trial.run(&mut site.world.workers.series_store(), &mut each).unwrap();
+    gatewayd_rules::run_trial(&trial, &mut site.world.workers.series_store(), &mut each).unwrap();
     site.operate(|rules, now, broker| {
         rules.publish_replayed(now, broker, "hourly", &mut outputs.into_iter())
     });

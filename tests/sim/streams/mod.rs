@@ -109,8 +109,11 @@ impl Site {
         self.machine.close_batch(&mut self.trace, self.now).unwrap();
         self.machine.take_requests(self.now);
         let gateway = &mut self.machine.gateway;
-        self.requests
-            .extend(gateway.stream_requests().into_iter().filter_map(|(id, request)| Some((id, request?))));
+        self.requests.extend(
+            gatewayd_gateway::page_requests(gateway)
+                .into_iter()
+                .filter_map(|(id, request)| Some((id, request?))),
+        );
         while let Some(output) = gateway.next_output() {
             match output {
                 GatewayOutput::Kept { ticket } => self.acknowledged.extend(self.tickets.remove(&ticket)),

@@ -155,7 +155,7 @@ impl Player {
             services.rules.rules.replay(context.now, context.broker, "stage", span).unwrap()
         });
         let mut outputs = Vec::new();
-        let run = trial.run(&mut world.workers.series_store(), &mut |output| {
+        let run = gatewayd_rules::run_trial(&trial, &mut world.workers.series_store(), &mut |output| {
             outputs.push(output);
             true
         });
