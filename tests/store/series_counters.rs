@@ -33,7 +33,8 @@ impl Meters for Declared {
 impl Declared {
     fn numbers(&self, store: &SeriesStore, query: &Query, gaps: &Gaps) -> Vec<u64> {
         let mut lines = Lines::default();
-        run(query, &mut gaps.watch(&mut MeteredSource::new(&mut &*store, self.clone())), &mut lines).unwrap();
+        run(query, &mut gaps.watch(&mut MeteredSource::new(&mut &*store, self.clone())), &mut lines)
+            .expect("the store is open");
         lines.0.iter().map(|line| line.parse().expect("a whole number")).collect()
     }
 }
@@ -284,7 +285,7 @@ fn check_field_meters(declare: fn(&Meter) -> captions::Meter) {
         let gaps = Gaps::default();
         let found = declared.numbers(&store, &aggregates("increase"), &gaps)[0];
 
-        let truth = *meter.counted.last().unwrap();
+        let truth = *meter.counted.last().expect("it has readings");
         assert!(found == truth || (found < truth && gaps.notices().is_some()), "{found} for {truth}");
         check_parts(&store, &declared, &mut random);
         found == truth
