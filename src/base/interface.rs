@@ -55,6 +55,12 @@ impl Interface {
         matches!(self, Self::Mqtt | Self::Amqp | Self::Redis)
     }
 
+    /// Whether it is a part of the gateway that publishes by itself.
+    #[must_use]
+    pub const fn is_own(self) -> bool {
+        matches!(self, Self::Rule | Self::Presence | Self::Health | Self::Poll)
+    }
+
     /// Whether messages leave by it too.
     #[must_use]
     pub const fn takes_messages(self) -> bool {

@@ -155,7 +155,7 @@ impl Broker {
         let is_amqp = matches!(message.properties.first(), Some(&(PROPERTIES_AMQP091 | PROPERTIES_AMQP10)));
         let is_never_acknowledged = message.assurance == Assurance::AtMostOnce && !is_amqp;
         let held = Held::new(message, &self.memory);
-        held.is_never_acknowledged.set(is_never_acknowledged);
+        held.note_never_acknowledged(is_never_acknowledged);
         self.take_in(now, None, held, envelope, crate::publish::RetainedBound::Holds)
     }
 

@@ -247,11 +247,12 @@ impl Broker {
     /// Too much waits for flash, in rows or in readings: publishers of durable messages must be held back.
     #[must_use]
     pub fn is_congested(&self) -> bool {
-        self.ledger.is_congested()
+        let waits_for_rows = self.ledger.holds_publishers_back()
             || self.ledger.awaits_checkpoint()
+            || self.gauges().is_window_filling();
+        waits_for_rows && !self.ledger.acknowledges_from_memory()
             || self.readings_congested
             || self.agenda.has_full_collection
-            || self.gauges().is_window_filling()
     }
 
     /// Says how many bytes the window's rows take beyond their charge, until the first batch reports that.
@@ -279,6 +280,9 @@ impl Broker {
 
     /// The next batch, when the store is idle and something in it is due.
     pub fn close_batch(&mut self, now: Now) -> Option<Batch> {
+        if self.ledger.has_outage() {
+            self.with_ledger(|ledger, view| ledger.compact(view));
+        }
         if !self.ledger.is_idle() || !self.ledger.is_due(now.mono) {
             return None;
         }
@@ -302,13 +306,7 @@ impl Broker {
         let kept = self.ledger.persisted();
         self.sessions.ended.retain(|_, batch| *batch > kept);
         self.retained.persisted(kept);
-        while let Some((_, client)) = self.agenda.pending_replies.pop_front_if(|(number, _)| *number <= kept)
-        {
-            self.events.push_back(Event::GatesMayBeDue { client });
-        }
-        while let Some(step) = self.agenda.pending_qos2_steps.pop_front_if(|step| step.batch <= kept) {
-            self.with_queue(now, step.queue, |queue, context| queue.step_kept(context, step.tag));
-        }
+        self.release_replies(now);
         if std::mem::take(&mut self.ledger.has_deferred_joins) {
             self.agenda.to_resume.extend(self.queues.sessions.values());
         }
@@ -317,10 +315,31 @@ impl Broker {
         self.route_dead_letters(now);
     }
 
+    /// Lets the replies and QoS 2 steps go on whose batch is acknowledged.
+    fn release_replies(&mut self, now: Now) {
+        let acknowledged = self.ledger.acknowledged();
+        while let Some((_, client)) = self.agenda.pending_replies.pop_front_if(|(batch, _)| *batch <= acknowledged) {
+            self.events.push_back(Event::GatesMayBeDue { client });
+        }
+        while let Some(step) = self.agenda.pending_qos2_steps.pop_front_if(|step| step.batch <= acknowledged) {
+            self.with_queue(now, step.queue, |queue, context| queue.step_kept(context, step.tag));
+        }
+    }
+
+    /// True when replies wait for a batch although they may leave from memory.
+    fn has_replies_from_memory(&self) -> bool {
+        let Agenda { pending_replies, pending_qos2_steps, .. } = &self.agenda;
+        self.ledger.acknowledges_from_memory() && !(pending_replies.is_empty() && pending_qos2_steps.is_empty())
+    }
+
     fn write_batch(&mut self) -> Option<Batch> {
+        self.with_ledger(|ledger, view| ledger.close(view))
+    }
+
+    fn with_ledger<T>(&mut self, call: impl FnOnce(&mut Ledger, &BrokerView<'_>) -> T) -> T {
         let Self { queues, routing, wills, backlog, losses, memos, ledger, .. } = self;
         let series_transaction = self.series_transaction;
-        ledger.close(&BrokerView { queues, routing, wills, backlog, losses, memos, series_transaction })
+        call(ledger, &BrokerView { queues, routing, wills, backlog, losses, memos, series_transaction })
     }
 
     /// The content of a record now.

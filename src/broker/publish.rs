@@ -13,7 +13,7 @@ use super::context::QueueContext;
 use super::context::event::{Event, Published, Routed};
 use super::context::usage::Usage;
 use super::ledger::gate::Gate;
-use super::ledger::held::{Held, RETAINED, Stage};
+use super::ledger::held::{Acknowledgement, Held, RETAINED, Stage};
 use super::ledger::{Urgency, stored_bytes_of};
 use super::queue::entry::{Entry, expiry};
 use super::queue::table::Queues;
@@ -85,7 +85,10 @@ impl Broker {
         self.traffic.received[interface] += 1;
         let is_transient = message.assurance == Assurance::AtMostOnce;
         let held = Held::new(message, &self.memory);
-        held.is_never_acknowledged.set(is_transient && !interface.confirms_transient_messages());
+        if interface.is_own() {
+            held.acknowledgement.set(Acknowledgement::Optional);
+        }
+        held.note_never_acknowledged(is_transient && !interface.confirms_transient_messages());
         held.is_refusal_a_loss.set(source.is_refusal_a_loss);
         let bound = if interface == Interface::Health { RetainedBound::Waived } else { RetainedBound::Holds };
         let routed = self.take_in(now, Some(&source), held, envelope, bound);

@@ -26,7 +26,7 @@ impl Broker {
             self.retained.next_expiry(),
             self.timekeeping_deadline(),
             self.gauges().backlog_deadline(),
-            self.has_work_now().then_some(Mono::ZERO),
+            (self.has_work_now() || self.has_replies_from_memory()).then_some(Mono::ZERO),
         ])
     }
 
@@ -38,6 +38,9 @@ impl Broker {
         }
         if self.wills.due_at.is_some_and(|at| at <= now.mono) {
             self.session_context(now).find_due_wills();
+        }
+        if self.has_replies_from_memory() {
+            self.release_replies(now);
         }
         self.agenda.is_behind = false;
         self.repeat_for_a_step(now, Self::expire_retained);

@@ -27,6 +27,7 @@ pub mod modbus;
 mod model;
 mod mqtt;
 mod old_timestamps;
+mod outage;
 pub mod profiles;
 mod queues;
 mod reader;
@@ -57,6 +58,7 @@ pub use captions::{DeclaredCalibration, DeclaredCaption, DeclaredMeterChange, De
 pub use error::{ConfigError, Location, Problem};
 pub use findings::{KeyLocations, key_path};
 pub use group_commit::GroupCommit;
+pub use outage::Outage;
 pub use health::Health;
 pub use ingest::{Collection, Unnamed};
 pub use lines::{FieldNames, UplinkLines};

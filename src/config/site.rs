@@ -114,6 +114,8 @@ later_sections! {
     group_commit as "storage": super::GroupCommit;
     /// How often stored data is verified.
     scrub as "storage": super::Scrub;
+    /// What is acknowledged while the flash takes no writes.
+    outage as "storage": super::Outage;
     /// What the old timestamps of each route mean.
     route_clocks as "ingest": ByName<super::RouteClock>;
     /// How each route decodes binary payloads.

@@ -6,7 +6,7 @@ use gatewayd_broker::BacklogRequest;
 use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
 
 use super::connections::Pause;
-use super::{Gateway, StoreCondition};
+use super::{Gateway};
 
 impl Gateway {
     /// The next request to the backlog. The driver calls this in every round.
@@ -64,12 +64,13 @@ impl Gateway {
 
     /// Resumes a connection if it is paused for the reason `pause`.
     pub(super) fn end_pause(&mut self, now: Now, id: ConnectionId, pause: Pause) {
+        let is_blocked = self.is_blocked();
         let Some(endpoint) = self.connections.get_mut(id).filter(|endpoint| endpoint.pause == pause) else {
             return;
         };
         endpoint.pause = Pause::None;
         endpoint.protocol.reset_idle_timer(now.mono);
-        if pause == Pause::Congested && self.insight.store.condition == StoreCondition::Working {
+        if pause == Pause::Congested && !is_blocked {
             let was_told = endpoint.protocol.tell_blocked(false);
             if was_told {
                 self.mark_dirty(now, id);

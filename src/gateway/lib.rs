@@ -332,11 +332,22 @@ impl Gateway {
 
     /// The store fails, or works again: acknowledgements wait meanwhile, everything else goes on.
     pub fn store_condition(&mut self, condition: StoreCondition) {
-        let blocked = condition != StoreCondition::Working;
-        self.insight.flash_failures += u64::from(blocked && self.is_healthy());
+        let is_failing = condition != StoreCondition::Working;
+        self.insight.flash_failures += u64::from(is_failing && self.is_healthy());
         self.insight.store.condition = condition;
         self.insight.maintenance.wake();
-        self.broker.set_writes_failing(blocked);
+        self.broker.set_writes_failing(is_failing);
+        self.tell_blocked();
+    }
+
+    /// True while acknowledgements wait for a flash that fails.
+    fn is_blocked(&self) -> bool {
+        !self.is_healthy() && !self.broker.acknowledges_from_memory()
+    }
+
+    /// Tells the AMQP clients whether they are blocked.
+    fn tell_blocked(&mut self) {
+        let blocked = self.is_blocked();
         for id in self.connections.ids() {
             let Some(endpoint) = self.connections.live(id) else { continue };
             let was_told = endpoint.protocol.tell_blocked(blocked);
@@ -378,6 +389,7 @@ impl Gateway {
         self.with_services(now, Services::handle_timeout);
         self.publish_system_topics(now);
         self.drain(now);
+        self.resume_replied(now);
         self.resume_held_back(now);
         self.take_turn(now);
         self.unpack_batches(now);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use gatewayd_auth::Users;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
-use gatewayd_broker::SharedSyncs;
+use gatewayd_broker::{SharedSyncs, FlashFaults};
 use gatewayd_protocols::endpoint::Cause;
 
 use crate::services::readings::collections::collection_plans;
@@ -39,6 +39,10 @@ pub fn apply_settings(
     // The quotas of the files do not change until the next start.
     gateway.broker.set_policy(now, broker_policy(config, quota, 0));
     gateway.broker.set_commit_window(config.group_commit.window);
+    gateway.broker.set_acknowledge_from_memory(config.outage.acknowledge_from_memory);
+    if !gateway.is_healthy() {
+        gateway.tell_blocked();
+    }
     gateway.broker.set_drops_unknown_ages(now, config.ages.drops_unknown);
     gateway.insight.facts.flash_bytes_per_day = config.storage.bytes_per_day_budget;
     gateway.insight.maintenance.set_scrub_interval(config.scrub.interval);

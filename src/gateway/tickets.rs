@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use gatewayd_base::ids::BatchNumber;
-use gatewayd_broker::{Broker, Gate, Service};
+use gatewayd_broker::{FlashFaults, Broker, Gate, Service};
 
 use crate::GatewayOutput;
 
@@ -38,7 +38,7 @@ impl Tickets {
     ) -> Ticket {
         let ticket = self.issue();
         match gate.batch() {
-            Some(batch) if !gate.is_due(broker.persisted_batch()) => {
+            Some(batch) if !gate.is_due(broker.acknowledged_batch()) => {
                 broker.await_batch(batch, Service::Direct);
                 self.waiting.push((ticket, gate));
             }

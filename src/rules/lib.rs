@@ -56,7 +56,7 @@ use std::sync::Arc;
 
 use gatewayd_base::limits::PENDING_RECORDS_MAX;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, FlashFaults};
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
@@ -78,7 +78,7 @@ use redeliveries::Redeliveries;
 use retirement::Retirement;
 use rule::{Machine, Rule, identity};
 pub use skipped_history::SkippedHistory;
-pub use status::{AlarmFilter, awaiting_fields, awaiting_topics, history_complete_after_ms};
+pub use status::{AlarmFilter, awaiting_fields, awaiting_topics, history_complete_after_ms, waits_for_flash};
 pub use step::Output;
 pub use summary::{SummaryJob, SummaryPage, run_job};
 pub use trial::{ReplayRefused, Trial, run_trial};
@@ -108,8 +108,8 @@ pub struct Rules {
     uptime: Uptime,
     /// When [`Running::take_turn`] has something to do, as of its last call.
     due: Option<Mono>,
-    /// The last turn was not taken, because the broker could not take its messages.
-    is_waiting: bool,
+    /// Since when no turn was taken, because the broker could not take its messages.
+    waiting_since: Option<Mono>,
     last_ticket: u64,
     seed: u64,
     captions: Arc<Captions>,
@@ -192,9 +192,9 @@ impl Running for Rules {
     }
 
     fn take_turn(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) -> Option<SummaryJob> {
-        self.uptime.set_held(now.mono, broker.is_congested());
-        self.is_waiting = must_wait(broker);
-        if self.is_waiting {
+        self.uptime.set_held(now.mono, broker.is_congested_but_working());
+        self.waiting_since = must_wait(broker).then(|| self.waiting_since.unwrap_or(now.mono));
+        if self.waiting_since.is_some() {
             demand_room(broker);
             return None;
         }
@@ -242,7 +242,7 @@ impl Rules {
             redeliveries: Redeliveries::default(),
             uptime: Uptime::new(now.mono),
             due: None,
-            is_waiting: false,
+            waiting_since: None,
             last_ticket: 0,
             seed,
             captions: Arc::default(),
@@ -303,7 +303,7 @@ impl Rules {
     pub fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
         if self.is_idle() || must_wait(broker) {
             None
-        } else if self.is_waiting {
+        } else if self.waiting_since.is_some() {
             Some(Mono::ZERO)
         } else {
             self.due
@@ -361,9 +361,10 @@ impl Rules {
 }
 
 /// Rules are held back like any publisher of durable messages. They also wait while many records are unwritten,
-/// so that a turn's memos always fit the batch of its messages.
+/// so that a turn's memos always fit the batch of its messages. They do not wait for a flash that fails: an alarm that
+/// comes again after a restart is better than none.
 fn must_wait(broker: &Broker) -> bool {
-    broker.is_congested() || broker.pending_records() >= PENDING_RECORDS_MAX
+    (broker.is_congested() || broker.pending_records() >= PENDING_RECORDS_MAX) && !broker.has_outage()
 }
 
 /// Has the unwritten records written if the rules wait for that. On a quiet gateway nothing else would, and no

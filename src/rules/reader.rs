@@ -28,6 +28,9 @@ use crate::upload::{self, Upload};
 
 /// The time between two checkpoints, while readings come or timers run.
 const CHECKPOINT_INTERVAL_MS: i64 = 60_000;
+/// The store is asked if no page has come this long after the collection took a message. Without that, a store
+/// that hangs could not be told from sensors that are quiet.
+const PAGE_EXPECTED_MS: i64 = 10_000;
 /// The most changed series that wait for a checkpoint. More are saved at once, so that a save is short.
 const UNSAVED_MAX: usize = 1024;
 
@@ -78,6 +81,10 @@ pub(crate) struct Reader {
     pub behind_since_ms: Option<i64>,
     /// The uptime at which the store was last asked, or last answered.
     answered_ms: i64,
+    /// The number of messages that the collection had taken at the last turn.
+    messages_taken: u64,
+    /// The uptime by which a page with the newest of them is expected.
+    page_due_ms: Option<i64>,
     /// The uptime at which the next checkpoint is due.
     checkpoint_due_ms: Option<i64>,
     /// The turn has done something that must not reach flash without the state that goes with it.
@@ -125,6 +132,8 @@ impl Reader {
             proof: None,
             behind_since_ms: None,
             answered_ms: 0,
+            messages_taken: 0,
+            page_due_ms: None,
             checkpoint_due_ms: None,
             must_save: false,
             outputs: Vec::new(),
@@ -153,6 +162,7 @@ impl Reader {
 
     /// Works until nothing is left or the turn is spent.
     pub fn work(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed, redeliveries: &mut Redeliveries) {
+        self.expect_page(turn);
         while !turn.is_spent() && self.step(turn, feed, redeliveries) {}
         let unsaved: usize = self.rules.iter().map(|rule| rule.series().1).sum();
         let is_checkpoint_due = self.checkpoint_due_ms.is_some_and(|due_ms| due_ms <= turn.uptime_ms);
@@ -164,6 +174,15 @@ impl Reader {
         }
         if self.rules.iter().any(Rule::is_timing) {
             self.plan_checkpoint(turn);
+        }
+    }
+
+    /// Notes when a page is due, if the collection has taken messages since the last turn.
+    fn expect_page(&mut self, Turn { broker, uptime_ms, .. }: &Turn<'_>) {
+        let Some((index, _)) = broker.collections().find(|(_, name)| **name == *self.collection) else { return };
+        let taken = broker.oldest_reading(index) + u64::from(broker.unsettled_readings(index).0);
+        if std::mem::replace(&mut self.messages_taken, taken) != taken {
+            self.page_due_ms.get_or_insert(uptime_ms + PAGE_EXPECTED_MS);
         }
     }
 
@@ -243,6 +262,7 @@ impl Reader {
 
     fn take_page(&mut self, turn: &mut Turn<'_>, page: StreamPage) {
         self.answered_ms = turn.uptime_ms;
+        self.page_due_ms = None;
         if page.skipped {
             for rule in &self.rules {
                 turn.broker.report_service_loss(
@@ -452,7 +472,7 @@ impl Reader {
         }
         let present = self.present(turn);
         let rules = self.rules.iter().filter_map(|rule| rule.due_ms(present));
-        rules.map(|due_ms| self.clock.uptime_at(due_ms)).chain(self.checkpoint_due_ms).min()
+        rules.map(|due_ms| self.clock.uptime_at(due_ms)).chain(self.checkpoint_due_ms).chain(self.page_due_ms).min()
     }
 
     fn plan_checkpoint(&mut self, turn: &Turn<'_>) {

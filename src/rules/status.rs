@@ -8,13 +8,14 @@ use gatewayd_broker::Broker;
 use gatewayd_documents::{Alarm, Alarms, Page, RuleStatus, Selection};
 use gatewayd_series::Allowed;
 
+use crate::plan::millis;
 use crate::reader::Reader;
 use crate::rule::{Machine, Rule};
 use crate::{Rules, history};
 
 /// A rule that has been behind for this long counts as catching up.
 const BEHIND_MS: i64 = 1000;
-/// A rule whose store has not answered for this long counts as stalled.
+/// A rule counts as stalled when it has waited this long for readings that the store has, or for the flash.
 const STALLED_MS: i64 = 30_000;
 /// The number of open alarms that `status` names.
 const NEWEST: usize = 5;
@@ -57,6 +58,12 @@ pub fn awaiting_topics(rules: &Rules) -> impl Iterator<Item = (&str, Option<Stri
     waiting.map(|(_, rule)| (rule.plan.name.as_str(), rule.unmatched_topics.complaint()))
 }
 
+/// True when all rules are stalled, because the flash is too slow to take their messages.
+#[must_use]
+pub fn waits_for_flash(rules: &Rules, now: Now) -> bool {
+    rules.waiting_since.is_some_and(|since| millis(now.mono.since(since)) >= STALLED_MS)
+}
+
 /// The time after which the history has every change of these alarms; `None` if it has all.
 #[must_use]
 pub fn history_complete_after_ms(broker: &Broker, filter: AlarmFilter<'_>) -> Option<i64> {
@@ -87,6 +94,7 @@ impl Rules {
         let uptime_ms = self.uptime.ms(now.mono);
         let lag_ms = reader.behind_since_ms.map_or(0, |since_ms| uptime_ms - since_ms);
         let state = match machine {
+            _ if waits_for_flash(self, now) => "stalled",
             _ if self.uptime.is_held() => "held_back",
             _ if reader.unanswered_ms(uptime_ms) >= STALLED_MS => "stalled",
             _ if lag_ms >= BEHIND_MS => "catching_up",

@@ -14,7 +14,7 @@ use gatewayd_base::limits::STEP_WORK;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Envelope, Gate, LossReason, Published, Routed, Service, Source};
+use gatewayd_broker::{FlashFaults, Envelope, Gate, LossReason, Published, Routed, Service, Source};
 use gatewayd_config::uplink::{Downlink, NEVER_EXPIRES, Uplink};
 
 use super::UplinkContext;
@@ -220,9 +220,9 @@ impl Receiver {
     /// Sends the answers that are due, in order.
     pub fn answer(&mut self, context: &mut UplinkContext<'_>, connection: &mut Connection) {
         self.publish_waiting(context, STEP_WORK);
-        let persisted = context.broker.persisted_batch();
+        let acknowledged = context.broker.acknowledged_batch();
         while let Some((token, handled)) =
-            self.owed.pop_front_if(|(_, handled)| handled.gate.is_due(persisted))
+            self.owed.pop_front_if(|(_, handled)| handled.gate.is_due(acknowledged))
         {
             connection.link.settle(context.now, token, handled.verdict, &mut connection.wire);
         }

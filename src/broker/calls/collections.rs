@@ -82,6 +82,7 @@ impl Broker {
     /// broker until a flush has made room. While it does not, the collection drops its oldest readings.
     pub fn set_storing_readings(&mut self, is_storing: bool) {
         self.agenda.is_storing_readings = is_storing;
+        self.agenda.has_missed_flush |= !is_storing;
         self.note_full_collections();
     }
 
@@ -231,6 +232,7 @@ impl Broker {
 
     /// The readings up to the sequence `through` are in `series.redb`, synced.
     pub fn settle_readings(&mut self, now: Now, index: QueueIndex, through: u64) {
+        self.agenda.has_missed_flush = false;
         let (queues, mut context) = self.queue_context(now);
         while let Some(queue) = queues.get_mut(index)
             && queue.collection().is_some_and(|collection| collection.popped <= through)

@@ -8,8 +8,23 @@ use crate::terms::counters::LossReason;
 
 /// It is a trait because the frozen library offers [`Broker`].
 pub trait FlashFaults {
-    /// While writes fail no row moves, so the reads for consumers do not wait for that.
+    /// Says that a write of the row log has failed, or that its files are open again.
     fn set_writes_failing(&mut self, are_failing: bool);
+
+    /// True from a failed write until all that has waited is on flash.
+    fn has_outage(&self) -> bool;
+
+    /// As [`Broker::is_congested`], for publishers that need no acknowledgement: they wait only for a store that works.
+    fn is_congested_but_working(&self) -> bool;
+
+    /// Sets whether replies leave while writes fail.
+    fn set_acknowledge_from_memory(&mut self, may_acknowledge: bool);
+
+    /// True while replies leave although writes fail.
+    fn acknowledges_from_memory(&self) -> bool;
+
+    /// The batch that gates are compared with: the newest on flash, unless replies have left from memory.
+    fn acknowledged_batch(&self) -> BatchNumber;
 
     /// Takes the unread messages of a chunk that is lost out of all queues, with receipts.
     fn lose_chunk(&mut self, now: Now, number: ChunkNumber);
@@ -23,7 +38,32 @@ pub trait FlashFaults {
 
 impl FlashFaults for Broker {
     fn set_writes_failing(&mut self, are_failing: bool) {
+        // No row moves meanwhile, so the reads for consumers must not wait for that.
         self.backlog.are_writes_failing = are_failing;
+        self.ledger.set_writes_failing(are_failing);
+    }
+
+    #[inline]
+    fn has_outage(&self) -> bool {
+        self.ledger.has_outage()
+    }
+
+    #[inline]
+    fn is_congested_but_working(&self) -> bool {
+        self.is_congested() && !self.has_outage()
+    }
+
+    fn set_acknowledge_from_memory(&mut self, may_acknowledge: bool) {
+        self.ledger.set_acknowledge_from_memory(may_acknowledge);
+    }
+
+    fn acknowledges_from_memory(&self) -> bool {
+        self.ledger.acknowledges_from_memory()
+    }
+
+    #[inline]
+    fn acknowledged_batch(&self) -> BatchNumber {
+        self.ledger.acknowledged()
     }
 
     fn lose_chunk(&mut self, now: Now, number: ChunkNumber) {

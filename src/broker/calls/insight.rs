@@ -118,7 +118,7 @@ impl Broker {
     pub fn publish_uncounted(&mut self, now: Now, figure: Message) {
         self.routing.exchanges.is_own = true;
         let held = Held::new(figure, &self.memory);
-        held.is_never_acknowledged.set(held.message.assurance == Assurance::AtMostOnce);
+        held.note_never_acknowledged(held.message.assurance == Assurance::AtMostOnce);
         self.route(now, &held, &Envelope::default(), &[]);
         drop(held);
         self.routing.exchanges.is_own = false;

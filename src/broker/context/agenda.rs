@@ -49,6 +49,8 @@ pub(crate) struct Agenda {
     pub readings_consumer: Option<Client>,
     /// The series store works, so collections drop none of the readings that they have taken.
     pub is_storing_readings: bool,
+    /// Readings could not be stored, and no flush has succeeded since.
+    pub has_missed_flush: bool,
     /// While the series store works: a collection is over its bounds, and publishers wait for a flush.
     pub has_full_collection: bool,
     /// The last message that a reader passed over, until it is reported.
@@ -125,7 +127,7 @@ pub(crate) struct Origin {
 
 impl Origin {
     pub fn of(held: &Held, queue: &str, kind: QueueKind) -> Self {
-        let is_never_acknowledged = held.is_never_acknowledged.get();
+        let is_never_acknowledged = held.is_never_acknowledged();
         Self { queue: queue.into(), kind, key: held.key(), is_never_acknowledged }
     }
 }

@@ -3,6 +3,7 @@
 //! Normally the next batch leaves such messages out. While the flash stalls, a sweep frees them, so that fast
 //! consumers and their publishers can go on.
 
+use super::outage::Awaited;
 use super::{Ledger, rows_of, stored_bytes_of};
 use crate::ledger::held::{HELD_BYTES, Held, Stage};
 
@@ -31,6 +32,7 @@ impl Ledger {
         self.pending_bytes = self.pending_bytes.saturating_sub(charge);
         self.pending_rows = self.pending_rows.saturating_sub(rows_of(charge));
         self.pending_stored_bytes = self.pending_stored_bytes.saturating_sub(stored_bytes_of(held));
+        self.awaited.remove(held);
         let many = self.settled_pending > SWEEP_MIN && self.settled_pending > self.pending.len() / 2;
         if many || self.settled_pending_bytes > SWEEP_BYTES {
             self.sweep();
@@ -45,12 +47,15 @@ impl Ledger {
         self.pending_bytes += charge;
         self.pending_stored_bytes += stored_bytes_of(held);
         self.pending_rows += rows_of(charge);
+        self.awaited.add(held);
     }
 
     /// Counts the pending messages and their bytes anew.
     pub(super) fn count_pending(&mut self) {
         let needed = self.pending.iter().filter(|held| !held.is_settled());
         self.pending_stored_bytes = needed.clone().map(|held| stored_bytes_of(held)).sum();
+        self.awaited = Awaited::default();
+        needed.clone().for_each(|held| self.awaited.add(held));
         let charges = needed.map(|held| held.charge());
         self.pending_bytes = charges.clone().sum();
         self.pending_rows = charges.map(rows_of).sum();

@@ -208,9 +208,9 @@ impl Ledger {
 
     /// How many pending messages this batch takes, leaving keys for the rows that refer to them. Publishers
     /// are held back before that limit, but an expiring queue hands all its messages to its dead-letter queue
-    /// at once. Each batch of a spread takes at most `spread_bytes_max`.
+    /// at once. Each batch of a spread, or after an outage, takes at most `spread_bytes_max`.
     fn fitting(&self) -> usize {
-        let bytes_max = if self.spread { self.spread_bytes_max } else { usize::MAX };
+        let bytes_max = if self.spread || self.has_outage() { self.spread_bytes_max } else { usize::MAX };
         let mut rows = 0usize;
         let mut bytes = 0usize;
         let fits = |held: &&Rc<Held>| {

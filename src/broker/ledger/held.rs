@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
-use gatewayd_base::message::Message;
+use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::short_list::ShortList;
 use gatewayd_store::batch::RowSpan;
 
@@ -58,6 +58,17 @@ pub(crate) enum Stage {
     Cold(Omitted),
 }
 
+/// What the acknowledgement of a message means to its publisher.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Acknowledgement {
+    /// None is ever sent, as for MQTT's QoS 0, so the publisher cannot be held back.
+    Never,
+    /// The publisher can be held back, but needs no write: the message is transient, or the gateway's own.
+    Optional,
+    /// The publisher stops while none comes.
+    Awaited,
+}
+
 /// A set of takers shared by the messages of one batch, stored once.
 #[derive(Debug)]
 pub(crate) struct TakerSet {
@@ -99,8 +110,7 @@ pub struct Held {
     /// A taker lost the message to a bound, or ended. The publisher's acknowledgement then waits for the
     /// batch with the receipt, even when no taker is left.
     pub(crate) dropped: Cell<bool>,
-    /// No acknowledgement is ever sent for it, as for MQTT's QoS 0, so its publisher cannot be held back.
-    pub(crate) is_never_acknowledged: Cell<bool>,
+    pub(crate) acknowledgement: Cell<Acknowledgement>,
     /// It is acknowledged even if a queue refuses it, as in MQTT 3, or it is a will.
     pub(crate) is_refusal_a_loss: Cell<bool>,
     /// The publisher, when its acknowledgement waits for this message.
@@ -197,6 +207,7 @@ impl Held {
         let charge = u32::try_from(charge).unwrap_or(u32::MAX);
         memory.set(memory.get() + memory_bytes(&message, charge, omitted));
         Rc::new(Self {
+            acknowledgement: Cell::new(if message.assurance == Assurance::AtMostOnce { Acknowledgement::Optional } else { Acknowledgement::Awaited }),
             message,
             memory: Rc::clone(memory),
             stage: Cell::new(Stage::Memory),
@@ -208,7 +219,6 @@ impl Held {
             row_len: Cell::new(0),
             set: Cell::default(),
             dropped: Cell::new(false),
-            is_never_acknowledged: Cell::new(false),
             is_refusal_a_loss: Cell::new(false),
             waiter: Cell::new(None),
             converted: OnceCell::new(),
@@ -285,6 +295,21 @@ impl Held {
         self.takers.take();
         self.set_span(RowSpan::default());
         self.set.take();
+    }
+
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.acknowledgement.get() == Acknowledgement::Awaited
+    }
+
+    pub(crate) fn is_never_acknowledged(&self) -> bool {
+        self.acknowledgement.get() == Acknowledgement::Never
+    }
+
+    /// Marks it as never acknowledged if `is_never` is true.
+    pub(crate) fn note_never_acknowledged(&self, is_never: bool) {
+        if is_never {
+            self.acknowledgement.set(Acknowledgement::Never);
+        }
     }
 
     /// True when no durable taker needs it any more.

@@ -13,6 +13,7 @@ pub(crate) mod gate;
 pub(crate) mod group_commit;
 pub(crate) mod held;
 mod key_set;
+mod outage;
 pub(crate) mod ration;
 pub(crate) mod rows;
 mod start;
@@ -40,6 +41,7 @@ use gate::Gate;
 use group_commit::GroupCommit;
 use held::{Held, Stage, Taker, TakerSet};
 use key_set::KeySet;
+use outage::{Awaited, Outage};
 use ration::Ration;
 use rows::{RecordKey, WindowChange};
 use view::LedgerView;
@@ -132,6 +134,8 @@ pub(crate) struct Ledger {
     settled_pending_bytes: usize,
     pending_bytes: usize,
     pending_rows: usize,
+    awaited: Awaited,
+    outage: Outage,
     /// What the pending messages will take of the quota, which may be twice their bytes.
     pending_stored_bytes: u64,
     /// The same for those of the batch that is under way.
@@ -209,6 +213,8 @@ impl Ledger {
             settled_pending_bytes: 0,
             pending_bytes: 0,
             pending_rows: 0,
+            awaited: Awaited::default(),
+            outage: Outage::default(),
             pending_stored_bytes: 0,
             in_flight_stored_bytes: 0,
             in_flight_bytes: 0,
@@ -272,6 +278,7 @@ impl Ledger {
             self.pending_bytes += charge;
             self.pending_stored_bytes += stored_bytes_of(held);
             self.pending_rows += rows_of(charge);
+            self.awaited.add(held);
             self.pending.push(Rc::clone(held));
         } else if held.stage.get() == Stage::Pending && held.is_settled() {
             self.needs_flash_again(held);
@@ -447,7 +454,7 @@ impl Ledger {
         self.in_flight.is_none()
     }
 
-    /// Too much waits for flash: durable publishers must be held back.
+    /// True when too much waits for flash.
     pub const fn is_congested(&self) -> bool {
         self.pending_bytes + self.in_flight_bytes >= limits::UNPERSISTED_BYTES_MAX
             || self.pending_rows >= PENDING_ROWS_MAX
@@ -587,6 +594,7 @@ impl Ledger {
         self.set_overhead(persisted.overhead_bytes);
         self.group_commit.note_persisted(now.mono);
         self.budget.commit(now.mono, persisted.bytes_written);
+        self.advance_outage();
     }
 
     /// Starts over after the store lost a file; numbers go on after batch `last`. No further batch counts as
@@ -603,6 +611,7 @@ impl Ledger {
         self.commits = old.commits;
         self.elided = old.elided;
         self.group_commit = old.group_commit;
+        self.outage = old.outage;
         self.spread = true;
         self.dead = salvaged;
         self.commits_since_checkpoint = CHECKPOINT_COMMITS;

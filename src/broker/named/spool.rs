@@ -23,7 +23,7 @@ use super::NamedContext;
 use super::charges::queue_bytes;
 use super::spool_accounts::oldest_received_at;
 use crate::context::receipt::LostRun;
-use crate::ledger::held::Held;
+use crate::ledger::held::{Acknowledgement, Held};
 use crate::ledger::rows::RecordKey;
 use crate::ledger::{Urgency, stored_bytes_of};
 use crate::queue::entry::Entry;
@@ -169,7 +169,8 @@ impl NamedContext<'_> {
     }
 
     pub fn add_to_spool(&mut self, spool: SpoolIndex, lane: SpoolLane, message: Message) {
-        self.enter_spool(spool, lane, message);
+        let is_awaited = true;
+        self.enter_spool(spool, lane, message, is_awaited);
         self.flush_within(UNACKNOWLEDGED_FLUSH);
     }
 
@@ -229,7 +230,7 @@ impl NamedContext<'_> {
         }
         let interval = plan.flush_interval;
         let unacknowledged = held.message.assurance == Assurance::AtMostOnce;
-        if unacknowledged && self.context.ledger.is_congested() {
+        if unacknowledged && self.context.ledger.drops_unawaited() {
             // A publisher that waits for no acknowledgement cannot be held back.
             self.count_rejected(spool, Rc::clone(held), LossReason::MemoryBound);
             return Some(Offered::Taken);
@@ -239,7 +240,7 @@ impl NamedContext<'_> {
             return Some(Offered::NoRoom);
         }
         let copy = Message { annotations: None, ..held.message.clone() };
-        let is_taken = self.enter_spool(spool, SpoolLane::Live, copy);
+        let is_taken = self.enter_spool(spool, SpoolLane::Live, copy, held.is_awaited());
         if !is_taken {
             return Some(Offered::Refused);
         }
@@ -253,12 +254,15 @@ impl NamedContext<'_> {
     }
 
     /// Gives a message its serial number and puts it into a lane. False when the spool is full and rejects.
-    fn enter_spool(&mut self, spool: SpoolIndex, lane: SpoolLane, mut message: Message) -> bool {
+    fn enter_spool(&mut self, spool: SpoolIndex, lane: SpoolLane, mut message: Message, is_awaited: bool) -> bool {
         message.assurance = Assurance::AtLeastOnce;
         message.priority = 0;
         let serial = &mut message.annotations.get_or_insert_default().serial;
         serial.get_or_insert_with(|| self.take_serial(spool).to_string().into());
         let held = Held::new(message, self.context.memory);
+        if !is_awaited {
+            held.acknowledgement.set(Acknowledgement::Optional);
+        }
         let Spool { plan, queues, .. } = self.queues.spool(spool);
         let rejects = plan.as_ref().is_some_and(|plan| plan.bounds.overflow == Overflow::Reject);
         let index = match lane {

@@ -34,13 +34,14 @@ impl Queue {
         let unasked = held.message.assurance == Assurance::AtMostOnce;
         let entry = Entry::new(Rc::clone(held), assurance);
         let durable = entry.is_durable(self.durable);
-        if durable && unasked && context.ledger.is_congested() {
+        if durable && unasked && context.ledger.drops_unawaited() {
             // A publisher that waits for no acknowledgement cannot be held back.
             self.lose_newcomer(context, entry, LossReason::MemoryBound);
             return Offered::Taken;
         }
         if self.is_over() && context.agenda.is_storing_readings {
-            if held.is_never_acknowledged.get() {
+            // After a failure the collection is full for good, and rules would miss what comes during each retry.
+            if held.is_never_acknowledged() && !context.agenda.has_missed_flush {
                 self.lose_newcomer(context, entry, LossReason::QueueBound);
                 return Offered::Taken;
             }

@@ -171,7 +171,7 @@ impl Queue {
 
     /// Appends a copy of a message to the stream. It is written to flash whatever its publisher asked for.
     pub fn append(&mut self, context: &mut QueueContext<'_>, published: &Held) -> Option<Offered> {
-        if published.is_never_acknowledged.get() && self.is_overrun(context) {
+        if published.is_never_acknowledged() && self.is_overrun(context) {
             // Nothing holds back a publisher of MQTT's QoS 0, which must not push out confirmed messages.
             context.trace(TraceStep::Refused, &self.name, published, "");
             let run = LostRun::of(&published.message, published.key());

@@ -263,7 +263,7 @@ impl Queue {
         self.resend(context);
         let session = if is_injected(Mutation::ForgetOwedRelease) { None } else { self.session() };
         for &Releasing { tag, kept_by } in session.into_iter().flat_map(|session| &*session.releasing) {
-            if kept_by <= context.ledger.persisted() || is_injected(Mutation::ReleaseBeforeKept) {
+            if kept_by <= context.ledger.acknowledged() || is_injected(Mutation::ReleaseBeforeKept) {
                 context.events.push_back(Event::Release { connection, tag });
             } else {
                 context.agenda.pending_qos2_steps.push_back(Qos2Step {
@@ -278,9 +278,9 @@ impl Queue {
     /// A step of an exactly-once exchange is on flash: a delivery under a new tag, or the release of one that
     /// was received, may be sent, if its consumer is there.
     pub fn step_kept(&mut self, context: &mut QueueContext<'_>, tag: u32) {
-        let persisted = context.ledger.persisted();
+        let acknowledged = context.ledger.acknowledged();
         let waits = |f: &&mut InFlight| {
-            f.session_tag() == tag && matches!(f.flight, Flight::AwaitBatch(batch) if batch <= persisted)
+            f.session_tag() == tag && matches!(f.flight, Flight::AwaitBatch(batch) if batch <= acknowledged)
         };
         if let Some(in_flight) = self.in_flight.iter_mut().find(waits) {
             in_flight.flight = Flight::Unsent;
@@ -293,7 +293,7 @@ impl Queue {
             }
         } else if let Some(session) = self.session()
             && let Some(consumer) = session.consumer
-            && session.releasing.iter().any(|r| r.tag == tag && r.kept_by <= persisted)
+            && session.releasing.iter().any(|r| r.tag == tag && r.kept_by <= acknowledged)
         {
             context.events.push_back(Event::Release { connection: consumer.connection, tag });
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::notify;
 use crate::core::Core;
 use crate::stores::collections;
+use gatewayd_broker::FlashFaults;
 use gatewayd_gateway::{StoreCondition, fill};
 
 /// The system's trust in the wall clock is asked for this often.
@@ -50,7 +51,8 @@ fn status_line(core: &Core) -> String {
     let gateway = core.gateway();
     let figures = gateway.view().figures(now);
     if let StoreCondition::Failing(why) = &figures.store.condition {
-        return format!("the flash fails, acknowledgements wait: {why}");
+        let acknowledgements = if gateway.broker().acknowledges_from_memory() { "come from memory" } else { "wait" };
+        return format!("the flash fails, acknowledgements {acknowledgements}: {why}");
     }
     if collections::is_stalled(core) {
         return "the collections are stalled, readings wait".to_owned();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT};
+use gatewayd_broker::{FlashFaults, LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT};
 use gatewayd_documents::Problem;
 
 use super::View;
@@ -51,8 +51,7 @@ impl View<'_> {
         let insight = self.insight;
         let mut problems = Vec::new();
         if let StoreCondition::Failing(why) = &insight.store.condition {
-            let what = format!("the flash fails, acknowledgements wait: {why}");
-            problems.push(ProblemKind::FlashFails.of_gateway(what, CHECK_DISK));
+            problems.push(flash_fails(why, self.broker.acknowledges_from_memory()));
         }
         problems.extend(insight.maintenance.problems(now));
         let of_services = self.services.problems(now, self.broker).into_iter();
@@ -248,4 +247,15 @@ const fn remedy(reason: LossReason) -> &'static str {
         }
         LossReason::Expired => "bring the uplink's remote server back, or raise its age_max",
     }
+}
+
+/// The problem of a flash that takes no writes, with what that means for publishers.
+fn flash_fails(why: &str, acknowledges_from_memory: bool) -> Problem {
+    let (acknowledgements, consequence) = if acknowledges_from_memory {
+        ("come from memory", "A restart loses the messages that were neither stored nor delivered")
+    } else {
+        ("wait", "Until then publishers with QoS 1 stall, unless storage.acknowledge_from_memory is set")
+    };
+    let what = format!("the flash fails, acknowledgements {acknowledgements}: {why}");
+    ProblemKind::FlashFails.of_gateway(what, &format!("{CHECK_DISK}. {consequence}"))
 }

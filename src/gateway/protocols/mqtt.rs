@@ -6,7 +6,7 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Delivery, SEVERAL_IDENTIFIERS, TraceStep};
+use gatewayd_broker::{Broker, FlashFaults, Delivery, SEVERAL_IDENTIFIERS, TraceStep};
 use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded, Fault, FixedHeader, PacketType};
 use gatewayd_config::Overlap;
 use gatewayd_protocols::batches::{Batch, Unpacked};
@@ -50,7 +50,7 @@ impl Gateway {
                 if version.is_none() { limits::CONNECT_BYTES_MAX } else { self.policy.mqtt.packet_bytes_max };
             match codec::decode(rest, version, packet_bytes_max) {
                 Ok(Decoded::Packet { packet, consumed }) => {
-                    if adds_to_store(&packet) && self.broker.is_congested() {
+                    if waits_for_flash(&packet, &self.broker) {
                         self.congested.push(id);
                         endpoint.pause = Pause::Congested;
                         return taken;
@@ -234,11 +234,12 @@ impl Gateway {
     }
 }
 
-/// True for a packet that adds to the data waiting for the flash and has no other limit, so that it must wait
-/// while the broker is congested.
-const fn adds_to_store(packet: &ControlPacket<'_>) -> bool {
+/// True for a packet that adds to the data waiting for the flash and has no other limit, while the broker is
+/// congested.
+fn waits_for_flash(packet: &ControlPacket<'_>, broker: &Broker) -> bool {
     match packet {
-        ControlPacket::Publish(publish) => publish.packet_identifier.is_some() || publish.retain,
+        ControlPacket::Publish(publish) if publish.packet_identifier.is_some() => broker.is_congested(),
+        ControlPacket::Publish(publish) => publish.retain && broker.is_congested_but_working(),
         ControlPacket::Connect(_)
         | ControlPacket::Subscribe(_)
         | ControlPacket::Unsubscribe(_)

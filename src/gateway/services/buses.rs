@@ -3,7 +3,7 @@
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, Envelope, LossReason, Source};
+use gatewayd_broker::{FlashFaults, Broker, Envelope, LossReason, Source};
 use gatewayd_documents::Problem;
 use gatewayd_modbus::{BusOutput, Buses, Context, Reading, Trouble, TroubleKind};
 
@@ -13,7 +13,7 @@ use crate::{Gateway, SiteSettings, UplinkMode};
 
 impl ServiceContext<'_> {
     fn for_buses(&self) -> Context {
-        Context { now: self.now.mono, is_held_back: self.broker.is_congested() }
+        Context { now: self.now.mono, is_held_back: self.broker.is_congested_but_working() }
     }
 }
 
@@ -31,7 +31,7 @@ impl Service for Buses {
 
     #[inline]
     fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
-        self.poll_timeout(|| broker.is_congested())
+        self.poll_timeout(|| broker.is_congested_but_working())
     }
 
     fn handle_timeout(&mut self, context: &mut ServiceContext<'_>) {

@@ -14,7 +14,7 @@ pub(crate) mod uplinks;
 pub(crate) mod workers;
 
 use gatewayd_base::time::{Mono, Now, earliest};
-use gatewayd_broker::{self as broker, Broker, Delivery, Gate};
+use gatewayd_broker::{FlashFaults, self as broker, Broker, Delivery, Gate};
 use gatewayd_documents::Problem;
 use gatewayd_modbus::Buses;
 use gatewayd_uplink::Uplinks;
@@ -158,7 +158,7 @@ impl Gateway {
     pub(crate) fn serve(&mut self, now: Now, client: broker::Service, event: ServiceEvent) {
         if client == broker::Service::Direct {
             self.services.sites.receive(now, &mut self.broker, &self.services.uplinks);
-            return self.tickets.release(self.broker.persisted_batch(), &mut self.outputs);
+            return self.tickets.release(self.broker.acknowledged_batch(), &mut self.outputs);
         }
         let (services, context) = &mut self.lend_to_services(now);
         services.handle_event(context, client, event);

@@ -13,7 +13,7 @@ use gatewayd_config::SiteConfig;
 use gatewayd_documents::Problem;
 use gatewayd_protocols::stream::{ReaderId, ReadingPages, Streams};
 use gatewayd_rules::{
-    Feed, Presence, Rules, Running, SummaryJob, SummaryPage, Trial, Visitor, awaiting_fields, awaiting_topics,
+    Feed, Presence, Rules, Running, SummaryJob, SummaryPage, Trial, Visitor, awaiting_fields, awaiting_topics, waits_for_flash,
 };
 use gatewayd_series::{StreamPage, StreamStart};
 use gatewayd_uplink::Uplinks;
@@ -146,6 +146,11 @@ impl Service for RuleService {
             let name = &rule.name;
             let mut add = |kind: ProblemKind, what, advice| problems.push(kind.about(name, what, advice));
             match rule.state.as_str() {
+                "stalled" if waits_for_flash(&self.rules, now) => add(
+                    ProblemKind::RuleStalled,
+                    format!("rule {name} evaluates no readings, because the flash does not keep up"),
+                    "check the kernel log and storage.bytes_per_day_budget; the rule catches up by itself",
+                ),
                 "stalled" => add(
                     ProblemKind::RuleStalled,
                     format!("rule {name} cannot read the collection {}", rule.collection),

@@ -281,6 +281,7 @@ impl SeriesWorker {
     /// See [`QueryError`].
     pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
         let store = self.store_mut().ok_or(QueryError::Store(StoreError::NotOpen))?;
+        let was_open = store.is_open();
         let mut page = store.read_page(query, start);
         // A reader does not come back, so it must not pass readings that the repair may save.
         if store.repair_if_damaged() {
@@ -293,6 +294,10 @@ impl SeriesWorker {
         }
         if let Err(QueryError::Store(error)) = &page {
             self.recover("a stream was not read", error);
+        } else if was_open && !self.store().is_some_and(SeriesStore::is_open) {
+            // The page was read although a write for it has failed.
+            self.report();
+            self.retry_if_needed();
         }
         page
     }

@@ -6,7 +6,7 @@ use gatewayd_auth::{Acl, Denials, Users};
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, Envelope, Gate, QueueIndex, Routed, Source};
+use gatewayd_broker::{FlashFaults, Broker, Envelope, Gate, QueueIndex, Routed, Source};
 
 use crate::endpoint::Peer;
 use crate::stream::Streams;
@@ -62,7 +62,7 @@ impl Context<'_> {
 
     /// Has the peer's endpoint called when the gate may have opened.
     pub fn await_gate(&mut self, gate: &Gate, peer: &Peer) {
-        if !gate.is_due(self.broker.persisted_batch())
+        if !gate.is_due(self.broker.acknowledged_batch())
             && let Some(batch) = gate.batch()
         {
             self.broker.await_batch(batch, peer.id);

@@ -17,7 +17,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{BacklogWaits, Broker, Delivery};
+use gatewayd_broker::{FlashFaults, BacklogWaits, Broker, Delivery};
 
 use super::channel::Channel;
 use super::codec::method::{basic, channel, connection, tx};
@@ -170,12 +170,12 @@ impl Connection {
 
     /// Sends the replies that are due. To be called after a run of frames and when a gate may have opened.
     pub fn release_replies(&mut self, broker: &Broker) {
-        let persisted = broker.persisted_batch();
+        let acknowledged = broker.acknowledged_batch();
         let channels = &self.channels;
-        self.transport.send_confirms(persisted, |number, serial| {
+        self.transport.send_confirms(acknowledged, |number, serial| {
             channels.get(&number).is_some_and(|channel| channel.serial == serial && channel.is_open())
         });
-        self.transport.send_held_reply(persisted);
+        self.transport.send_held_reply(acknowledged);
     }
 
     /// A delivery leaves for the output, with the properties in this protocol's form. False when its consumer

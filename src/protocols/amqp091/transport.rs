@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
-use gatewayd_broker::{Broker, Gate, Outlet};
+use gatewayd_broker::{FlashFaults, Broker, Gate, Outlet};
 
 use super::codec::method::basic;
 use super::codec::{Arguments, encode_method};
@@ -102,7 +102,7 @@ impl Transport {
 
     /// Sends a reply when its gate is due; until then nothing else of the connection is handled.
     pub fn reply(&mut self, broker: &mut Broker, gate: Gate, channel: u16, arguments: &impl Arguments) {
-        if gate.is_due(broker.persisted_batch()) {
+        if gate.is_due(broker.acknowledged_batch()) {
             self.send(channel, arguments);
             return;
         }
@@ -136,7 +136,7 @@ impl Transport {
         refused: bool,
     ) {
         if let Some(batch) = gate.batch()
-            && !gate.is_due(broker.persisted_batch())
+            && !gate.is_due(broker.acknowledged_batch())
         {
             broker.await_batch(batch, self.peer.id);
         }

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use gatewayd_broker::{Broker, Gate};
+use gatewayd_broker::{FlashFaults, Broker, Gate};
 
 use super::codec::{Encoded, Field, Properties, Sections, Value, descriptor, put_descriptor};
 use super::consumer::Credit;
@@ -116,7 +116,7 @@ impl Responder {
         while self.credit.left > 0
             && outbox.is_empty()
             && let Some((_, head, _)) =
-                self.waiting.pop_front_if(|(gate, ..)| gate.is_due(broker.persisted_batch()))
+                self.waiting.pop_front_if(|(gate, ..)| gate.is_due(broker.acknowledged_batch()))
         {
             self.credit.spend(1);
             outbox.push(

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
-use gatewayd_broker::{Broker, Gate};
+use gatewayd_broker::{FlashFaults, Broker, Gate};
 
 use super::codec::{Disposition, Flow, Role, Sections, Transfer, Value, condition};
 use super::fault::Fault;
@@ -286,16 +286,16 @@ impl Publisher {
 
     /// One disposition answers each run of deliveries with the same outcome.
     fn send_outcomes(&mut self, transport: &mut Transport, channel: u16, broker: &Broker) {
-        let persisted = broker.persisted_batch();
+        let acknowledged = broker.acknowledged_batch();
         let before = self.owed.len();
-        while let Some(first) = self.owed.pop_front_if(|owed| owed.gate.is_due(persisted)) {
+        while let Some(first) = self.owed.pop_front_if(|owed| owed.gate.is_due(acknowledged)) {
             let mut last = first.id;
             first.settle_request(transport);
             // A range ends where the ids wrap: not every client compares them as serial numbers.
             while let Some(next) = self.owed.pop_front_if(|next| {
                 last.checked_add(1) == Some(next.id)
                     && next.outcome == first.outcome
-                    && next.gate.is_due(persisted)
+                    && next.gate.is_due(acknowledged)
             }) {
                 last = next.id;
                 next.settle_request(transport);

@@ -18,7 +18,7 @@ use gatewayd_auth::{Acl, Denials, Identity, Users};
 use gatewayd_base::ids::QueueId;
 use gatewayd_base::message::Assurance;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, Gate, QueueIndex, WillNumber};
+use gatewayd_broker::{FlashFaults, Broker, Gate, QueueIndex, WillNumber};
 
 use super::codec::{
     ConnectReturnCode, ControlPacket, Disconnect, Fault, PropertyId, PropertyList, ProtocolError,
@@ -242,7 +242,7 @@ impl Connection {
     /// session: deliveries may begin.
     pub fn release_replies(&mut self, broker: &Broker) -> bool {
         let mut joined = false;
-        while let Some(reply) = self.owed.pop_due(broker.persisted_batch()) {
+        while let Some(reply) = self.owed.pop_due(broker.acknowledged_batch()) {
             if matches!(reply, Reply::ConnAck { .. }) {
                 self.state = State::Joined;
                 joined = true;
@@ -390,7 +390,7 @@ impl Connection {
 
     /// Queues a reply. It is sent at once when no other reply waits and its gate is due.
     pub(super) fn owe(&mut self, broker: &mut Broker, gate: Gate, reply: Reply) {
-        if self.owed.is_empty() && gate.is_due(broker.persisted_batch()) {
+        if self.owed.is_empty() && gate.is_due(broker.acknowledged_batch()) {
             self.send(&reply);
             return;
         }

@@ -7,7 +7,7 @@ use gatewayd_base::greeting::Greeting;
 use gatewayd_base::limits;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, FlashFaults};
 
 use super::codec::{self, Arguments, Bounds, Command, Decoded, ProtocolError, Version};
 use super::commands::{Verb, is_word};
@@ -346,7 +346,7 @@ impl Connection {
     /// Lets the replies leave whose gates are due. After the last one for a client that has closed its side, the
     /// connection is to end.
     pub fn release_replies(&mut self, broker: &Broker) -> Option<End> {
-        self.owed.release(broker.persisted_batch(), &mut self.peer.output);
+        self.owed.release(broker.acknowledged_batch(), &mut self.peer.output);
         (self.is_half_closed && self.owed.is_empty()).then_some(End::Quit)
     }
 

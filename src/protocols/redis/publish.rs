@@ -2,7 +2,7 @@
 
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
-use gatewayd_broker::{Envelope, Routed, Source};
+use gatewayd_broker::{FlashFaults, Envelope, Routed, Source};
 
 use super::codec::{self, Arguments};
 use super::connection::{Connection, Context, Next};
@@ -61,7 +61,7 @@ impl Connection {
         copies: usize,
     ) {
         let Routed { gate, queues, refused, .. } = publication.routed;
-        if let Some(batch) = gate.batch().filter(|_| !gate.is_due(context.broker.persisted_batch())) {
+        if let Some(batch) = gate.batch().filter(|_| !gate.is_due(context.broker.acknowledged_batch())) {
             context.broker.await_batch(batch, self.peer.id);
             self.owed.push_gate(gate);
         }

@@ -6,6 +6,9 @@
 //! shown, and a start gives new readings offsets above it, whatever the clock says. That jump reaches flash
 //! with the next ceiling or flush; if the previous start wrote neither, nobody knows where in the row log it
 //! jumped, and the whole replay goes above the ceiling.
+//!
+//! Rules must read while the file takes no writes, so readers do not wait for a ceiling that has failed. Then only
+//! the clock keeps the offsets of the next start above those that were shown.
 
 use gatewayd_base::message::record::{Reader, put_integer};
 
@@ -21,6 +24,8 @@ const ARRIVAL_MS_MAX: i64 = 1 << 42;
 const SEPARATOR: u64 = 1 << 60;
 /// A ceiling lasts for ten minutes of arrivals.
 const LEASE: u64 = 600_000 << RANK_BITS;
+/// A ceiling that has failed is tried again after a minute of arrivals, since each failure closes the file.
+const RETRY_AFTER: u64 = 60_000 << RANK_BITS;
 
 /// The bounds on a collection's offsets that are stored in `series.redb`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -46,6 +51,8 @@ pub(crate) struct Offsets {
     next: u64,
     /// The ceiling of the previous start.
     floor: u64,
+    /// No ceiling is tried before the offsets pass this.
+    retry_from: u64,
     /// The previous start may have jumped without a record.
     lacks_jump: bool,
     /// Where starts jumped to their floors. A replay of the row log repeats these jumps.
@@ -85,7 +92,13 @@ impl Offsets {
     /// The ceiling that must be synced before a reader sees the newest reading, if the present one is too
     /// low.
     pub fn ceiling_due(&self) -> Option<u64> {
-        (self.next > self.marks.ceiling.max(self.marks.stored)).then_some(self.next + LEASE)
+        let covered = self.marks.ceiling.max(self.marks.stored);
+        (self.next > covered.max(self.retry_from)).then_some(self.next + LEASE)
+    }
+
+    /// Notes that the ceiling could not be written.
+    pub const fn postpone_ceiling(&mut self) {
+        self.retry_from = self.next + RETRY_AFTER;
     }
 
     /// The stored form: the three marks, then each jump that a replay may need, then the ceiling's start
@@ -121,6 +134,6 @@ impl Offsets {
             Marks { stored, ceiling, removed, expiry, ceiling_start: last.first().copied().unwrap_or(0) };
         let lacks_jump = marks.ceiling_start + 1 < u64::from(start);
         let jumps = jumps.iter().map(|[from, to]| (*from, *to)).collect();
-        Some(Self { marks, recent: None, next: stored, floor: ceiling, lacks_jump, jumps })
+        Some(Self { marks, recent: None, next: stored, floor: ceiling, retry_from: 0, lacks_jump, jumps })
     }
 }

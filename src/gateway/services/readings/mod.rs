@@ -18,7 +18,7 @@ use std::time::Duration;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{self as broker, Broker, Delivery, QueueIndex, Ration, TraceStep};
+use gatewayd_broker::{FlashFaults, self as broker, Broker, Delivery, QueueIndex, Ration, TraceStep};
 use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
 use gatewayd_series::document::Payload;
@@ -119,6 +119,11 @@ pub struct Readings {
     forgotten: BTreeMap<QueueIndex, u64>,
     /// Collections with dropped readings that the series store is still to forget.
     dropped: BTreeSet<QueueIndex>,
+    /// Collections of which it has forgotten readings whose receipts are not on flash, because of an outage. A flush
+    /// would mark their rows as stored, so after a power cut they would be gone without a receipt.
+    awaiting_receipts: BTreeSet<QueueIndex>,
+    /// The row log had an outage in the last round.
+    had_outage: bool,
     /// The flush under way: each of its collections, with the last sequence that it stores.
     flushing: Option<Vec<(QueueIndex, u64)>>,
     /// After a failed flush, the time of the next try.
@@ -196,11 +201,12 @@ impl Service for Readings {
     }
 
     /// When readings are to be flushed, or kept.
-    fn poll_timeout(&self, _: &Broker) -> Option<Mono> {
+    fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
         if self.is_resume_due {
             return Some(Mono::ZERO);
         }
-        let keep = self.unsynced.deadline().into_iter().chain(self.waits_end.map(|(at, _)| at)).min();
+        let write = self.unsynced.deadline().filter(|_| !broker.has_outage());
+        let keep = write.into_iter().chain(self.waits_end.map(|(at, _)| at)).min();
         if self.flushing.is_some() {
             return keep;
         }
@@ -231,6 +237,7 @@ impl Readings {
         self.unsynced.retain(&lives);
         self.forgotten.retain(|index, _| lives.contains(index));
         self.dropped.retain(|index| lives.contains(index));
+        self.awaiting_receipts.retain(|index| lives.contains(index));
         self.recovered.retain(|index, _| lives.contains(index));
     }
 
@@ -264,13 +271,25 @@ impl Readings {
             requests.push(SeriesRequest::EndWaits { deadline_ms });
         }
         self.flush_if_due(context, &mut requests);
-        self.unsynced.write_overdue(context.now, context.broker);
+        self.follow_outage(context.broker);
+        if !self.had_outage {
+            self.unsynced.write_overdue(context.now, context.broker);
+        }
         if context.now.wall_trusted && context.now.mono >= self.trim_due {
             self.trim_due = context.now.mono + TRIM_INTERVAL;
             requests
                 .push(SeriesRequest::Trim { now_ms: i64::try_from(context.now.wall.0).unwrap_or(i64::MAX) });
         }
         requests
+    }
+
+    /// A flush takes only readings whose rows are written. So during an outage of the row log none makes room, and
+    /// the collections drop their oldest readings. Rules have seen those by then.
+    fn follow_outage(&mut self, broker: &mut Broker) {
+        let had_outage = std::mem::replace(&mut self.had_outage, broker.has_outage());
+        if (had_outage || self.had_outage) && self.flushing.is_none() {
+            broker.set_storing_readings(!self.had_outage && self.failing.is_none());
+        }
     }
 
     /// Readings wait for a message until this time of the wall clock. The timer runs here and not in the series worker,
@@ -382,16 +401,21 @@ impl Readings {
     }
 
     /// Has the series store forget the readings that a bound dropped. This waits until the drop is on flash,
-    /// since a flush would store them until then, and until no flush is under way, which must not skip them.
+    /// since a flush would store them until then, and until no flush is under way, which must not skip them. During an
+    /// outage memory cannot wait for the flash, so the next flush does.
     fn forget_dropped(&mut self, broker: &Broker, index: QueueIndex, requests: &mut SeriesBatch) {
         let oldest = broker.oldest_reading(index);
         let forgotten = self.forgotten.entry(index).or_insert(0);
         if oldest <= *forgotten {
             return;
         }
-        if self.flushing.is_some() || !broker.drops_are_kept(index) {
+        let is_on_flash = broker.drops_are_kept(index);
+        if self.flushing.is_some() || !is_on_flash && !broker.has_outage() {
             self.dropped.insert(index);
             return;
+        }
+        if !is_on_flash {
+            self.awaiting_receipts.insert(index);
         }
         *forgotten = oldest;
         if let Some(collection) = self.names.get(&index).cloned() {
@@ -435,8 +459,10 @@ impl Readings {
         self.wanted = false;
         let mut parts = Vec::new();
         let mut flushing = Vec::new();
+        self.awaiting_receipts.retain(|index| !context.broker.drops_are_kept(*index));
         for index in indexes {
-            let Some(flushable) = context.broker.flushable(index) else {
+            let flushable = context.broker.flushable(index).filter(|_| !self.awaiting_receipts.contains(&index));
+            let Some(flushable) = flushable else {
                 // The readings wait for their rows to be written, so look again later.
                 if let Some(at) = self.due.get_mut(&index) {
                     *at = (*at).max(context.now.mono + ROWS_PAUSE);

@@ -5,7 +5,7 @@ use gatewayd_auth::{Identity, may_publish_body};
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Envelope, Service, Source};
+use gatewayd_broker::{FlashFaults, Envelope, Service, Source};
 use gatewayd_ingest::{DATABASE_TOPICS, import};
 use gatewayd_rules::watch_database;
 use gatewayd_series::UNCONFIGURED_MAX;
@@ -121,7 +121,9 @@ impl Gateway {
         let (index, bounds) = self.broker.bind_collection(now, collection, topic, unconfigured);
         let (messages, bytes, _) = self.broker.unsettled_readings(index);
         let fits = messages < bounds.messages_max && bytes + size as u64 + OVERHEAD_BYTES <= bounds.bytes_max;
-        if !fits || bytes > WAITING_BYTES_MAX {
+        // When no flush can come, the oldest readings make room, as they do for any other publisher.
+        let awaits_flush = !self.broker.acknowledges_from_memory();
+        if awaits_flush && (!fits || bytes > WAITING_BYTES_MAX) {
             let readings = &mut self.services.readings;
             readings.wanted |= readings.flushing.is_none();
             return Err(PublishRefused::Congested);

@@ -619,18 +619,26 @@ impl SeriesStore {
         self.offsets.get(collection).map_or(0, |offsets| offsets.marks.removed)
     }
 
-    /// Syncs a new ceiling if a reader may not see the collection's newest offset without one.
+    /// Syncs a new ceiling if a reader may not see the collection's newest offset without one. Only damage is an
+    /// error, since a file that takes no writes can still be read.
     pub(crate) fn sync_ceiling(&mut self, collection: &str) -> Result<(), StoreError> {
-        let Some(ceiling) = self.offsets.get(collection).and_then(Offsets::ceiling_due) else {
-            return Ok(());
-        };
+        let due = self.offsets.get(collection).and_then(Offsets::ceiling_due);
+        let Some(ceiling) = due.filter(|_| self.is_open) else { return Ok(()) };
         let this_start = self.options.start.number.into();
-        self.transact(|change, _| {
+        let synced = self.transact(|change, _| {
             let marks = change.marks_mut(collection);
             marks.ceiling = ceiling;
             marks.ceiling_start = this_start;
             Ok(())
-        })
+        });
+        match synced {
+            Ok(()) | Err(StoreError::Corrupted(_)) => synced,
+            Err(error) => {
+                self.warnings.push(format!("the stream offsets of {collection} were not saved: {error}"));
+                self.offsets.get_mut(collection).into_iter().for_each(Offsets::postpone_ceiling);
+                Ok(())
+            }
+        }
     }
 
     pub(crate) const fn registry(&self) -> &Registry {

@@ -1,0 +1,132 @@
+//! An outage of the row log: from a failed write until all that has waited is on flash.
+//!
+//! Normally a congested ledger holds publishers back, and drops the messages of those that cannot be held. That
+//! is right for a moment, but an outage may last for days. So a message whose publisher expects no acknowledgement is
+//! then routed as if it could be written. It stays in the open batch until its queues have delivered it, or until
+//! their bounds drop it with a receipt.
+
+use gatewayd_base::ids::BatchNumber;
+use gatewayd_base::limits;
+
+use super::held::Held;
+use super::view::LedgerView;
+use super::{CHECKPOINT_COMMITS, Ledger, PENDING_ROWS_MAX, rows_of};
+
+/// The open batch is compacted when it has this many changes more than twice those that the last compaction left.
+const COMPACTION_MIN: usize = 4096;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Phase {
+    #[default]
+    None,
+    /// No batch has reached flash since a write failed. That the files open again proves nothing on a full disk.
+    Failing,
+    /// Batches reach flash again, and take what has waited.
+    CatchingUp,
+}
+
+/// Whether the row log has an outage, and what may be acknowledged during one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Outage {
+    phase: Phase,
+    /// `storage.acknowledge_from_memory`.
+    may_acknowledge: bool,
+    /// The newest batch whose replies have left without it being on flash.
+    acknowledged: BatchNumber,
+    changes_left: usize,
+}
+
+/// The pending messages whose publishers wait for an acknowledgement, and so can be held back.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Awaited {
+    bytes: usize,
+    rows: usize,
+}
+
+impl Awaited {
+    pub fn add(&mut self, held: &Held) {
+        if held.is_awaited() {
+            self.bytes += held.charge();
+            self.rows += rows_of(held.charge());
+        }
+    }
+
+    pub fn remove(&mut self, held: &Held) {
+        if held.is_awaited() {
+            self.bytes = self.bytes.saturating_sub(held.charge());
+            self.rows = self.rows.saturating_sub(rows_of(held.charge()));
+        }
+    }
+}
+
+impl Ledger {
+    pub const fn has_outage(&self) -> bool {
+        !matches!(self.outage.phase, Phase::None)
+    }
+
+    /// True when publishers that wait for acknowledgements must be held back.
+    pub const fn holds_publishers_back(&self) -> bool {
+        if self.has_outage() {
+            self.awaited.bytes >= limits::UNPERSISTED_BYTES_MAX || self.awaited.rows >= PENDING_ROWS_MAX
+        } else {
+            self.is_congested()
+        }
+    }
+
+    /// True when a message must be dropped if its publisher cannot be held back.
+    pub const fn drops_unawaited(&self) -> bool {
+        self.is_congested() && !self.has_outage()
+    }
+
+    pub const fn acknowledges_from_memory(&self) -> bool {
+        self.outage.may_acknowledge && matches!(self.outage.phase, Phase::Failing)
+    }
+
+    /// The newest batch whose replies may leave.
+    #[inline]
+    pub fn acknowledged(&self) -> BatchNumber {
+        if self.acknowledges_from_memory() { self.open } else { self.persisted.max(self.outage.acknowledged) }
+    }
+
+    pub const fn set_acknowledge_from_memory(&mut self, may_acknowledge: bool) {
+        self.outage.may_acknowledge = may_acknowledge;
+    }
+
+    /// Takes the news that a write has failed, or that the files are open again.
+    pub fn set_writes_failing(&mut self, are_failing: bool) {
+        if are_failing {
+            self.outage.phase = Phase::Failing;
+        } else if self.in_flight.is_none() {
+            // No batch is under way whose success could tell.
+            self.advance_outage();
+        }
+    }
+
+    /// The store has written all that it was given.
+    pub(super) fn advance_outage(&mut self) {
+        if !self.has_outage() {
+            return;
+        }
+        if self.acknowledges_from_memory() {
+            // Nobody wakes a reply that was due once, so the open batch stays acknowledged, and must close now.
+            self.outage.acknowledged = self.open;
+            self.urgent = true;
+        }
+        let is_behind = self.spread || self.is_congested();
+        self.outage.phase = if is_behind { Phase::CatchingUp } else { Phase::None };
+    }
+
+    /// Keeps the open batch from growing with changes that later ones have undone.
+    pub fn compact(&mut self, view: &impl LedgerView) {
+        if self.dirty.len() + self.window.len() < 2 * self.outage.changes_left + COMPACTION_MIN {
+            return;
+        }
+        self.dirty.retain(|key| self.records.contains_key(key) || view.record(*key).is_some());
+
+        // A checkpoint writes the record of each session whose QoS 2 exchanges have changed.
+        self.window = Vec::new();
+        self.commits_since_checkpoint = CHECKPOINT_COMMITS;
+        self.urgent = true;
+        self.outage.changes_left = self.dirty.len();
+    }
+}
