@@ -201,7 +201,9 @@ impl Style {
             return Self { order: Order::BySensor, steps: 0..1 + below(random, 3), ..plain };
         }
         if random.one_in(2) {
-            return plain;
+            // Two pairs of rows in the order of their times may as well be events.
+            let needs_three = plain.layout == Layout::Sensors && plain.order != Order::BySensor;
+            return if needs_three { Self { steps: 0..3, ..plain } } else { plain };
         }
 
         let hour = HOUR_S / step_s;
@@ -507,6 +509,34 @@ fn events_with_one_time_are_neither_sensors_nor_passes_of_an_hour() {
         let readings = imported(&format!("time,v\n{}", rows.join("\n")), &options, false);
         assert_eq!(readings.map(|readings| readings.len()), Ok(rows.len()), "{times}");
     }
+}
+
+#[test]
+fn two_pairs_of_rows_are_sensors_only_if_the_column_is_named_so() {
+    let import = |column: &str, minutes: &[u32]| {
+        let pair = |minute| format!("2025-07-16 13:{minute:02},on,21\n2025-07-16 13:{minute:02},off,22\n");
+        let file = format!("time,{column},t\n{}", minutes.iter().map(pair).collect::<Vec<_>>().concat());
+        let options = FileOptions { now_ms: NOW_MS, ..FileOptions::default() };
+        imported(&file, &options, false).map(|readings| readings.len())
+    };
+    assert_eq!(import("status", &[0, 7]), Ok(4));
+    assert_eq!(import("event", &[0, 7]), Ok(4));
+    assert!(import("sensor", &[0, 7]).unwrap_err().contains("--tags 'sensor'"));
+    assert!(import("status", &[0, 7, 14]).unwrap_err().contains("--tags 'status'"));
+}
+
+#[test]
+fn a_row_that_is_written_twice_is_no_second_pass() {
+    let options =
+        FileOptions { zone: zone::named("Europe/Berlin").unwrap(), now_ms: NOW_MS, ..FileOptions::default() };
+    let minutes = |again: &str| {
+        let rows = ["01:30,1", "01:45,2", "02:00,3", "02:15,4", again, "02:30,5"];
+        let file = format!("time,v\n{}", rows.map(|row| format!("2025-10-26 {row}")).join("\n"));
+        let readings = imported(&file, &options, false)?;
+        Ok::<Vec<_>, String>(readings.iter().map(|reading| (reading.time_s - AUTUMN_S) / 60).collect())
+    };
+    assert_eq!(minutes("02:15,4"), Ok(vec![-90, -75, -60, -45, -45, -30]));
+    assert!(minutes("02:15,9").unwrap_err().contains("comes twice"));
 }
 
 #[test]

@@ -70,6 +70,8 @@ struct Series {
     skipped: Hour,
     /// Two rows have the same local time of the repeated hour.
     has_both_passes: bool,
+    /// The fingerprint of the last row's time and values, if it lay in the repeated hour.
+    last_repeated_row: Option<u64>,
 }
 
 impl Series {
@@ -112,8 +114,15 @@ impl Audit {
             self.first_reversal_line.get_or_insert(line);
         }
 
-        series.passes.add(moment, reading.time_ms);
-        series.repeated.add(matches!(moment, Moment::Twice { .. }), step_ms);
+        // A row that was merely written twice is no sign of a second pass.
+        let is_repeated_hour = matches!(moment, Moment::Twice { .. });
+        let row = is_repeated_hour.then(|| fingerprint((reading.time_ms, json)));
+        let row_before = std::mem::replace(&mut series.last_repeated_row, row);
+        if row.is_none() || row != row_before {
+            series.passes.add(moment, reading.time_ms);
+        }
+
+        series.repeated.add(is_repeated_hour, step_ms);
         series.skipped.add(matches!(moment, Moment::Skipped(_)), step_ms);
         if let Moment::Twice { first, .. } = moment {
             series.has_both_passes |= self.repeated.contains(&(key, first));

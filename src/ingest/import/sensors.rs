@@ -99,10 +99,11 @@ impl Sensors {
                 && (column.is_named || are_concurrent(sensors, joined));
             let takes_turns =
                 column.is_named && split.zeros < joined.zeros && 2 * joined.zeros >= joined.rows;
-            // Parts that have the same times need not show a rate, which two rows cannot. But irregular rows that stand
-            // in the order of their times may be events that come in pairs.
+            // Rows that stand in the order of their times may be events that come in pairs, unless they are regular.
+            // Two rows for each part cannot show that, so then the column's name must.
+            let is_regular = split.uneven == 0 && (column.is_named || split.rows >= 3 * count);
             let has_same_times =
-                are_times_shared && split.faults() == 0 && (joined.reversals > 0 || split.uneven == 0);
+                are_times_shared && split.faults() == 0 && (joined.reversals > 0 || is_regular);
             let is_proven = column.is_declared || (is_key && (is_steady || takes_turns || has_same_times));
             (is_proven || (is_key && column.is_named)).then_some((
                 is_proven,
