@@ -68,12 +68,15 @@ impl ArchiveRule {
         Windows::of(&self.0).containing(time_ms)
     }
 
-    /// The key of the field whose level a field of the summaries shows, as a mean or a last value does. `None` for
-    /// others, such as a count or an increase.
-    pub(crate) fn summarised_field(&self, name: &str) -> Option<String> {
+    /// The key of the field whose level a field of the summaries shows, as a mean or a last value does, and the
+    /// function that it shows. `None` for others, such as a count or an increase.
+    pub(crate) fn summarised_field(&self, name: &str) -> Option<(String, Function)> {
         if self.has_default_fields() {
-            let number = name.strip_suffix("_min").or_else(|| name.strip_suffix("_max"));
-            return Some(number.unwrap_or(name).to_owned());
+            let extreme = [("_min", Function::Min), ("_max", Function::Max)]
+                .into_iter()
+                .find_map(|(suffix, function)| Some((name.strip_suffix(suffix)?, function)));
+            let (number, function) = extreme.unwrap_or((name, Function::Average));
+            return Some((number.to_owned(), function));
         }
 
         let Aggregate { function, field } = self.0.settings.aggregates.get(name)?.clone();
@@ -86,7 +89,7 @@ impl ArchiveRule {
                 | Function::Increase
                 | Function::Rate
         );
-        is_level.then(|| field_key(&field.unwrap_or_else(FieldRef::default_field).to_string()))
+        is_level.then(|| (field_key(&field.unwrap_or_else(FieldRef::default_field).to_string()), function))
     }
 
     /// `None` unless the summaries tell the whole truth about the field. With `where` they may lack its peaks.

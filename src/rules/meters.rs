@@ -7,7 +7,7 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
 use gatewayd_series::captions::{Captions, Meter, RateMax, field_key};
-use gatewayd_series::{FieldRef, Meters, Origin};
+use gatewayd_series::{FieldRef, Function, Meters, Origin};
 
 use crate::rule::Machine;
 use crate::summary::Windows;
@@ -37,7 +37,8 @@ impl DeclaredMeters {
         let Some(rule) = self.archives.iter().find(|rule| rule.collection() == collection) else {
             return meter;
         };
-        let Some((source, key)) = self.source_of(rule, origin).zip(rule.summarised_field(key)) else {
+        let Some((source, (key, function))) = self.source_of(rule, origin).zip(rule.summarised_field(key))
+        else {
             return meter;
         };
 
@@ -45,10 +46,13 @@ impl DeclaredMeters {
         let inherited = self.of_point(rule.source_collection(), &source, &key);
         meter.rate_max = meter.rate_max.or(inherited.rate_max);
         for change_ms in inherited.changes_ms {
-            // The summary of that window may have the values of either meter, or a mean of both.
+            // That window's first value is the old meter's, and its last is the new one's. Any other summary may have
+            // the values of either meter, or a mean of both.
             let window = rule.window(change_ms);
-            meter.changes_ms.push(window.start);
-            meter.changes_ms.extend((change_ms > window.start).then_some(window.end));
+            let has_old = change_ms > window.start && function != Function::Last;
+            let has_new = change_ms == window.start || function != Function::First;
+            meter.changes_ms.extend(has_new.then_some(window.start));
+            meter.changes_ms.extend(has_old.then_some(window.end));
         }
         meter.changes_ms.compact_sort();
         meter

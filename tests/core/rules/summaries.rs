@@ -336,6 +336,49 @@ fn a_rule_refuses_a_rate_that_could_not_take_effect() {
     }
 }
 
+fn record_meter_change(site: &mut Site, at_ms: i64) {
+    let change = MeterChange { at_ms, ..MeterChange::default() };
+    let origin = Origin { topic: "sensors/a/temp".into(), tags: Vec::new() };
+    site.world.gateway.with_services(site.world.now, |services, context| {
+        let series = ("readings", &origin);
+        DeclaredMeters::revise_summaries(
+            &mut services.rules.rules,
+            context.now,
+            context.broker,
+            series,
+            change.at_ms,
+        );
+        let caption =
+            Caption { topic: origin.topic.to_string(), meter_changes: vec![change], ..Caption::default() };
+        services.set_caption(context, caption).unwrap();
+        context.commit();
+    });
+    site.world.settle();
+}
+
+#[test]
+fn a_meter_change_costs_kept_first_and_last_values_only_one_window() {
+    let mut site = Site::new(
+        "[rule.hourly]\nevery = '1h'\nkeep = '9d'\nfields = { a = 'first(value)', b = 'last(value)', c = 'max(value)' }\n\
+         [rule.again]\ncollection = 'hourly'\nevery = '2h'\nwait = '5m'\nkeep = '9d'\n\
+         fields = { a = 'increase(a)', b = 'increase(b)', c = 'increase(c)' }",
+    );
+    let first_ms = site.now_ms();
+    site.world.pass(MINUTE);
+
+    // 12 an hour for five hours, with a lower meter from the middle of the third.
+    for at in 0..10 {
+        site.temperature("a", 6 * at + if at < 5 { 52_000 } else { 300 });
+        site.world.pass(30 * MINUTE);
+    }
+    site.world.pass(3 * HOUR);
+    record_meter_change(&mut site, first_ms + 5 * HOUR_MS / 2);
+    site.world.pass(10 * MINUTE);
+
+    let total = |field| site.stored("again").iter().filter_map(|one| one[field].as_u64()).sum::<u64>();
+    assert_eq!(["a", "b", "c"].map(total), [36, 36, 24]);
+}
+
 #[test]
 fn a_meter_change_that_is_recorded_later_revises_the_summaries_across_a_power_cut() {
     let mut site = Site::new(
@@ -355,23 +398,7 @@ fn a_meter_change_that_is_recorded_later_revises_the_summaries_across_a_power_cu
     };
     assert_eq!(totals(&site), [38_002; 2]);
 
-    let change = MeterChange { at_ms: first_ms + 2 * HOUR_MS, ..MeterChange::default() };
-    let origin = Origin { topic: "sensors/a/temp".into(), tags: Vec::new() };
-    site.world.gateway.with_services(site.world.now, |services, context| {
-        let series = ("readings", &origin);
-        DeclaredMeters::revise_summaries(
-            &mut services.rules.rules,
-            context.now,
-            context.broker,
-            series,
-            change.at_ms,
-        );
-        let caption =
-            Caption { topic: origin.topic.to_string(), meter_changes: vec![change], ..Caption::default() };
-        services.set_caption(context, caption).unwrap();
-        context.commit();
-    });
-    site.world.settle();
+    record_meter_change(&mut site, first_ms + 2 * HOUR_MS);
     site.power_off(0);
     site.world.pass(10 * MINUTE);
     assert_eq!(totals(&site), [3; 2]);
