@@ -4,7 +4,7 @@
 //!
 //! | it | see |
 //! |---|---|
-//! | is contradicted by later values | [`outlook::spike`] |
+//! | is contradicted by later values | [`outlook::spike`], [`Counter::spike_before_fall`] |
 //! | wins back an earlier fall | [`outlook::after_fall`], and `falls` beyond its reach |
 //! | leaves leading zeros | [`Counter::leaves_leading_zeros`] |
 //! | leads to an error code, or away from one | [`Counter::is_error_code`], [`Counter::jump`] |
@@ -240,13 +240,27 @@ impl Counter {
             (true, false) if is_known_load => NEAR_VALUES,
             (true, false) => FAR_VALUES,
         };
-        let step = match outlook::spike(self.level.value, sample.value, pace, spike_values_max, later) {
+        let spike = outlook::spike(self.level.value, sample.value, pace, spike_values_max, later)
+            .or_else(|| self.spike_before_fall(rise, pace, later));
+        let step = match spike {
             Some((values_left, end)) => self.begin_detour(sample, values_left, end),
             None if is_jump && is_known_load => self.count_load(sample, rise),
             None if is_jump => self.jump(sample, pace, later),
             None => self.count(sample, rise),
         };
         Step { lacks_history, ..step }
+    }
+
+    /// As [`outlook::spike`], for a total that more than doubles and at once falls below where it was. A meter that is
+    /// reset or replaced never comes back to its level, but has not kept the rise either.
+    fn spike_before_fall(&self, rise: f64, pace: Pace, later: &mut dyn Later) -> Option<(usize, f64)> {
+        let level = self.level.value;
+        // A daily count may well end with a load, also with a larger one than before.
+        if !pace.is_total(level) || rise <= level.max(MAGNITUDE * self.rises.load_max()) {
+            return None;
+        }
+        let values_left = (0..STEPS_MIN).map_while(|at| later.value(at)).position(|value| value < level)?;
+        Some((values_left, level))
     }
 
     /// Whether the counter jumps to the top of a register. One that counts on from there has a wider register.
@@ -273,8 +287,12 @@ impl Counter {
         } else {
             self.open_falls.win_back(self.level, sample, settled, self.total)
         };
-        let is_from_error_code = from < 0.0 && sample.value >= 0.0;
-        if is_from_error_code || self.leaves_leading_zeros(sample, pace, later) {
+
+        // A negative value is an error code, unless a declared rate says that a net meter can make this step.
+        let leaves_negative = from < 0.0 && sample.value >= 0.0;
+        let has_rate = self.meter.rate_max.is_some();
+        let is_within_rate = has_rate && self.meter.allows(rise, sample.time_ms.abs_diff(self.level.time_ms));
+        if (leaves_negative && !is_within_rate) || self.leaves_leading_zeros(sample, pace, later) {
             self.move_to(sample);
             return Step::irregular(0.0);
         }
@@ -282,12 +300,17 @@ impl Counter {
         // The rest counts. A meter that returns to a sum has had all the time of its absence for it.
         self.level.time_ms = since_ms;
         let wins_back = gained < rise;
-        let is_unusual = self.meter.rate_max.is_none()
+        let is_settled_by_rate = if leaves_negative { self.is_within_one_period(rise) } else { has_rate };
+        let is_unusual = !is_settled_by_rate
             && pace.is_known()
             && gained > NEGLIGIBLE * pace.within(sample.time_ms.abs_diff(since_ms));
 
         // Loads recur, and meter changes do not. A single one must not make later faults look like ordinary steps.
-        let is_load = !wins_back && (recurs || !is_unusual);
+        // But a count that comes from near zero and soon starts there again is a daily one, whose next days need to
+        // know its loads.
+        let near_zero = NEGLIGIBLE * pace.step;
+        let is_load = !wins_back
+            && (recurs || !is_unusual || (from <= near_zero && outlook::starts_again(near_zero, later)));
         let step = if is_load { self.count_load(sample, rise) } else { self.take(sample, gained) };
         if !is_unusual {
             return step.irregular_if(wins_back);
@@ -299,11 +322,17 @@ impl Counter {
     /// Whether the counter's zeros so far only meant that the device had no value, and it now shows its total.
     fn leaves_leading_zeros(&self, sample: Sample, pace: Pace, later: &mut dyn Later) -> bool {
         let is_leading = !self.has_left_zero && self.level.value == 0.0;
-        if !is_leading || self.meter.rate_max.is_some() || !pace.is_known() {
+        if !is_leading || self.is_within_one_period(sample.value) || !pace.is_known() {
             return false;
         }
         sample.value > MAGNITUDE * pace.within(sample.time_ms.abs_diff(self.level.time_ms))
             && (pace.is_total(sample.value) || outlook::drops_out(sample.value, later))
+    }
+
+    /// Whether a declared rate allows a rise at any time. Over a long pause it also allows a meter's whole total, so
+    /// that says nothing about the value before the pause.
+    fn is_within_one_period(&self, rise: f64) -> bool {
+        self.meter.rate_max.is_some() && self.meter.allows(rise, 0)
     }
 
     fn fall(&mut self, sample: Sample, later: &mut dyn Later) -> Step {

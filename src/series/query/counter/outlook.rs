@@ -95,6 +95,14 @@ pub(super) fn drops_out(from: f64, later: &mut dyn Later) -> bool {
     })
 }
 
+/// Whether the counter soon counts through values of at most `near_zero`. In a drop-out it would stand still.
+pub(super) fn starts_again(near_zero: f64, later: &mut dyn Later) -> bool {
+    let values: Vec<f64> = (0..NEAR_VALUES).map_while(|at| later.value(at)).collect();
+    values
+        .windows(STEPS_MIN)
+        .any(|run| run.is_sorted() && run.iter().all(|value| (0.0..=near_zero).contains(value)))
+}
+
 /// Whether the counter counts on for long without making up for a small fall.
 pub(super) fn counts_on_below(fall: Fall, later: &mut dyn Later) -> bool {
     let mut peak = fall.low;

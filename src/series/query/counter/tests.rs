@@ -16,9 +16,10 @@ impl Later for Listed<'_> {
 }
 
 /// The step of each value, and the number of looks ahead. The values are an hour apart, from the time 0 on.
+/// NaN is an hour without a reading.
 fn follow(values: &[f64], meter: Meter) -> (Vec<Step>, usize) {
     let sample = |(hour, &value): (i64, &f64)| Sample { time_ms: hour * HOUR_MS, value };
-    let samples: Vec<Sample> = (0..).zip(values).map(sample).collect();
+    let samples: Vec<Sample> = (0..).zip(values).filter(|(_, value)| !value.is_nan()).map(sample).collect();
     let mut different = samples.clone();
     different.dedup_by_key(|sample| sample.value);
     let mut later = Listed(&different, 0);
@@ -331,7 +332,8 @@ fn a_daily_count_that_ends_idle_below_the_top_of_a_register_does_not_wrap() {
 #[test]
 fn the_rows_of_the_manual_have_their_results() {
     let sum = [run(52_000, 1, 2), run(30_000, 1, 501), vec![52_502.0]].concat();
-    let rows: [(&[f64], f64); 13] = [
+    let rows: [(&[f64], f64); 14] = [
+        (&[52_000.0, 52_001.0, 16_777_215.0, 0.0, 1.0, 2.0], 3.0),
         (&[52_000.0, 52_001.0, 52_000.99, 52_003.0], 3.0),
         (&[52_000.0, 52_001.0, 62_002.0, 52_003.0], 3.0),
         (&[52_000.0, 4_294_967_295.0, 52_003.0], 3.0),
@@ -424,4 +426,59 @@ fn a_declared_rate_leaves_out_only_the_rises_that_exceed_it() {
     assert_eq!(outcome(&night, with_rate("6/h")).0, 120.0);
     let away = [run(52_000, 2, 3), run(30_000, 1, 3000), run(58_006, 2, 2)].concat();
     assert_eq!(outcome(&away, with_rate("3/h")).0, 6008.0);
+}
+
+/// So many values from `first` on, in steps of 0.5.
+fn halves(first: u32, count: u32) -> Vec<f64> {
+    run(2 * first, 1, count).iter().map(|value| value / 2.0).collect()
+}
+
+#[test]
+fn a_wrong_value_before_a_reset_or_a_lower_total_counts_nothing() {
+    for (after, expected) in [(halves(0, 11), 15.0), (halves(300, 11), 15.0), (vec![0.0], 10.0)] {
+        let values = [halves(5000, 21), vec![16_777_215.0], after].concat();
+        let (found, remarks) = outcome(&values, Meter::default());
+        assert!(found == expected && remarks.contains(&Remark::Irregular), "{found} for {values:?}");
+    }
+
+    let kept = [halves(5000, 21), vec![20_000.0, 0.0], halves(20_001, 3)].concat();
+    assert_eq!(increase(&kept), 15_002.0, "a drop-out does not contradict a rise");
+    let two_loads = [run(0, 1, 8), run(3007, 1, 8), vec![14_014.0], run(0, 1, 8)].concat();
+    assert_eq!(increase(&two_loads), 14_021.0, "a day may end with its largest load");
+}
+
+#[test]
+fn a_daily_count_keeps_a_load_that_comes_early_in_the_day() {
+    let day = |(hour, load): (u32, u32)| [run(0, 1, hour), run(hour + load, 1, 24 - hour)].concat();
+    let same = [(20, 7000), (2, 7000), (20, 7000), (20, 7000)];
+    assert_eq!(increase(&same.map(day).concat()), 28_092.0);
+    let different = [(20, 20_000), (1, 7000), (17, 11_000), (20, 7000)];
+    assert_eq!(increase(&different.map(day).concat()), 45_092.0);
+}
+
+#[test]
+fn one_meter_change_on_a_young_counter_does_not_make_drop_outs_resets() {
+    let values = [run(10, 1, 9), run(52_000, 1, 9), vec![0.0, 20_000.0], run(52_009, 1, 2)].concat();
+    assert_eq!(increase(&values), 52_000.0);
+}
+
+#[test]
+fn a_long_pause_does_not_let_a_declared_rate_book_a_total_silently() {
+    let after_pause = |first: f64| [vec![first; 2], vec![f64::NAN; 72], halves(1200, 11)].concat();
+    for meter in [Meter::default(), with_rate("22/h")] {
+        assert_eq!(outcome(&after_pause(0.0), meter), (5.0, vec![Remark::Irregular]));
+    }
+
+    let values = [vec![-1.0], vec![f64::NAN; 72], run(120_000, 1, 6)].concat();
+    let jump = Remark::Jump { from: -1.0, wins_back: false };
+    assert_eq!(outcome(&values, with_rate("2200/h")), (120_006.0, vec![jump]));
+}
+
+#[test]
+fn a_jump_from_a_negative_value_counts_if_a_declared_rate_allows_it() {
+    let net = [-3.0, -2.9, -2.8, -2.7, -2.6, -2.5, 2.5, 2.6, 2.7];
+    assert_eq!(outcome(&net, with_rate("22/h")), (5.7, vec![]));
+    for meter in [Meter::default(), with_rate("2/h")] {
+        assert_eq!(outcome(&net, meter), (0.7, vec![Remark::Irregular]));
+    }
 }
