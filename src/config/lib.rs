@@ -58,7 +58,6 @@ pub use captions::{DeclaredCalibration, DeclaredCaption, DeclaredMeterChange, De
 pub use error::{ConfigError, Location, Problem};
 pub use findings::{KeyLocations, key_path};
 pub use group_commit::GroupCommit;
-pub use outage::Outage;
 pub use health::Health;
 pub use ingest::{Collection, Unnamed};
 pub use lines::{FieldNames, UplinkLines};
@@ -70,6 +69,7 @@ pub use model::{
 };
 pub use mqtt::{Mqtt, Overlap};
 pub use old_timestamps::RouteClock;
+pub use outage::Outage;
 pub use queues::{Overflow, QueueBounds, QueueClasses};
 pub use reader::{Reader, Written};
 pub use schema::{Schema, schemas};

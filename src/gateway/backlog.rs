@@ -5,8 +5,8 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::BacklogRequest;
 use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
 
+use super::Gateway;
 use super::connections::Pause;
-use super::{Gateway};
 
 impl Gateway {
     /// The next request to the backlog. The driver calls this in every round.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use gatewayd_auth::Users;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{SharedSyncs, FlashFaults};
+use gatewayd_broker::{FlashFaults, SharedSyncs};
 use gatewayd_protocols::endpoint::Cause;
 
 use crate::services::readings::collections::collection_plans;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use gatewayd_base::ids::BatchNumber;
-use gatewayd_broker::{FlashFaults, Broker, Gate, Service};
+use gatewayd_broker::{Broker, FlashFaults, Gate, Service};
 
 use crate::GatewayOutput;
 

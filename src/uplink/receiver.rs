@@ -14,7 +14,7 @@ use gatewayd_base::limits::STEP_WORK;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{FlashFaults, Envelope, Gate, LossReason, Published, Routed, Service, Source};
+use gatewayd_broker::{Envelope, FlashFaults, Gate, LossReason, Published, Routed, Service, Source};
 use gatewayd_config::uplink::{Downlink, NEVER_EXPIRES, Uplink};
 
 use super::UplinkContext;

@@ -207,7 +207,11 @@ impl Held {
         let charge = u32::try_from(charge).unwrap_or(u32::MAX);
         memory.set(memory.get() + memory_bytes(&message, charge, omitted));
         Rc::new(Self {
-            acknowledgement: Cell::new(if message.assurance == Assurance::AtMostOnce { Acknowledgement::Optional } else { Acknowledgement::Awaited }),
+            acknowledgement: Cell::new(if message.assurance == Assurance::AtMostOnce {
+                Acknowledgement::Optional
+            } else {
+                Acknowledgement::Awaited
+            }),
             message,
             memory: Rc::clone(memory),
             stage: Cell::new(Stage::Memory),

@@ -254,7 +254,13 @@ impl NamedContext<'_> {
     }
 
     /// Gives a message its serial number and puts it into a lane. False when the spool is full and rejects.
-    fn enter_spool(&mut self, spool: SpoolIndex, lane: SpoolLane, mut message: Message, is_awaited: bool) -> bool {
+    fn enter_spool(
+        &mut self,
+        spool: SpoolIndex,
+        lane: SpoolLane,
+        mut message: Message,
+        is_awaited: bool,
+    ) -> bool {
         message.assurance = Assurance::AtLeastOnce;
         message.priority = 0;
         let serial = &mut message.annotations.get_or_insert_default().serial;

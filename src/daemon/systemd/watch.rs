@@ -51,7 +51,8 @@ fn status_line(core: &Core) -> String {
     let gateway = core.gateway();
     let figures = gateway.view().figures(now);
     if let StoreCondition::Failing(why) = &figures.store.condition {
-        let acknowledgements = if gateway.broker().acknowledges_from_memory() { "come from memory" } else { "wait" };
+        let acknowledgements =
+            if gateway.broker().acknowledges_from_memory() { "come from memory" } else { "wait" };
         return format!("the flash fails, acknowledgements {acknowledgements}: {why}");
     }
     if collections::is_stalled(core) {

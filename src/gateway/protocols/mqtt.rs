@@ -6,7 +6,7 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, FlashFaults, Delivery, SEVERAL_IDENTIFIERS, TraceStep};
+use gatewayd_broker::{Broker, Delivery, FlashFaults, SEVERAL_IDENTIFIERS, TraceStep};
 use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded, Fault, FixedHeader, PacketType};
 use gatewayd_config::Overlap;
 use gatewayd_protocols::batches::{Batch, Unpacked};

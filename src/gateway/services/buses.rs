@@ -3,7 +3,7 @@
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{FlashFaults, Broker, Envelope, LossReason, Source};
+use gatewayd_broker::{Broker, Envelope, FlashFaults, LossReason, Source};
 use gatewayd_documents::Problem;
 use gatewayd_modbus::{BusOutput, Buses, Context, Reading, Trouble, TroubleKind};
 

@@ -14,7 +14,7 @@ pub(crate) mod uplinks;
 pub(crate) mod workers;
 
 use gatewayd_base::time::{Mono, Now, earliest};
-use gatewayd_broker::{FlashFaults, self as broker, Broker, Delivery, Gate};
+use gatewayd_broker::{self as broker, Broker, Delivery, FlashFaults, Gate};
 use gatewayd_documents::Problem;
 use gatewayd_modbus::Buses;
 use gatewayd_uplink::Uplinks;

@@ -13,7 +13,8 @@ use gatewayd_config::SiteConfig;
 use gatewayd_documents::Problem;
 use gatewayd_protocols::stream::{ReaderId, ReadingPages, Streams};
 use gatewayd_rules::{
-    Feed, Presence, Rules, Running, SummaryJob, SummaryPage, Trial, Visitor, awaiting_fields, awaiting_topics, waits_for_flash,
+    Feed, Presence, Rules, Running, SummaryJob, SummaryPage, Trial, Visitor, awaiting_fields,
+    awaiting_topics, waits_for_flash,
 };
 use gatewayd_series::{StreamPage, StreamStart};
 use gatewayd_uplink::Uplinks;

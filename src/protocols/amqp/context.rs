@@ -6,7 +6,7 @@ use gatewayd_auth::{Acl, Denials, Users};
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{FlashFaults, Broker, Envelope, Gate, QueueIndex, Routed, Source};
+use gatewayd_broker::{Broker, Envelope, FlashFaults, Gate, QueueIndex, Routed, Source};
 
 use crate::endpoint::Peer;
 use crate::stream::Streams;

@@ -17,7 +17,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{FlashFaults, BacklogWaits, Broker, Delivery};
+use gatewayd_broker::{BacklogWaits, Broker, Delivery, FlashFaults};
 
 use super::channel::Channel;
 use super::codec::method::{basic, channel, connection, tx};

@@ -18,7 +18,7 @@ use gatewayd_auth::{Acl, Denials, Identity, Users};
 use gatewayd_base::ids::QueueId;
 use gatewayd_base::message::Assurance;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{FlashFaults, Broker, Gate, QueueIndex, WillNumber};
+use gatewayd_broker::{Broker, FlashFaults, Gate, QueueIndex, WillNumber};
 
 use super::codec::{
     ConnectReturnCode, ControlPacket, Disconnect, Fault, PropertyId, PropertyList, ProtocolError,

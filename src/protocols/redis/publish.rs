@@ -2,7 +2,7 @@
 
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
-use gatewayd_broker::{FlashFaults, Envelope, Routed, Source};
+use gatewayd_broker::{Envelope, FlashFaults, Routed, Source};
 
 use super::codec::{self, Arguments};
 use super::connection::{Connection, Context, Next};

@@ -8,6 +8,7 @@ mod budget;
 mod elision;
 mod flash_failure;
 mod group_commit;
+mod outage;
 mod pressure;
 mod rewrite;
 mod table;

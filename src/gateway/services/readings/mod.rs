@@ -18,7 +18,7 @@ use std::time::Duration;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{FlashFaults, self as broker, Broker, Delivery, QueueIndex, Ration, TraceStep};
+use gatewayd_broker::{self as broker, Broker, Delivery, FlashFaults, QueueIndex, Ration, TraceStep};
 use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
 use gatewayd_series::document::Payload;
@@ -461,7 +461,8 @@ impl Readings {
         let mut flushing = Vec::new();
         self.awaiting_receipts.retain(|index| !context.broker.drops_are_kept(*index));
         for index in indexes {
-            let flushable = context.broker.flushable(index).filter(|_| !self.awaiting_receipts.contains(&index));
+            let flushable =
+                context.broker.flushable(index).filter(|_| !self.awaiting_receipts.contains(&index));
             let Some(flushable) = flushable else {
                 // The readings wait for their rows to be written, so look again later.
                 if let Some(at) = self.due.get_mut(&index) {

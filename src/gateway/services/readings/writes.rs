@@ -5,7 +5,7 @@ use gatewayd_auth::{Identity, may_publish_body};
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
-use gatewayd_broker::{FlashFaults, Envelope, Service, Source};
+use gatewayd_broker::{Envelope, FlashFaults, Service, Source};
 use gatewayd_ingest::{DATABASE_TOPICS, import};
 use gatewayd_rules::watch_database;
 use gatewayd_series::UNCONFIGURED_MAX;
