@@ -243,9 +243,12 @@ impl Run {
 
         // Timestamps that are still gaining may get there, so their readings wait.
         let is_gaining = is_ahead && stamp.outruns(self.checkpoint);
+        // One message that is late says nothing against a run that has kept pace as a whole.
+        let keeps_pace = stamp.is_of_same_clock(self.checkpoint)
+            || spread_ms.saturating_sub(passed_ms).saturating_abs() <= tolerance_ms(passed_ms);
         if stamp.passed_ms(self.checkpoint) < UPLOAD_GAP_MS {
             self.is_doubtful |= is_gaining;
-        } else if !is_gaining && !stamp.is_of_same_clock(self.checkpoint) {
+        } else if !is_gaining && !keeps_pace {
             return Belief::begin_again(stamp);
         } else if !is_gaining && passed_ms >= MINUTE_MS {
             return (Belief::WrongClock { behind_ms: stamp.behind_ms() }, Verdict::WrongClock);

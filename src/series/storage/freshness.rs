@@ -101,6 +101,15 @@ impl Front {
     }
 }
 
+/// Whether a reading that is older than the front has the present time, while the front lies in the future.
+fn is_corrected(Timing { time_ms, arrival_ms, .. }: Timing, front: Timing) -> bool {
+    let front_ahead_ms = front.time_ms.saturating_sub(arrival_ms);
+    let age_ms = arrival_ms.saturating_sub(time_ms);
+    // A front that no right clock can have given must not silence a device whose messages take a while.
+    let is_recent = front_ahead_ms > CLOCK_SKEW_MS && (0..=CLOCK_SKEW_MS).contains(&age_ms);
+    is_recent || front_ahead_ms > 0 && age_ms.unsigned_abs() <= PRESENT_MS
+}
+
 impl SeriesStore {
     /// The mark of `row`, which is about to join the series `id`. `offset` is the same for all readings of a message.
     pub(super) fn freshness_of(
@@ -135,7 +144,7 @@ impl SeriesStore {
             return Freshness::Live;
         };
 
-        let is_corrected = row.time.abs_diff(arrival_ms) <= PRESENT_MS && known.time_ms > arrival_ms;
+        let is_corrected = is_corrected(timing, known);
         let is_set_back = match (first_arrival_ms, reading.old_timestamps) {
             // A stored point of the same time proves that it is old.
             _ if row.revises != 0 => false,

@@ -104,6 +104,18 @@ fn a_clock_that_is_known_to_be_wrong_loses_nothing_by_a_reboot_or_a_buffer() {
 }
 
 #[test]
+fn late_messages_do_not_keep_a_wrong_clock_from_being_known() {
+    let mut site = Site::new(SETTINGS);
+    for value in 0..26 {
+        let delay_ms = if value % 7 == 6 { 2500 } else { 0 };
+        site.send_aged(SIX_YEARS_MS + delay_ms, value);
+        site.world.pass(5 * SECOND);
+    }
+    (26..30).for_each(|value| site.send_aged(SIX_YEARS_MS + 5 * HOUR_MS, value));
+    assert_eq!(site.values(), Vec::from_iter(0..30));
+}
+
+#[test]
 fn clocks_that_stand_still_or_drift_or_count_only_minutes_are_no_buffers() {
     let clocks: [(u32, fn(i64) -> i64); 5] = [
         (600, |_| 0),
@@ -165,6 +177,23 @@ fn a_corrected_clock_raises_at_once_and_clears_after_a_minute() {
             site.send_aged(0, second);
             assert_eq!(site.states(), expected, "{first} and {second}, {pause:?} apart");
             assert_eq!(site.tile("month", "value"), second as f64);
+        }
+    }
+}
+
+#[test]
+fn a_timestamp_far_ahead_hides_no_alarm_of_readings_that_arrive_a_little_late() {
+    for old_timestamps in ["auto", "buffer"] {
+        for (ahead_ms, pause, age_ms) in [
+            (DAY_MS, 65 * SECOND, 45 * SECOND_MS),
+            (HOUR_MS, SECOND, MINUTE_MS),
+            (10 * DAY_MS, 10 * SECOND, 2 * MINUTE_MS),
+        ] {
+            let mut site = Site::declaring(old_timestamps);
+            site.send_aged(-ahead_ms, 4);
+            site.world.pass(pause);
+            site.send_aged(age_ms, 12);
+            assert_eq!(site.states(), RAISED, "{old_timestamps}, {age_ms} ms old");
         }
     }
 }
