@@ -73,15 +73,26 @@ impl Cable {
         let mut has_moved = false;
         while let Some(output) = near.gateway.poll_uplink_output() {
             has_moved = true;
-            match output {
-                UplinkOutput::Connect { dial, .. } => self.connect(near, far, dial),
-                UplinkOutput::Close { dial, .. } if self.connection.is_some_and(|(open, _)| open == dial) => {
-                    self.hang_up(far);
-                }
-                UplinkOutput::Close { .. } | UplinkOutput::Notice { .. } => {}
-            }
+            self.act(near, far, &output);
         }
-        let Some((dial, id)) = self.connection else { return has_moved };
+        self.exchange(near, far) || has_moved
+    }
+
+    /// Opens or closes the connection, as the uplink asks.
+    pub fn act(&mut self, near: &mut World, far: &mut World, output: &UplinkOutput) {
+        match *output {
+            UplinkOutput::Connect { dial, .. } => self.connect(near, far, dial),
+            UplinkOutput::Close { dial, .. } if self.connection.is_some_and(|(open, _)| open == dial) => {
+                self.hang_up(far);
+            }
+            UplinkOutput::Close { .. } | UplinkOutput::Notice { .. } => {}
+        }
+    }
+
+    /// Carries a piece in each direction. True when there was one.
+    pub fn exchange(&mut self, near: &mut World, far: &mut World) -> bool {
+        let Some((dial, id)) = self.connection else { return false };
+        let mut has_moved = false;
         let up = near.gateway.uplinks().output(dial).map(first_piece).unwrap_or_default();
         if !up.is_empty() && far.gateway.wants_read(id) {
             tell(near, dial, DialEvent::Sent(up.len()));

@@ -13,6 +13,7 @@
 //! | `pairs` | which features have met |
 //! | `shrink` | the shortest story that still fails |
 //! | `paging` | stories of one alarm, whose pages no import, replay or restart may change |
+//! | `failing_card` | stories of a read-only or full card, which must not end alarms or forwarding |
 //! | `heap` | what a burst leaves on the heap, without a large story |
 //!
 //! ```text
@@ -32,6 +33,7 @@ mod audit;
 mod binary;
 mod books;
 mod clients;
+mod failing_card;
 mod finding;
 mod heap;
 mod keys;

@@ -185,7 +185,8 @@ impl World {
         self.queue_bytes(name, &packet::encode_for(text, five));
     }
 
-    fn queue_bytes(&mut self, name: &str, bytes: &[u8]) {
+    /// As [`World::queue`], with the bytes of the packets.
+    pub fn queue_bytes(&mut self, name: &str, bytes: &[u8]) {
         if !self.wires.contains_key(name) {
             assert!(self.accept(name), "the gateway takes no more connections");
         }

@@ -24,16 +24,26 @@ impl Webhooks {
         let mut has_moved = false;
         while let Some(output) = world.gateway.poll_uplink_output() {
             has_moved = true;
-            match output {
-                UplinkOutput::Connect { dial, uplink, .. } => {
-                    self.connections.insert(dial, (uplink, Vec::new()));
-                    tell(world, dial, DialEvent::Reached(Step::Login));
-                }
-                UplinkOutput::Close { dial, .. } => drop(self.connections.remove(&dial)),
-                UplinkOutput::Notice { .. } => {}
-            }
+            self.act(world, output);
         }
+        self.exchange(world) || has_moved
+    }
 
+    /// Opens or closes a connection, as an uplink asks.
+    pub fn act(&mut self, world: &mut World, output: UplinkOutput) {
+        match output {
+            UplinkOutput::Connect { dial, uplink, .. } => {
+                self.connections.insert(dial, (uplink, Vec::new()));
+                tell(world, dial, DialEvent::Reached(Step::Login));
+            }
+            UplinkOutput::Close { dial, .. } => drop(self.connections.remove(&dial)),
+            UplinkOutput::Notice { .. } => {}
+        }
+    }
+
+    /// Takes a piece from each connection, and answers whole requests. True when there was a piece.
+    pub fn exchange(&mut self, world: &mut World) -> bool {
+        let mut has_moved = false;
         for (dial, (uplink, input)) in &mut self.connections {
             let piece = world.gateway.uplinks().output(*dial).map(first_piece).unwrap_or_default();
             if piece.is_empty() {
