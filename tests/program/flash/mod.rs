@@ -1,6 +1,7 @@
 //! The real daemon on a flash that fails, hangs, or loses what was not synced. kill -9 shows none of these.
 
 mod board;
+mod read_only;
 
 use std::fs;
 use std::io::{Read, Write};

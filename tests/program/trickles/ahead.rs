@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ const WRITTEN_OFFSET: u64 = 24;
 pub struct Ahead {
     server: Option<Server>,
     pub daemon: Daemon,
+    libraries: Vec<PathBuf>,
     file: File,
     ahead: Duration,
     valid: u8,
@@ -28,14 +30,24 @@ impl Ahead {
     /// Writes the configuration with `extra` appended; nothing is started.
     pub fn new(name: &str, extra: &str) -> Self {
         let daemon = Daemon::new(name, extra);
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program/trickles/ahead.c");
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-Wall", "-Werror", source, "-o"]);
-        compiler.arg(daemon.folder().join("ahead.so"));
-        assert!(compiler.status().expect("a C compiler is installed").success());
         let file = File::create_new(daemon.folder().join("ahead")).unwrap();
         file.set_len(WRITTEN_OFFSET + 8).unwrap();
-        Self { server: None, daemon, file, ahead: Duration::ZERO, valid: 0 }
+        let libraries = Vec::new();
+        let mut ahead = Self { server: None, daemon, libraries, file, ahead: Duration::ZERO, valid: 0 };
+        ahead.preload("trickles/ahead.c");
+        ahead
+    }
+
+    /// Compiles a C file under `tests/program`. From the next start on, it sees calls before the earlier ones do.
+    pub fn preload(&mut self, source: &str) {
+        let source = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program")).join(source);
+        let folder = self.daemon.folder();
+        let library = folder.join(source.file_name().unwrap()).with_extension("so");
+        let mut compiler = Command::new("cc");
+        compiler.args(["-shared", "-fPIC", "-Wall", "-Werror"]).arg(source).arg("-o").arg(&library);
+        compiler.arg(format!("-DTEST_FOLDER=\"{}\"", folder.display()));
+        assert!(compiler.status().expect("a C compiler is installed").success());
+        self.libraries.insert(0, library);
     }
 
     /// Kills the daemon if it runs, and starts `program` on its folder. Returns when that answers.
@@ -47,7 +59,8 @@ impl Ahead {
         let log = File::options().create(true).append(true).open(folder.join("log")).unwrap();
         let mut command = Command::new(program);
         command.args(["run", "--config"]).arg(self.daemon.config()).env("GATEWAYD_CLOCK", "trusted");
-        command.env("LD_PRELOAD", folder.join("ahead.so")).env("AHEAD_FILE", folder.join("ahead"));
+        command.env("LD_PRELOAD", std::env::join_paths(&self.libraries).unwrap());
+        command.env("AHEAD_FILE", folder.join("ahead"));
         let child = command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
         let server = self.server.insert(Server::adopt(child));
         server.wait_listening(self.daemon.http(), 10 * PATIENCE).unwrap();

@@ -3,7 +3,7 @@
 //! `TRICKLE_PERCENT=100` plays the whole stories, and `TRICKLE_SESSIONS_PERCENT` scales their sessions alone.
 //! With `TRICKLE_EARLIER_PROGRAM`, that program plays them, and this one has to open and drain what is left.
 
-mod ahead;
+pub mod ahead;
 mod records;
 mod wear;
 

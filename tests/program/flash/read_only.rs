@@ -1,0 +1,145 @@
+//! The real daemon on a file system that turns read-only, with a second gateway as its remote broker and its pager.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use gatewayd_test_support::effort;
+use serde_json::Value;
+
+use crate::daemon::{Daemon, program, wait_until};
+use crate::support::http::get;
+use crate::support::mqtt::Client;
+use crate::trickles::ahead::Ahead;
+
+/// The publisher is at most so many readings ahead of the remote broker, so the uplink keeps up.
+const AHEAD_READINGS_MAX: u64 = 1000;
+/// What the process may grow by while it cannot write. A full collection of tiny readings takes about 75 MiB.
+const GROWTH_MIB_MAX: u64 = 96;
+
+struct Site {
+    near: Ahead,
+    remote: Daemon,
+}
+
+impl Site {
+    /// A gateway that has stored and forwarded one reading, and whose file system then turns read-only.
+    fn start(name: &str, storage_keys: &str) -> Self {
+        // The remote gateway stores nothing, which saves time.
+        let remote = Daemon::started("remote", "[ingest.nothing]\ntopics = ['nothing']");
+        let (mqtt, http) = (remote.mqtt(), remote.http());
+        let settings = format!(
+            "{storage_keys}\n[caption.all]\ntopic = 'sensors/+'\nhigh = {{ value = 5 }}\n\
+             [bridge.cloud]\nurl = 'mqtt://{mqtt}'\ntopics = 'sensors/# out 1'\nheartbeat = '0s'\n\
+             [uplink.pager]\nurl = 'http://{http}/api/v1/publish?topic=pages'\nsource = ['alarms/#']"
+        );
+        let mut near = Ahead::new(name, &settings);
+        near.preload("flash/read_only.c");
+        near.start(program());
+
+        let mut cloud = Client::new(&remote).subscribed("sensors/#", 0);
+        Client::new(&near.daemon).publish("sensors/a", r#"{"value":1}"#);
+        assert_eq!(cloud.receive(), r#"{"value":1}"#);
+        fs::write(near.daemon.folder().join("read-only"), "").unwrap();
+        Self { near, remote }
+    }
+
+    /// Every reading reaches the remote broker, once and in order. Returns how many there were.
+    fn forward_readings(&self, qos: u8) -> u64 {
+        let count = effort(21_000, 100_000);
+        let reading = |number: u64| format!(r#"{{"value":1,"number":{}}}"#, 1_000_000 + number);
+        let mut cloud = Client::new(&self.remote).subscribed("sensors/#", 0);
+        let mut device = Client::new(&self.near.daemon);
+        let (start, before_mib) = (Instant::now(), self.near.peak_mib());
+        for step in 0..count + AHEAD_READINGS_MAX {
+            if step < count {
+                device.send("sensors/a", reading(step), qos, false);
+            }
+            if let Some(number) = step.checked_sub(AHEAD_READINGS_MAX) {
+                assert_eq!(cloud.receive(), reading(number));
+            }
+            if step % AHEAD_READINGS_MAX == 0 {
+                // This reads the acknowledgements that have come.
+                device.is_acknowledged();
+            }
+        }
+        device.wait_acknowledged();
+
+        let growth_mib = self.near.peak_mib() - before_mib;
+        println!(
+            "QoS {qos}: {count} readings arrived in {:.1?}; memory grew by {growth_mib} MiB",
+            start.elapsed()
+        );
+        assert!(growth_mib <= GROWTH_MIB_MAX);
+        assert!(!self.is_ready(), "the file system is read-only");
+        count
+    }
+
+    fn page_an_hour_later(&mut self) {
+        self.near.pass(Duration::from_secs(3600));
+        let mut pager = Client::new(&self.remote).subscribed("pages", 0);
+        Client::new(&self.near.daemon).send("sensors/a", r#"{"value":9}"#, 0, false);
+        let page: Value = serde_json::from_str(&pager.receive()).unwrap();
+        assert_eq!(page["state"], "raised", "{page}");
+    }
+
+    /// Writes work again. After a kill, each of the readings so far is stored or on a receipt, and a new one is stored.
+    fn resume_storing(&mut self, readings: u64) {
+        fs::remove_file(self.near.daemon.folder().join("read-only")).unwrap();
+        wait_until("the gateway is ready", || {
+            // The pause before the next retry need not pass in real time.
+            self.near.pass(Duration::from_secs(1));
+            self.is_ready()
+        });
+        Client::new(&self.near.daemon).publish("sensors/b", r#"{"value":2.75}"#);
+
+        self.near.start(program());
+        let daemon = &self.near.daemon;
+        assert!(get(daemon, "/api/v1/collections/readings/query?topic=sensors/b").body.contains("2.75"));
+        let sum = |route: &str, keys: &[&str]| -> u64 {
+            let rows = get(daemon, route).json();
+            let cells =
+                rows.as_array().unwrap().iter().flat_map(|row| keys.iter().map(move |key| &row[*key]));
+            cells.map(|cell| cell.as_u64().unwrap()).sum()
+        };
+        let (stored, lost) =
+            (sum("/api/v1/collections", &["readings"]), sum("/api/v1/losses", &["messages"]));
+        println!("{stored} readings are stored, and {lost} are on receipts");
+        assert_eq!(stored + lost, readings + 1, "{}", get(daemon, "/api/v1/losses").body);
+    }
+
+    fn is_ready(&self) -> bool {
+        get(&self.near.daemon, "/readyz").status == 200
+    }
+}
+
+fn forward_page_and_resume(mut site: Site, qos: u8) {
+    let forwarded = site.forward_readings(qos);
+    site.page_an_hour_later();
+    // One reading came before the failure, and one was too warm.
+    site.resume_storing(forwarded + 2);
+}
+
+#[test]
+fn readings_with_qos_0_are_forwarded_and_a_limit_pages() {
+    forward_page_and_resume(Site::start("read-only-0", ""), 0);
+}
+
+#[test]
+fn readings_with_qos_1_are_forwarded_if_they_may_be_acknowledged_from_memory() {
+    forward_page_and_resume(Site::start("read-only-1", "acknowledge_from_memory = true"), 1);
+}
+
+#[test]
+fn by_default_a_publisher_with_qos_1_waits_and_the_problem_says_so() {
+    let mut site = Site::start("read-only-wait", "");
+    let mut device = Client::new(&site.near.daemon);
+    device.send("sensors/a", r#"{"value":2}"#, 1, false);
+    wait_until("the store fails", || !site.is_ready());
+
+    site.page_an_hour_later();
+    assert!(!device.is_acknowledged());
+    let status = String::from_utf8(site.near.daemon.command(&["status"]).stdout).unwrap();
+    assert!(status.contains("QoS 1"), "{status}");
+
+    site.resume_storing(3);
+}
