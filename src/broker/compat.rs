@@ -224,6 +224,19 @@ impl Broker {
         })
     }
 
+    /// True while the memos of all services together take less than `percent` of an eighth of the flash quota, and
+    /// of `memory_max`.
+    #[must_use]
+    pub fn memos_are_below(&self, percent: u64) -> bool {
+        self.memos.total().is_below(percent, &self.policy)
+    }
+
+    /// Whether every queue and spool that gets a topic can take a message of `bytes` without dropping or refusing one.
+    #[doc(hidden)]
+    pub fn takers_have_room(&mut self, topic: &str, bytes: u64) -> bool {
+        crate::LateDelivery::receivers(self, topic, bytes).iter().all(|(_, has_room)| *has_room)
+    }
+
     #[doc(hidden)]
     pub fn look_on(&mut self, filter: &str) -> u32 {
         self.open_tap(filter)

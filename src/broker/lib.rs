@@ -80,6 +80,8 @@ pub use calls::collections::{is_write_due, reading_keys};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::faults::FlashFaults;
 pub use calls::group_commit::SharedSyncs;
+pub use calls::late_delivery::LateDelivery;
+pub use calls::memos::MemoSpace;
 pub use calls::site_inbox::SiteInbox;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
@@ -110,6 +112,7 @@ pub use terms::client::{
     Client, ConsumeRefused, Credit, CreditPool, Outlet, Service, Settlement, Subscriber,
 };
 pub use terms::counters::{Counters, LossReason};
+pub use terms::memo_groups::{MemoGroup, MemoOwner};
 pub use terms::policy::{Policy, QueuePolicy};
 pub use terms::queue::{
     CollectionPlan, Flushable, Overflow, QueueBounds, QueueIndex, QueueKind, TopologyRefused,
@@ -318,10 +321,13 @@ impl Broker {
     /// Lets the replies and QoS 2 steps go on whose batch is acknowledged.
     fn release_replies(&mut self, now: Now) {
         let acknowledged = self.ledger.acknowledged();
-        while let Some((_, client)) = self.agenda.pending_replies.pop_front_if(|(batch, _)| *batch <= acknowledged) {
+        while let Some((_, client)) =
+            self.agenda.pending_replies.pop_front_if(|(batch, _)| *batch <= acknowledged)
+        {
             self.events.push_back(Event::GatesMayBeDue { client });
         }
-        while let Some(step) = self.agenda.pending_qos2_steps.pop_front_if(|step| step.batch <= acknowledged) {
+        while let Some(step) = self.agenda.pending_qos2_steps.pop_front_if(|step| step.batch <= acknowledged)
+        {
             self.with_queue(now, step.queue, |queue, context| queue.step_kept(context, step.tag));
         }
     }
@@ -329,7 +335,8 @@ impl Broker {
     /// True when replies wait for a batch although they may leave from memory.
     fn has_replies_from_memory(&self) -> bool {
         let Agenda { pending_replies, pending_qos2_steps, .. } = &self.agenda;
-        self.ledger.acknowledges_from_memory() && !(pending_replies.is_empty() && pending_qos2_steps.is_empty())
+        self.ledger.acknowledges_from_memory()
+            && !(pending_replies.is_empty() && pending_qos2_steps.is_empty())
     }
 
     fn write_batch(&mut self) -> Option<Batch> {

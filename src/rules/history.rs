@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use gatewayd_base::time::Now;
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, MemoOwner, MemoSpace};
 use gatewayd_documents::{Alarm, Document};
 
 use crate::memo::Group;
@@ -19,7 +19,6 @@ const OLDER_MAX: usize = 1000;
 const FAIR_SHARE: usize = 20;
 /// The names of those who have muted one alarm end at this length, and so do their notes.
 const LIST_BYTES_MAX: usize = 1000;
-const FULL_PERCENT: u64 = 100;
 /// The index of the cut for all alarms that have no older change left.
 const COMMON_CUT: u32 = 0;
 
@@ -55,7 +54,7 @@ impl History {
 
         // Without room for memos the history does not grow, but it goes on.
         for _ in 0..added {
-            if !broker.memos_are_below(FULL_PERCENT) && (self.count > 0 || self.age_next(broker, end - 1)) {
+            if !broker.has_memo_room(MemoOwner::Rules) && (self.count > 0 || self.age_next(broker, end - 1)) {
                 self.drop_next(broker, now);
             }
         }

@@ -4,24 +4,24 @@
 use std::ops::RangeInclusive;
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
+use gatewayd_broker::MemoGroup;
 use gatewayd_series::Origin;
 
-/// The upper half of a memo's number. The lower half counts the memos of one group.
+/// A [`MemoGroup`] of the rules by its number, since each rule has a further one for its series.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Group(pub u32);
 
 impl Group {
     /// For each collection, how far its rules have read.
-    pub const READERS: Self = Self(0);
+    pub const READERS: Self = Self(MemoGroup::RuleReaders as u32);
     /// For each rule, under the number of the group that holds its series.
-    pub const RULES: Self = Self(1);
-    pub const HISTORY: Self = Self(2);
-    pub const PRESENCE: Self = Self(3);
-    // Group 4 holds the alarms of `health.publish`, which the gateway keeps.
+    pub const RULES: Self = Self(MemoGroup::Rules as u32);
+    pub const HISTORY: Self = Self(MemoGroup::AlarmHistory as u32);
+    pub const PRESENCE: Self = Self(MemoGroup::Presence as u32);
     /// Up to when changes were dropped from the history.
-    pub const HISTORY_CUTS: Self = Self(12);
+    pub const HISTORY_CUTS: Self = Self(MemoGroup::AlarmHistoryCuts as u32);
     /// This group and all later ones hold the series of one rule each.
-    pub const FIRST_SERIES: Self = Self(16);
+    pub const FIRST_SERIES: Self = Self(MemoGroup::FirstRuleSeries as u32);
 
     pub const fn memo(self, index: u32) -> u64 {
         (self.0 as u64) << 32 | index as u64

@@ -13,7 +13,7 @@ use gatewayd_base::message::record::{Reader, put_bytes};
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Broker, Envelope, LossReason, Source};
+use gatewayd_broker::{Broker, Envelope, LossReason, MemoOwner, MemoSpace, Source};
 use gatewayd_config::Config;
 use gatewayd_config::rules::{self, Template};
 use gatewayd_documents::json::Object;
@@ -22,8 +22,6 @@ use crate::memo::Group;
 
 /// The name under which lost messages of presence are listed.
 const RECEIPT_NAME: &str = "presence";
-/// Clients get no memo beyond this part of the room for memos, so that they cannot crowd out alarms.
-const MEMOS_PERCENT_MAX: u64 = 50;
 
 /// A connection whose client has logged in.
 #[derive(Clone, Copy, Debug)]
@@ -169,7 +167,7 @@ impl Presence {
         let online = self.online.entry(key).or_insert_with(|| {
             self.next_index = self.next_index.wrapping_add(1);
             notice.publish(now, broker, None);
-            if broker.memos_are_below(MEMOS_PERCENT_MAX) {
+            if broker.has_memo_room(MemoOwner::Presence) {
                 broker.put_memo(now, Group::PRESENCE.memo(self.next_index), Some(&notice.memo()));
             }
             Online { index: self.next_index, notice, connections: BTreeSet::new() }

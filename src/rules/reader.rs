@@ -11,7 +11,7 @@
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::record::{self, put_bytes, put_integer};
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, LossReason};
+use gatewayd_broker::{Broker, LossReason, MemoOwner, MemoSpace};
 use gatewayd_series::{Item, StreamPage, StreamReading, StreamStart};
 
 use crate::Feed;
@@ -179,7 +179,9 @@ impl Reader {
 
     /// Notes when a page is due, if the collection has taken messages since the last turn.
     fn expect_page(&mut self, Turn { broker, uptime_ms, .. }: &Turn<'_>) {
-        let Some((index, _)) = broker.collections().find(|(_, name)| **name == *self.collection) else { return };
+        let Some((index, _)) = broker.collections().find(|(_, name)| **name == *self.collection) else {
+            return;
+        };
         let taken = broker.oldest_reading(index) + u64::from(broker.unsettled_readings(index).0);
         if std::mem::replace(&mut self.messages_taken, taken) != taken {
             self.page_due_ms.get_or_insert(uptime_ms + PAGE_EXPECTED_MS);
@@ -225,7 +227,7 @@ impl Reader {
         let rule = &mut self.rules[at];
         let mut around = Surroundings {
             moment: turn.moment(self.clock.listened_ms),
-            has_room: turn.broker.memos_are_below(100),
+            has_room: turn.broker.has_memo_room(MemoOwner::Rules),
             outputs: &mut self.outputs,
         };
         let result = call(rule, &mut around);
@@ -472,7 +474,11 @@ impl Reader {
         }
         let present = self.present(turn);
         let rules = self.rules.iter().filter_map(|rule| rule.due_ms(present));
-        rules.map(|due_ms| self.clock.uptime_at(due_ms)).chain(self.checkpoint_due_ms).chain(self.page_due_ms).min()
+        rules
+            .map(|due_ms| self.clock.uptime_at(due_ms))
+            .chain(self.checkpoint_due_ms)
+            .chain(self.page_due_ms)
+            .min()
     }
 
     fn plan_checkpoint(&mut self, turn: &Turn<'_>) {

@@ -9,6 +9,7 @@ mod full_row_log;
 mod gates;
 mod import_styles;
 mod imports;
+mod memo_space;
 mod named_queues;
 mod named_queues_large;
 mod overlap;

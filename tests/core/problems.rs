@@ -333,6 +333,129 @@ fn acknowledging_a_loss_pushes_nothing_out_of_the_full_queue() {
     }
 }
 
+fn report(world: &mut World, sequence: u32) {
+    let report = format!(r#"{{"id":"north","run":"1","sequence":{sequence},"interval_s":60}}"#);
+    publish_on(world, "gateway/north/status", &report, 1);
+}
+
+/// The states of the site's alarm that the next reviews publish to the listener.
+fn site_states(world: &mut World, reviews: u32) -> Vec<String> {
+    let mut states = Vec::new();
+    for _ in 0..reviews {
+        let alarms = review(world);
+        states.extend(
+            alarms.iter().filter_map(|one| one.strip_prefix("health/site_dark:north ")).map(str::to_owned),
+        );
+        world.pass(Duration::from_secs(28));
+    }
+    states
+}
+
+/// A centre at which a session on `#` was left behind, and is full.
+fn centre_with_full_session(more: &str) -> World {
+    let mut world =
+        world(&format!("{HEALTH}[sites]\nenabled = true\n[queue.session]\nmessages_max = 20\n{more}"));
+    world.send("gone", "CONNECT client=gone clean=0 keep_alive=0");
+    world.send("gone", "SUBSCRIBE id=1 filter=# qos=1");
+    world.reset("gone");
+    for _ in 0..30 {
+        world.send("p", "PUBLISH topic=a/b qos=1 id=1 payload=x");
+    }
+    listen(&mut world);
+    world
+}
+
+#[test]
+fn a_full_receiver_changes_nothing_for_the_others() {
+    for more in [
+        "",
+        "overflow = 'reject'",
+        "[queue.q]\nmessages_max = 20\nbind = [{ exchange = 'amq.topic', key = '#' }]",
+        "[bridge.b]\nurl = 'mqtt://far.test'\ntopics = ['# out 1']\nmessages_max = 20",
+    ] {
+        let world = &mut centre_with_full_session(more);
+        report(world, 1);
+        for outage in 0..3 {
+            assert_eq!(site_states(world, 20), ["raised"], "outage {outage} with {more}");
+            report(world, 2 + outage);
+            assert_eq!(site_states(world, 1), ["ok"], "outage {outage} with {more}");
+            assert!(world.gateway.broker().retained_value("health/site_dark:north").is_none());
+        }
+    }
+}
+
+#[test]
+fn a_full_receiver_gets_the_end_of_an_alarm_once_it_has_room_also_after_a_power_cut() {
+    let mut world = world(&format!("{HEALTH}{FUTILE}[queue.session]\nmessages_max = 5"));
+    world.send("late", "CONNECT client=late clean=0 keep_alive=0");
+    world.send("late", "SUBSCRIBE id=1 filter=health/futile_binding:queue.q.bind qos=1");
+    world.send("late", "SUBSCRIBE id=2 filter=a/b qos=1");
+    world.reset("late");
+    listen(&mut world);
+    review(&mut world);
+    for _ in 0..4 {
+        world.send("p", "PUBLISH topic=a/b qos=1 id=1 payload=x");
+    }
+    let of_binding =
+        |alarms: Vec<String>| alarms.into_iter().filter(|one| one.contains("futile")).collect::<Vec<_>>();
+    world.reload(parse_config(&format!("{HEALTH}[queue.session]\nmessages_max = 5")).unwrap());
+    assert_eq!(of_binding(review(&mut world)), ["health/futile_binding:queue.q.bind ok"]);
+
+    world.cut_power();
+    listen(&mut world);
+    assert_eq!(of_binding(review(&mut world)), [""; 0]);
+    world.send("late", "CONNECT client=late clean=0 keep_alive=0");
+    for id in 1..=5 {
+        world.send("late", &format!("PUBACK id={id}"));
+    }
+    world.lines();
+    for _ in 0..2 {
+        world.gateway.review_problems(world.now);
+        world.pass(Duration::from_secs(2));
+    }
+    let lines = world.lines();
+    let ends: Vec<_> = lines.iter().filter(|line| line.contains("futile")).collect();
+    assert!(matches!(ends[..], [line] if line.starts_with("< late") && line.contains("ended")), "{lines:?}");
+    assert_eq!(world.figure("lost.unacknowledged"), 0);
+}
+
+#[test]
+fn the_ends_that_wait_for_a_full_receiver_are_bounded_and_its_loss_can_be_acknowledged() {
+    let world = &mut centre_with_full_session("");
+    let base = format!("{HEALTH}[queue.session]\nmessages_max = 20\n");
+    for number in 0..300 {
+        let futile = FUTILE.replace("queue.q", &format!("queue.q{number}"));
+        world.reload(parse_config(&format!("{base}{futile}")).unwrap());
+        review(world);
+    }
+    for _ in 0..2 {
+        world.gateway.acknowledge_losses(world.now, None);
+        review(world);
+        review(world);
+    }
+    assert_eq!(world.figure("lost.unacknowledged"), 0);
+    let memos = world.gateway.broker().memos(..).count();
+    assert!((100..270).contains(&memos), "{memos}");
+}
+
+#[test]
+fn a_loss_of_readings_on_a_low_disk_names_the_reserve() {
+    let mut world = world("[collection.readings]\nbytes_max = '256MiB'");
+    publish(&mut world, "temp", 1);
+    let readings = gatewayd_documents::Collection { name: "readings".into(), ..Default::default() };
+    let health = world.workers.series_mut().health(&[readings]);
+    world.gateway.set_collection_health(health);
+    world.gateway.with_services(world.now, |_, context| {
+        let reason = gatewayd_broker::LossReason::FlashQuota;
+        context.broker.report_removal(context.now, "readings", reason, (1, 1), [context.now.wall; 2]);
+    });
+    let advice = |world: &World| world.gateway.view().problems(world.now)[0].advice.clone();
+    assert!(advice(&world).starts_with("raise storage.series_bytes_max"), "{}", advice(&world));
+
+    world.gateway.set_host_problems(vec![ProblemKind::DiskLow.of_gateway(String::new(), "")]);
+    assert!(advice(&world).starts_with("the disk is down to storage.reserve_free"), "{}", advice(&world));
+}
+
 #[test]
 fn the_end_of_the_budget_s_alarm_does_not_overspend_the_budget() {
     let mut world = world(&format!("{HEALTH}[storage]\nbytes_per_day_budget = '1MiB'"));

@@ -14,8 +14,10 @@ use crate::context::receipt::LostRun;
 use crate::ledger::Urgency;
 use crate::ledger::rows::RecordKey;
 use crate::terms::counters::LossReason;
+use crate::terms::memo_groups::MemoOwner;
+use crate::terms::policy::Policy;
 
-/// The part of the flash quota, and of `memory_max`, that all memos may take.
+/// The shares of the owners are percentages of this part of the flash quota, and of `memory_max`.
 const SHARE: u64 = 8;
 /// The bytes that a memo takes on flash beside its content.
 const ROW_BYTES: u64 = 32;
@@ -28,14 +30,55 @@ const WRITE_AFTER: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Memos {
     pub contents: BTreeMap<u64, Box<[u8]>>,
-    /// The memos of services and their bytes. The broker's own are few and small, and count against no bound.
+    /// By owner. The broker's own memos are few and small, and count against no bound.
+    usage: [MemoUsage; MemoOwner::COUNT],
+}
+
+impl Memos {
+    /// The usage of all owners together.
+    pub fn total(&self) -> MemoUsage {
+        MemoUsage {
+            count: self.usage.iter().map(|usage| usage.count).sum(),
+            content_bytes: self.usage.iter().map(|usage| usage.content_bytes).sum(),
+        }
+    }
+}
+
+/// A number of memos, and their bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MemoUsage {
     count: u64,
     content_bytes: u64,
 }
 
-impl Memos {
-    const fn memory_bytes(&self) -> u64 {
+impl MemoUsage {
+    const fn memory_bytes(self) -> u64 {
         2 * self.content_bytes + self.count * MEMORY_BYTES
+    }
+
+    /// True while they take less than `percent` of [`SHARE`], both on flash and in memory.
+    pub fn is_below(self, percent: u64, policy: &Policy) -> bool {
+        let is_below =
+            |bytes: u64, whole_bytes: u64| bytes * SHARE * 100 < whole_bytes.saturating_mul(percent);
+        is_below(self.content_bytes + self.count * ROW_BYTES, policy.flash_quota_bytes)
+            && is_below(self.memory_bytes(), policy.memory_max)
+    }
+}
+
+/// The space for memos. The broker refuses none, so a service asks before it adds one.
+pub trait MemoSpace {
+    /// True while the memos of `owner` take less than `percent` of its share.
+    fn is_memo_share_below(&self, owner: MemoOwner, percent: u64) -> bool;
+
+    /// True while `owner` has not used up its share.
+    fn has_memo_room(&self, owner: MemoOwner) -> bool {
+        self.is_memo_share_below(owner, 100)
+    }
+}
+
+impl MemoSpace for Broker {
+    fn is_memo_share_below(&self, owner: MemoOwner, percent: u64) -> bool {
+        self.memos.usage[owner as usize].is_below(owner.share_percent() * percent / 100, &self.policy)
     }
 }
 
@@ -62,15 +105,6 @@ impl Broker {
         memos.map(|(number, content)| (*number, &**content))
     }
 
-    /// True while the memos take less than `percent` of what they may. Services add none beyond 100.
-    #[must_use]
-    pub fn memos_are_below(&self, percent: u64) -> bool {
-        let is_below =
-            |bytes: u64, whole_bytes: u64| bytes * SHARE * 100 < whole_bytes.saturating_mul(percent);
-        is_below(self.memos.content_bytes + self.memos.count * ROW_BYTES, self.policy.flash_quota_bytes)
-            && is_below(self.memos.memory_bytes(), self.policy.memory_max)
-    }
-
     /// Gives the service `name` a receipt for a message that it could not read or publish.
     pub fn report_service_loss(&mut self, now: Now, name: &str, reason: LossReason, bytes: u64) {
         let at = (RowKey(0), now.wall);
@@ -87,7 +121,6 @@ impl Broker {
     /// Changes a memo in memory only.
     pub(crate) fn hold_memo(&mut self, number: u64, content: Option<&[u8]>) {
         let memos = &mut self.memos;
-        let before = memos.memory_bytes();
         let old = match content {
             Some(content) => memos.contents.insert(number, content.into()),
             None => memos.contents.remove(&number),
@@ -95,11 +128,13 @@ impl Broker {
         if TIMELINE_MEMOS.contains(&number) {
             return;
         }
-        memos.count += u64::from(content.is_some());
-        memos.count -= u64::from(old.is_some());
-        memos.content_bytes += content.map_or(0, |content| content.len() as u64);
-        memos.content_bytes -= old.map_or(0, |old| old.len() as u64);
-        let after = memos.memory_bytes();
+        let usage = &mut memos.usage[MemoOwner::of(number) as usize];
+        let before = usage.memory_bytes();
+        usage.count += u64::from(content.is_some());
+        usage.count -= u64::from(old.is_some());
+        usage.content_bytes += content.map_or(0, |content| content.len() as u64);
+        usage.content_bytes -= old.map_or(0, |old| old.len() as u64);
+        let after = usage.memory_bytes();
         self.memory.set(self.memory.get() + after - before);
     }
 }

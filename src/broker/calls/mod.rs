@@ -9,6 +9,7 @@ pub(crate) mod faults;
 pub(crate) mod group_commit;
 mod insight;
 mod inventory;
+pub(crate) mod late_delivery;
 pub(crate) mod memos;
 mod room;
 mod sessions;

@@ -157,21 +157,6 @@ impl Broker {
         self.settle_deliveries(now, std::iter::once((queue, tag)), Settlement::Accept);
     }
 
-    /// Whether every queue and spool that gets a topic can take a message of `bytes` without dropping or refusing one.
-    #[doc(hidden)]
-    pub fn takers_have_room(&mut self, topic: &str, bytes: u64) -> bool {
-        self.takers(topic).into_iter().all(|index| match self.status_of_queue(index) {
-            Some(_) if self.queue(index).is_some_and(|queue| queue.spool().is_some()) => {
-                self.spool_has_room(SpoolIndex(index), bytes)
-                    || self.spool_account(SpoolIndex(index)).waiting == 0
-            }
-            Some(queue) if queue.stream.is_none() && queue.messages > 0 => {
-                queue.messages < queue.messages_max && queue.bytes + bytes <= queue.bytes_max
-            }
-            _ => true,
-        })
-    }
-
     /// Whether a queue of this name is a part of a spool, or holds what an uplink has parked.
     #[doc(hidden)]
     #[must_use]

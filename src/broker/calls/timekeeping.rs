@@ -14,10 +14,11 @@ use gatewayd_base::time::{Mono, Now};
 use crate::Broker;
 use crate::context::ages::{Lifetime, arrival_of};
 use crate::queue::Queue;
+use crate::terms::memo_groups::MemoGroup;
 use crate::terms::queue::NEVER;
 
 /// The memos of the earlier runs and of the newest one.
-const EARLIER_MEMO: u64 = 5 << 32;
+const EARLIER_MEMO: u64 = MemoGroup::Timeline.memo(0);
 const PRESENT_MEMO: u64 = EARLIER_MEMO + 1;
 pub(crate) const TIMELINE_MEMOS: RangeInclusive<u64> = EARLIER_MEMO..=PRESENT_MEMO;
 

@@ -8,14 +8,11 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Wall};
-use gatewayd_broker::{Broker, Envelope, LossReason, Source};
+use gatewayd_broker::{Broker, Envelope, LossReason, MemoGroup, Source};
 use gatewayd_documents::Problem;
 use gatewayd_documents::json::Object;
 
 use super::Id;
-
-/// The number of the first memo. Rules and presence have the other groups.
-const FIRST_MEMO: u64 = 4 << 32;
 
 /// The publisher's name in traces, and the name under which its losses are listed.
 const NAME: &str = "health";
@@ -39,17 +36,20 @@ pub(super) struct Alarm {
 impl Alarm {
     /// The alarms that the last run has left raised.
     pub fn saved(broker: &Broker) -> BTreeMap<Id, Self> {
-        let memos = broker.memos(FIRST_MEMO..=FIRST_MEMO + u64::from(u32::MAX));
-        memos.filter_map(|(number, content)| Self::of_memo(number, content)).collect_tree()
+        let raised = broker.memos(MemoGroup::Health.memos()).filter_map(|(number, content)| {
+            let mut reader = Reader::new(content);
+            // The memo of an alarm that has ended goes on.
+            Self::read(number, &mut reader).filter(|_| reader.is_empty())
+        });
+        raised.collect_tree()
     }
 
-    fn of_memo(number: u64, content: &[u8]) -> Option<(Id, Self)> {
-        let mut reader = Reader::new(content);
+    pub fn read(number: u64, reader: &mut Reader<'_>) -> Option<(Id, Self)> {
         let since = Wall(reader.integer()?);
         let is_estimated = reader.byte()? != 0;
         let mut text = || reader.string().map(str::to_owned);
         let id = (text()?, text()?);
-        let index = u32::try_from(number - FIRST_MEMO).ok()?;
+        let index = u32::try_from(number - MemoGroup::Health.memo(0)).ok()?;
         Some((
             id,
             Self {
@@ -64,7 +64,7 @@ impl Alarm {
         ))
     }
 
-    fn memo(&self, Problem { name, about, .. }: &Problem) -> Vec<u8> {
+    pub fn memo(&self, name: &str, about: &str) -> Vec<u8> {
         let mut out = Vec::new();
         put_integer(&mut out, self.since.0);
         out.push(self.is_estimated.into());
@@ -103,48 +103,50 @@ impl Alarm {
         body.string("severity", if *critical { "critical" } else { "warning" });
         body.string("text", what);
         body.string("advice", advice);
-        alarm.publish(now, broker, body);
-        broker.put_memo(now, FIRST_MEMO + u64::from(index), Some(&alarm.memo(problem)));
+        alarm.publish(now, broker, body.end());
+        broker.put_memo(now, MemoGroup::Health.memo(index), Some(&alarm.memo(name, about)));
         alarm
     }
 
-    /// Publishes that its problem has ended. Queues and sessions come and go, so only an `ok` about the gateway as
-    /// a whole stays retained.
-    pub fn clear(self, now: Now, broker: &mut Broker, id: &Id) {
-        self.end(now, broker, id, "ok", &format!("ended: {}", self.what));
-        if !id.1.is_empty() {
-            broker.clear_retained(now, &self.topic);
-        }
+    /// The message that its problem has ended.
+    pub fn ok_body(&self, now: Now, id: &Id) -> Vec<u8> {
+        last_body(now, id, "ok", &format!("ended: {}", self.what))
     }
 
-    /// Publishes that nothing more will be told on its topic, because `health.publish` has changed.
-    pub fn withdraw(self, now: Now, broker: &mut Broker, id: &Id) {
-        self.end(now, broker, id, "forgotten", &format!("no longer reported here: {}", self.what));
-        broker.clear_retained(now, &self.topic);
+    /// The message that nothing more will be told on its topic, because `health.publish` has changed.
+    pub fn forgotten_body(&self, now: Now, id: &Id) -> Vec<u8> {
+        last_body(now, id, "forgotten", &format!("no longer reported here: {}", self.what))
     }
 
-    fn end(&self, now: Now, broker: &mut Broker, (name, about): &Id, state: &str, text: &str) {
-        let mut body = body(now, (name, about), [state, "raised"], now.wall);
-        body.string("text", text);
-        self.publish(now, broker, body);
-        broker.put_memo(now, FIRST_MEMO + u64::from(self.index), None);
-    }
-
-    fn publish(&self, now: Now, broker: &mut Broker, body: Object) {
-        let body = body.end();
-        let bytes = (self.topic.len() + body.len()) as u64;
-        let message = Message {
+    pub fn message(&self, now: Now, body: Vec<u8>) -> Message {
+        Message {
             body: body.into(),
             assurance: Assurance::AtLeastOnce,
             retain: true,
             ..Message::received(now, &self.topic, &[])
-        };
-        let source = Source::own(Interface::Health, NAME);
-        let routed = broker.publish_from(now, source, message, Envelope::default()).routed;
-        if routed.refused {
-            broker.report_service_loss(now, NAME, LossReason::QueueBound, bytes);
         }
     }
+
+    pub fn publish(&self, now: Now, broker: &mut Broker, body: Vec<u8>) {
+        let body_bytes = body.len();
+        let source = Source::own(Interface::Health, NAME);
+        let routed = broker.publish_from(now, source, self.message(now, body), Envelope::default()).routed;
+        if routed.refused {
+            self.report_refusal(now, broker, body_bytes);
+        }
+    }
+
+    /// Writes the loss receipt for a message that a receiver has refused.
+    pub fn report_refusal(&self, now: Now, broker: &mut Broker, body_bytes: usize) {
+        let bytes = (self.topic.len() + body_bytes) as u64;
+        broker.report_service_loss(now, NAME, LossReason::QueueBound, bytes);
+    }
+}
+
+fn last_body(now: Now, (name, about): &Id, state: &str, text: &str) -> Vec<u8> {
+    let mut body = body(now, (name, about), [state, "raised"], now.wall);
+    body.string("text", text);
+    body.end()
 }
 
 /// The members that all messages have. `state`, `was`, `since` and `time` are those of a rule's alarm.

@@ -6,6 +6,7 @@
 mod alarm;
 mod collections;
 mod device_clocks;
+mod endings;
 mod merged_sites;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ use gatewayd_documents::Problem;
 use crate::{Gateway, Notice, ProblemKind};
 use alarm::Alarm;
 pub use collections::CollectionHealth;
+use endings::Endings;
 
 /// A start needs this long to see whether a far end, a rule, a route or the clock is well. So long their alarms of
 /// the last run stay raised, and a clock that is not trusted yet raises none.
@@ -61,11 +63,17 @@ pub(crate) struct Health {
     open: BTreeMap<Id, Open>,
     /// The alarms that are raised, by this run or an earlier one.
     alarms: BTreeMap<Id, Alarm>,
+    endings: Endings,
 }
 
 impl Health {
     pub fn new(now: Now, broker: &Broker) -> Self {
-        Self { settled: now.mono + SETTLING, alarms: Alarm::saved(broker), ..Self::default() }
+        Self {
+            settled: now.mono + SETTLING,
+            alarms: Alarm::saved(broker),
+            endings: Endings::saved(broker),
+            ..Self::default()
+        }
     }
 
     pub fn configure(&mut self, config: &SiteConfig, gateway_id: &str) {
@@ -117,6 +125,8 @@ impl Health {
     /// Clears the alarms whose problems have ended or whose topics have changed, and raises those that are due.
     /// `unproven` are the problems of rules that no reading since the start has ruled out.
     fn publish(&mut self, now: Now, broker: &mut Broker, problems: &[Problem], unproven: &BTreeSet<Id>) {
+        self.endings.deliver_where_room(now, broker);
+
         let is_settling = now.mono < self.settled;
         for (id, mut alarm) in std::mem::take(&mut self.alarms) {
             let kind = ProblemKind::named(&id.0);
@@ -129,17 +139,17 @@ impl Health {
             let has_ended =
                 alarm.absent_since.is_some_and(|since| now.mono >= since + self.clear_delay(kind));
             let is_moved = self.topic_of(&id).is_none_or(|topic| topic != alarm.topic);
-            // Good news must not push a message out of a full queue: that would be a new loss, and a new alarm.
-            if !(has_ended || is_moved) || !broker.takers_have_room(&alarm.topic, alarm.bytes_max()) {
-                self.alarms.insert(id, alarm);
-            } else if is_moved {
-                alarm.withdraw(now, broker, &id);
+            if is_moved {
+                self.endings.withdraw(now, broker, id, alarm);
+            } else if has_ended {
+                self.endings.clear(now, broker, id, alarm);
             } else {
-                alarm.clear(now, broker, &id);
+                self.alarms.insert(id, alarm);
             }
         }
 
-        let taken: BTreeSet<_> = self.alarms.values().map(|alarm| alarm.index).collect_tree();
+        let raised = self.alarms.values().map(|alarm| alarm.index);
+        let taken: BTreeSet<_> = raised.chain(self.endings.indices()).collect_tree();
         let mut free_indices = (0..u32::MAX).filter(|index| !taken.contains(index));
         for problem in problems {
             let id = id_of(problem);
@@ -149,6 +159,7 @@ impl Health {
                 && !(is_settling && waits_for_clock(&problem.name))
                 && self.has_lasted(now.mono, &id)
             {
+                self.endings.deliver_before_raise(now, broker, &topic);
                 let index = free_indices.next().unwrap_or_default();
                 self.alarms.insert(id, Alarm::raise(now, broker, index, topic, problem));
             }

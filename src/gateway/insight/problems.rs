@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{FlashFaults, LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT};
+use gatewayd_broker::{
+    FlashFaults, LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT,
+};
 use gatewayd_documents::Problem;
 
 use super::View;
@@ -161,6 +163,8 @@ impl View<'_> {
     fn remedy(&self, receipt: &LossReceipt) -> String {
         let name = &*receipt.queue;
         let has_route = self.broker.collections().any(|(_, collection)| collection == name);
+        let is_disk_low =
+            self.insight.host_problems.iter().any(|one| one.name == ProblemKind::DiskLow.name());
         match (receipt.reason, self.insight.collections.size_keys.get(name)) {
             _ if name == RETAINED_RECEIPT => {
                 "delete old ones with gatewayd retained rm, or raise limits.retained_max or limits.retained_bytes_max"
@@ -168,6 +172,10 @@ impl View<'_> {
             }
             (LossReason::Expired, _) if name.starts_with("rule.") => {
                 "readings were removed before the rule had read them: raise their collection's retention".to_owned()
+            }
+            (LossReason::FlashQuota, Some(key)) if is_disk_low && key.starts_with("storage.") => {
+                "the disk is down to storage.reserve_free, so old readings make room for new ones: free some disk space"
+                    .to_owned()
             }
             (LossReason::FlashQuota, Some(key)) => format!("raise {key}"),
             (LossReason::FlashQuota, None) if has_route => {

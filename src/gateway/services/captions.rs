@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use gatewayd_base::sort::CollectTree;
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, MemoGroup, MemoOwner, MemoSpace};
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::{Caption, Document, FieldCaption};
 use gatewayd_series::captions::{
@@ -21,12 +21,10 @@ use crate::{Gateway, SiteSettings};
 pub use declared::caption_as_toml;
 use declared::caption_of;
 
-const MEMOS: RangeInclusive<u64> = 7 << 32..=(8 << 32) - 1;
+const MEMOS: RangeInclusive<u64> = MemoGroup::Captions.memos();
 /// Begins the memo of a group's limits, so that 0.5.0 skips it and does not take it for the caption of its topic.
 const GROUP_MARK: &str = "group ";
 const MEMO_BYTES_MAX: usize = 16 << 10;
-/// Captions and displays leave the rest of the room for memos to the rules.
-const ROOM_PERCENT: u64 = 75;
 
 /// The plain filter, the tags and the `in_group` of a caption. Two that differ only in the names of levels are one.
 type Key = (String, BTreeMap<String, String>, Option<String>);
@@ -231,7 +229,7 @@ pub(super) fn keep(context: &mut ServiceContext<'_>, memo: u64, content: &[u8]) 
         return Err(NotKept::TooLarge);
     }
     let bytes_before = context.broker.memos(memo..=memo).next().map_or(0, |(_, before)| before.len());
-    if content.len() > bytes_before && !context.broker.memos_are_below(ROOM_PERCENT) {
+    if content.len() > bytes_before && !context.broker.has_memo_room(MemoOwner::Captions) {
         return Err(NotKept::NoRoom);
     }
     context.broker.put_memo(context.now, memo, Some(content));

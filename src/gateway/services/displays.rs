@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use gatewayd_base::sort::CollectTree;
+use gatewayd_broker::MemoGroup;
 use gatewayd_documents::{Display, Document};
 use sha2::{Digest, Sha256};
 
@@ -11,7 +12,7 @@ use super::captions::{NotKept, free_memo, keep};
 use super::{Service, ServiceContext, Setup};
 use crate::Gateway;
 
-const MEMOS: RangeInclusive<u64> = 8 << 32..=(9 << 32) - 1;
+const MEMOS: RangeInclusive<u64> = MemoGroup::Displays.memos();
 const DISPLAYS_MAX: usize = 32;
 
 /// What a display shows, and with whose rights.

@@ -18,6 +18,7 @@ use std::time::Duration;
 use gatewayd_base::text::shortened;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::units::show_duration;
+use gatewayd_broker::MemoGroup;
 use gatewayd_documents::{ConfigurationStatus, Document, TrialStatus, UplinkTest};
 use gatewayd_uplink::UplinkControl;
 
@@ -27,7 +28,7 @@ use baseline::Baseline;
 pub use plan::Plan;
 pub use staging::{Change, ChangeKind, FileSystem, Manifest, StagedSource, Staging};
 
-const MEMO: u64 = 11 << 32;
+const MEMO: u64 = MemoGroup::Trial.memo(0);
 
 /// These bound the memo, and what a site's report has to carry.
 const TEXT_CHARS_MAX: usize = 500;

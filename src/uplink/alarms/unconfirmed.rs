@@ -11,18 +11,18 @@ use gatewayd_base::message::Message;
 use gatewayd_base::message::record::{Reader, put_bytes, put_message, read_message};
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now, Wall};
-use gatewayd_broker::{Broker, SpoolLane};
+use gatewayd_broker::{Broker, MemoGroup, MemoOwner, MemoSpace, SpoolLane};
 
 use super::{Key, Keys, has_parked, is_deletion, rank_of, ranked};
 use crate::UplinkContext;
 use crate::sender::has_no_form;
 
 /// The memos of all uplinks.
-const MEMOS: RangeInclusive<u64> = 9 << 32..=(10 << 32) - 1;
-/// A further alarm is kept while all memos take less than this part of their room, which leaves the rest to the
-/// rules. An alarm that is kept already may grow a little longer.
-const NEW_PERCENT_MAX: u64 = 50;
-const KNOWN_PERCENT_MAX: u64 = 75;
+const MEMOS: RangeInclusive<u64> = MemoGroup::UnconfirmedAlarms.memos();
+/// A further alarm is kept while these memos are within their share. An alarm that is kept already may grow a little
+/// longer.
+const NEW_PERCENT_MAX: u64 = 100;
+const KNOWN_PERCENT_MAX: u64 = 150;
 /// A longer message is not kept.
 const MESSAGE_BYTES_MAX: usize = 8 * 1024;
 /// The most copies that are spooled at once. Their lane is outside the spool's bounds.
@@ -125,8 +125,8 @@ impl Unconfirmed {
         if !is_deletion(message) && deletion.is_some_and(|entry| entry.rank < rank) {
             self.remove(now, broker, &keys[1]);
         }
-        let has_room =
-            broker.memos_are_below(if own.is_some() { KNOWN_PERCENT_MAX } else { NEW_PERCENT_MAX });
+        let percent_max = if own.is_some() { KNOWN_PERCENT_MAX } else { NEW_PERCENT_MAX };
+        let has_room = broker.is_memo_share_below(MemoOwner::UnconfirmedAlarms, percent_max);
         let is_kept = has_room && message.charge() <= MESSAGE_BYTES_MAX && message.time_to_live_ms.is_none();
         let memo = own.map(|entry| entry.memo).or_else(|| free_memo(broker));
         match memo.filter(|_| is_kept) {

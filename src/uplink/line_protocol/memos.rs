@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, MemoGroup, MemoOwner, MemoSpace};
 use gatewayd_series::{KnownType, LineType};
 use serde::{Deserialize, Serialize};
 
@@ -17,10 +17,10 @@ use super::routes::RouteHistory;
 use super::times::Carries;
 use super::types::Trial;
 
-/// Group 6.
-const NUMBERS: RangeInclusive<u64> = (6 << 32)..=(7 << 32) - 1;
+const NUMBERS: RangeInclusive<u64> = MemoGroup::LineProtocol.memos();
 
-/// The numbers of readings are saved while all memos take less than this part of their room. Rules need the rest.
+/// The numbers of readings are saved while these memos take less than this part of their share. Types and births
+/// need the rest.
 const RECENT_PERCENT_MAX: u64 = 50;
 
 #[derive(Serialize, Deserialize)]
@@ -135,7 +135,8 @@ pub(super) fn keep_carries(now: Now, broker: &mut Broker, uplink: &str, far_end:
 
 pub(super) fn keep_recent(now: Now, broker: &mut Broker, uplink: &str, far_end: &mut FarEnd) {
     let bytes = far_end.times.save_recent();
-    let is_kept = !bytes.is_empty() && broker.memos_are_below(RECENT_PERCENT_MAX);
+    let is_kept =
+        !bytes.is_empty() && broker.is_memo_share_below(MemoOwner::LineProtocol, RECENT_PERCENT_MAX);
     let content = is_kept.then(|| Content::Recent(BASE64_STANDARD.encode(bytes)));
     far_end.recent_memo = replace(now, broker, far_end.recent_memo, uplink, content);
 }
@@ -151,8 +152,9 @@ fn replace(
     let memo = content.map(|content| Memo { uplink: uplink.to_owned(), content });
     let bytes = memo.map(|memo| serde_json::to_vec(&memo).expect("plain data"));
     let old = number.and_then(|number| broker.memos(number..=number).next());
-    let fits =
-        |bytes: &Vec<u8>| old.is_some_and(|(_, old)| old.len() >= bytes.len()) || broker.memos_are_below(100);
+    let fits = |bytes: &Vec<u8>| {
+        old.is_some_and(|(_, old)| old.len() >= bytes.len()) || broker.has_memo_room(MemoOwner::LineProtocol)
+    };
     let bytes = bytes.filter(fits);
     let after_last = || broker.memos(NUMBERS).next_back().map_or(*NUMBERS.start(), |(last, _)| last + 1);
     let number = Some(number.unwrap_or_else(after_last)).filter(|number| NUMBERS.contains(number))?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now, calendar};
 use gatewayd_base::units::show_duration;
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, MemoOwner, MemoSpace};
 use gatewayd_documents::{Document, Problem, Site, SiteReport};
 use gatewayd_uplink::{Listening, UplinkReports, Uplinks};
 use sha2::{Digest, Sha256};
@@ -76,8 +76,8 @@ impl Entry {
 
     pub fn save(&mut self, now: Now, broker: &mut Broker) {
         let mut summary = self.summary.clone();
-        if !broker.memos_are_below(super::ROOM_PERCENT) {
-            // Sites that are listed already must not grow into the room of the rules.
+        if !broker.has_memo_room(MemoOwner::Sites) {
+            // Sites that are listed already must not grow beyond the share of the list.
             cut_lists(&mut summary, 0);
             summary.labels.clear();
         }

@@ -16,7 +16,7 @@ use gatewayd_base::message::swap_separators;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::{replace_controls, shortened};
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, SiteInbox, SiteMessage, SiteTopic};
+use gatewayd_broker::{Broker, MemoGroup, MemoOwner, MemoSpace, SiteInbox, SiteMessage, SiteTopic};
 use gatewayd_config::{SITE_PLACEHOLDER, SitesSettings};
 use gatewayd_documents::{Problem, Site, SiteDetails, SiteList};
 use gatewayd_uplink::Uplinks;
@@ -27,9 +27,7 @@ use crate::{Gateway, ProblemKind, SiteSettings};
 use entry::Entry;
 use report::{REPORT_BYTES_MAX, parse_loss_receipt, parse_report};
 
-const MEMOS: RangeInclusive<u64> = 13 << 32..=(14 << 32) - 1;
-/// Sites leave the rest of the room for memos to rules, captions and the alarms of problems.
-const ROOM_PERCENT: u64 = 50;
+const MEMOS: RangeInclusive<u64> = MemoGroup::Sites.memos();
 const SAVE_INTERVAL: Duration = Duration::from_secs(3600);
 /// A full list stays a problem for this long after it has turned a site away, unless room is made.
 const FULL_SHOWN_FOR: Duration = Duration::from_secs(24 * 3600);
@@ -235,7 +233,7 @@ impl Sites {
         if id != topic.id {
             return Err(Ignored::WrongTopic("its body names another gateway than its topic"));
         }
-        if !self.entries.contains_key(id) && (self.is_at_limit() || !broker.memos_are_below(ROOM_PERCENT)) {
+        if !self.entries.contains_key(id) && (self.is_at_limit() || !broker.has_memo_room(MemoOwner::Sites)) {
             self.turned_away_at = Some(now.mono);
             return Err(Ignored::ListFull);
         }

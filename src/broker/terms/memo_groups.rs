@@ -1,0 +1,113 @@
+//! The table of memo groups, and the share of the space for memos that each of their owners has.
+//! `docs/disk-format.md` describes the contents.
+
+use std::ops::RangeInclusive;
+
+/// The upper half of a memo's number. The lower half is its index within the group.
+///
+/// These numbers are on flash. Only 14 and 15 are unused, so a new service takes a part of [`Self::Services`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u32)]
+pub enum MemoGroup {
+    RuleReaders = 0,
+    Rules = 1,
+    AlarmHistory = 2,
+    Presence = 3,
+    Health = 4,
+    Timeline = 5,
+    LineProtocol = 6,
+    Captions = 7,
+    Displays = 8,
+    UnconfirmedAlarms = 9,
+    /// Shared by all further services: see [`Self::of_service`].
+    Services = 10,
+    Trial = 11,
+    AlarmHistoryCuts = 12,
+    Sites = 13,
+    /// This group and all later ones hold the series of one rule each. Rules delete those that they do not know.
+    FirstRuleSeries = 16,
+}
+
+impl MemoGroup {
+    /// The number of the memo with this index.
+    #[must_use]
+    pub const fn memo(self, index: u32) -> u64 {
+        (self as u64) << 32 | index as u64
+    }
+
+    /// The numbers of all its memos.
+    #[must_use]
+    pub const fn memos(self) -> RangeInclusive<u64> {
+        self.memo(0)..=self.memo(u32::MAX)
+    }
+
+    /// The numbers of the memos of one service in [`Self::Services`]. The highest byte of an index names the service.
+    #[must_use]
+    pub const fn of_service(service: u8) -> RangeInclusive<u64> {
+        let first = (service as u32) << 24;
+        Self::Services.memo(first)..=Self::Services.memo(first | 0x00ff_ffff)
+    }
+}
+
+/// A feature whose memos are counted together. What one owner uses does not count against another.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MemoOwner {
+    /// Rules and alarm limits, with the history of their alarms.
+    Rules,
+    Presence,
+    Health,
+    LineProtocol,
+    /// Captions and wall displays.
+    Captions,
+    UnconfirmedAlarms,
+    Sites,
+    /// The trial of a configuration, and groups that this version does not know.
+    Other,
+}
+
+/// The memos of each owner. A service in [`MemoGroup::Services`] adds its row with [`MemoGroup::of_service`].
+const OWNERS: [(RangeInclusive<u64>, MemoOwner); 12] = [
+    (MemoGroup::FirstRuleSeries.memo(0)..=u64::MAX, MemoOwner::Rules),
+    (MemoGroup::RuleReaders.memos(), MemoOwner::Rules),
+    (MemoGroup::Rules.memos(), MemoOwner::Rules),
+    (MemoGroup::AlarmHistory.memos(), MemoOwner::Rules),
+    (MemoGroup::AlarmHistoryCuts.memos(), MemoOwner::Rules),
+    (MemoGroup::Presence.memos(), MemoOwner::Presence),
+    (MemoGroup::Health.memos(), MemoOwner::Health),
+    (MemoGroup::LineProtocol.memos(), MemoOwner::LineProtocol),
+    (MemoGroup::Captions.memos(), MemoOwner::Captions),
+    (MemoGroup::Displays.memos(), MemoOwner::Captions),
+    (MemoGroup::UnconfirmedAlarms.memos(), MemoOwner::UnconfirmedAlarms),
+    (MemoGroup::Sites.memos(), MemoOwner::Sites),
+];
+
+impl MemoOwner {
+    pub(crate) const COUNT: usize = Self::Other as usize + 1;
+
+    pub(crate) fn of(number: u64) -> Self {
+        OWNERS.iter().find(|(memos, _)| memos.contains(&number)).map_or(Self::Other, |(_, owner)| *owner)
+    }
+
+    /// Its share, in percent of an eighth of the flash quota and of `memory_max`. `docs/sizing.md` lists them.
+    /// Their sum must leave room for messages.
+    pub(crate) const fn share_percent(self) -> u64 {
+        match self {
+            Self::Rules | Self::LineProtocol => 100,
+            Self::Captions => 75,
+            Self::Presence | Self::UnconfirmedAlarms | Self::Sites => 50,
+            Self::Health | Self::Other => 12,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_services_divide_their_group_without_gaps() {
+        assert_eq!(*MemoGroup::of_service(0).start(), 10 << 32);
+        assert_eq!(MemoGroup::of_service(0).end() + 1, *MemoGroup::of_service(1).start());
+        assert_eq!(MemoGroup::of_service(u8::MAX).end() + 1, MemoGroup::Trial.memo(0));
+    }
+}
