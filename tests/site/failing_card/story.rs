@@ -53,6 +53,8 @@ pub struct Layout {
     pub acknowledges_from_memory: bool,
     /// The files have their default sizes. Otherwise they are small, and there is no backlog.
     pub has_default_files: bool,
+    /// `limits.memory_max` is reached before the bounds of the collection are.
+    pub has_little_memory: bool,
 }
 
 #[derive(Debug)]
@@ -77,6 +79,9 @@ impl Layout {
              {cloud}\nprotocol = '{}'\nheartbeat = '0s'\n",
             self.protocol
         );
+        if self.has_little_memory {
+            toml += "[limits]\nmemory_max = '10MiB'\n";
+        }
         if self.has_poll {
             toml += "[ingest.meters]\ntopics = ['meters/#']\n[bus.plant]\nurl = 'tcp://meters.test'\n\
                      [poll.meters]\nbus = 'plant'\nunits = [1]\nevery = '30s'\npublish = 'meters/{unit}'\n\
@@ -101,6 +106,7 @@ impl Story {
             has_poll: random.one_in(2),
             acknowledges_from_memory: random.one_in(3),
             has_default_files: random.one_in(2),
+            has_little_memory: seed % 8 == 1,
         };
 
         let mut steps = Vec::new();
@@ -126,9 +132,10 @@ impl Story {
             4 => Failure::File("gateway.journal"),
             _ => draw_failure(random),
         };
+        let padding_bytes = if layout.has_little_memory { 500 } else { 0 };
         let flood = match seed % 25 {
             6 => Step::Flood { readings: 72_000, padding_bytes: 500 },
-            1 | 9 | 14 | 22 => Step::Flood { readings: 14_000 + random.below(2000), padding_bytes: 0 },
+            1 | 9 | 14 | 22 => Step::Flood { readings: 14_000 + random.below(2000), padding_bytes },
             _ => draw_flood(random),
         };
         steps.extend(draw_outage(random, failure, flood));
