@@ -5,7 +5,7 @@ use hyper::body::Incoming;
 
 use super::caller::Caller;
 use super::error::ApiError;
-use super::influx::retry;
+use super::influx::store;
 use super::messages::read_body;
 use super::response::ok;
 use super::state::HttpState;
@@ -46,14 +46,7 @@ pub(super) async fn readings(
     if readings > 0 && !is_comparison {
         core.series().admit(name, now_ms).await?;
         let user = caller.user.as_deref();
-        let taken = retry(|| {
-            let taken = core.with_gateway(|gateway, now| gateway.import_readings(now, name, user, &body));
-            (taken != Err(PublishRefused::Congested)).then_some(taken)
-        });
-        let ticket = taken.await.unwrap_or(Err(PublishRefused::Congested))?;
-        if !core.wait_kept(ticket).await {
-            return Err(ApiError::unavailable("not on flash yet: send it again"));
-        }
+        store(core, |gateway, now| gateway.import_readings(now, name, user, &body), ApiError::from).await?;
     }
     if call.parameter("flush") == Some("true") {
         flush_received(&state.rounds, name).await?;

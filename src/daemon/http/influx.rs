@@ -19,6 +19,7 @@ use super::caller::Caller;
 use super::error::ApiError;
 use super::gaps::with_gaps;
 use super::influx_changes::ChangeSender;
+use super::refuse_during_stop;
 use super::request_body::{BodyError, BodyPermit, discard};
 use super::response::{HttpResponse, stream_after_first_piece, whole};
 use super::state::HttpState;
@@ -27,7 +28,8 @@ use crate::spawn::spawn_blocking;
 use crate::stores::collections::is_stalled;
 use crate::stores::errors::PieceError;
 use gatewayd_auth::{Rights, may_publish_body};
-use gatewayd_gateway::PublishRefused;
+use gatewayd_base::time::Now;
+use gatewayd_gateway::{Gateway, PublishRefused, Ticket};
 use gatewayd_http::query_string::pairs;
 use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::{self as http, Response};
@@ -116,10 +118,14 @@ async fn query(
     request: Request<Incoming>,
 ) -> Result<HttpResponse, ApiError> {
     let core = state.core();
-    let (mut changes, mut change_requests) = ChangeSender::new(&caller, request.method() == Method::POST);
+    let is_post = request.method() == Method::POST;
+    let (mut changes, mut change_requests) = ChangeSender::new(&caller, is_post);
     let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let accepted = Form::accepted(accept.unwrap_or_default());
     let (form, _) = Body::receive(state, &caller, request, FORM_BYTES_MAX).await?;
+    if is_post {
+        refuse_during_stop(core)?;
+    }
     let form = if form.is_gzip {
         let permit = BATCH_PERMITS.acquire().await.map_err(ApiError::unavailable)?;
         let inflated = spawn_blocking(move || (form.inflated(), permit));
@@ -191,7 +197,7 @@ async fn write(
     // A batch of one message gives its permit back now, so that many small batches share one sync.
     let _permit = (batch.messages.len() > 1).then_some(permit);
     for lines in batch.messages {
-        store(core, database, user, &lines).await?;
+        store(core, |gateway, now| gateway.write_lines(now, database, user, &lines), refusal).await?;
     }
     batch.complaint.map_or(Ok(()), |why| Err(ApiError::BadRequest(why)))
 }
@@ -210,13 +216,20 @@ fn check_measurements(core: &Core, caller: &Caller, database: &str, batch: &Batc
     ))
 }
 
-/// Publishes one message of lines and waits as PUBACK does.
-async fn store(core: &Core, database: &str, user: Option<&str>, lines: &str) -> Result<(), ApiError> {
+/// Publishes one message of readings and waits as PUBACK does. It tries again while the broker is congested.
+pub(super) async fn store(
+    core: &Core,
+    publish: impl Fn(&mut Gateway, Now) -> Result<Ticket, PublishRefused>,
+    refusal: fn(PublishRefused) -> ApiError,
+) -> Result<(), ApiError> {
     let taken = retry(|| {
-        let taken = core.with_gateway(|gateway, now| gateway.write_lines(now, database, user, lines));
-        (taken != Err(PublishRefused::Congested)).then_some(taken)
+        if let Err(stopping) = refuse_during_stop(core) {
+            return Some(Err(stopping));
+        }
+        let taken = core.with_gateway(&publish);
+        (taken != Err(PublishRefused::Congested)).then(|| taken.map_err(refusal))
     });
-    let ticket = taken.await.unwrap_or(Err(PublishRefused::Congested)).map_err(refusal)?;
+    let ticket = taken.await.unwrap_or_else(|| Err(refusal(PublishRefused::Congested)))?;
     let is_kept = core.wait_kept(ticket).await;
     if is_kept { Ok(()) } else { Err(ApiError::unavailable("not on flash yet: send it again")) }
 }

@@ -6,6 +6,7 @@ use hyper::{Request, header};
 use super::caller::Caller;
 use super::error::ApiError;
 use super::inventory::complete;
+use super::refuse_during_stop;
 use super::request_body::{BodyError, BodyPermit, discard};
 use super::response::{HttpResponse, ok, stream};
 use super::state::HttpState;
@@ -22,6 +23,7 @@ use gatewayd_series::Format;
 const PEEK_LIMIT_DEFAULT: u64 = 10;
 
 /// Reads a request's body of at most the size of a message. The permit counts it among the bodies in memory.
+/// A body that ends during a stop is refused.
 pub(super) async fn read_body<'s>(
     state: &'s HttpState,
     caller: &Caller,
@@ -33,6 +35,7 @@ pub(super) async fn read_body<'s>(
         return Err(PublishRefused::TooLarge.into());
     }
     let received = state.bodies.receive(&caller.holder, request.into_body(), bytes_max).await;
+    refuse_during_stop(state.core())?;
     received.map_err(|error| match error {
         BodyError::TooLarge => PublishRefused::TooLarge.into(),
         BodyError::BrokeOff => ApiError::bad_request("the body broke off"),

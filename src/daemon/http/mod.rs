@@ -56,6 +56,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
 use super::guard::audit::{Actor, Audit, Event};
+use crate::core::Core;
 use crate::spawn::spawn_local;
 use access::Authorization;
 use caller::Caller;
@@ -181,8 +182,8 @@ async fn answer(
         routes::call(route, names, request.uri().query().unwrap_or_default()).map_err(ApiError::Routing)?;
     let has_role = caller.role >= route.access.role() || route.operation == Operation::Page;
     assert!(has_role, "only a caller with the route's role is admitted");
-    if core.is_stopping() && route.method != "GET" {
-        return Err(ApiError::unavailable("the gateway is stopping"));
+    if route.method != "GET" {
+        refuse_during_stop(core)?;
     }
     entry.is_admitted = true;
     let caller = Caller { hang_up: Arc::clone(hang_up), audit_notes: Rc::clone(&entry.notes), ..caller };
@@ -195,6 +196,12 @@ async fn answer(
         core.gateway().denied_rights().take_reports();
     }
     Ok((response, active_request))
+}
+
+/// A stop stores only what the gateway has taken before it began. So a handler that has waited, as for its body,
+/// checks again, with no `await` between this and its change.
+fn refuse_during_stop(core: &Core) -> Result<(), ApiError> {
+    if core.is_stopping() { Err(ApiError::unavailable("the gateway is stopping")) } else { Ok(()) }
 }
 
 async fn admit(
