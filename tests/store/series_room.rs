@@ -16,9 +16,13 @@ use gatewayd_test_support::disk::{Random, SimDisk};
 const NOW: i64 = 1_764_000_000_000;
 
 fn open(disk: &SimDisk, bytes_max: u64) -> (SeriesStore, Option<RowKey>) {
+    open_with_reserve(disk, bytes_max, 0)
+}
+
+fn open_with_reserve(disk: &SimDisk, bytes_max: u64, reserve_free: u64) -> (SeriesStore, Option<RowKey>) {
     let options = SeriesOptions {
         bytes_max,
-        reserve_free: 0,
+        reserve_free,
         quarantine: true,
         collections: BTreeMap::from([("readings".into(), Rules::default())]),
         start: Start { number: 1, system_boot: 1, began_ms: 0, estimate_ms: None },
@@ -181,4 +185,135 @@ fn a_full_file_costs_the_busiest_series_of_the_largest_collection() {
     assert!(matches!(kept[..], [20, 5, 100..450]), "{kept:?}");
     let removed: Vec<_> = store.take_removals().into_iter().map(|of| (of.collection, of.readings)).collect();
     assert_eq!(removed, [("readings".into(), 550 - kept[2])]);
+}
+
+const MIB: u64 = 1 << 20;
+const RESERVE: u64 = 16 * MIB;
+const FLUSH_READINGS: u64 = 128;
+
+/// A store whose cap is far away, on a disk that has only so many bytes above its reserve.
+struct SmallDisk {
+    disk: SimDisk,
+    store: SeriesStore,
+    random: Random,
+    next: u64,
+    /// The readings that removals have reported.
+    removed: u64,
+}
+
+impl SmallDisk {
+    fn new(spare_bytes: u64) -> Self {
+        let disk = SimDisk::new(spare_bytes);
+        disk.set_capacity(RESERVE + spare_bytes);
+        let (store, _) = open_with_reserve(&disk, 1 << 30, RESERVE);
+        Self { disk, store, random: Random::new(spare_bytes), next: 0, removed: 0 }
+    }
+
+    /// Flushes so many times. Each flush has 256 kB that nothing packs.
+    fn write(&mut self, flushes: u64, series: u64) {
+        for _ in 0..flushes {
+            for _ in 0..FLUSH_READINGS {
+                push(&mut self.store, &mut self.random, self.next, (2000, series));
+                self.next += 1;
+            }
+            flush(&mut self.store, self.next - 1).unwrap();
+            self.removed += self.store.take_removals().iter().map(|removal| removal.readings).sum::<u64>();
+        }
+    }
+
+    fn restart(mut self) -> Self {
+        self.store.close().unwrap();
+        self.store = open_with_reserve(&self.disk, 1 << 30, RESERVE).0;
+        self
+    }
+
+    /// How many readings are stored. The newest is among them, and all others were reported.
+    fn kept(&self) -> u64 {
+        let kept = found(&self.store);
+        assert_eq!(kept.last(), Some(&(self.next - 1)));
+        assert_eq!(kept.len() as u64 + self.removed, self.next);
+        kept.len() as u64
+    }
+}
+
+/// The disks end at different points between two doublings of the sparse file.
+#[test]
+fn readings_leave_the_reserve_free_and_the_old_make_room_for_the_new() {
+    for (spare_bytes, series) in [(5 * MIB, 1), (8 * MIB, 20), (10 * MIB, 300)] {
+        let mut site = SmallDisk::new(spare_bytes);
+        for _ in 0..80 {
+            site.write(1, series);
+            let used_bytes = site.disk.used_bytes();
+            assert!(
+                used_bytes <= spare_bytes + 3 * MIB / 2,
+                "{used_bytes} of {spare_bytes}, {series} series"
+            );
+        }
+        let kept = site.kept();
+        assert!(kept * 2000 > spare_bytes / 3, "{kept} readings in {spare_bytes} bytes, {series} series");
+    }
+}
+
+#[test]
+fn other_files_do_not_shrink_the_history_and_it_grows_again_with_free_space() {
+    let mut site = SmallDisk::new(64 * MIB);
+    site.write(24, 20);
+    let before = site.kept();
+
+    // Other files take more and more of the reserve, and the gateway restarts in between.
+    let used_bytes = site.disk.used_bytes();
+    for free_mib in [15, 12, 9, 6, 4, 3] {
+        site.disk.set_capacity(used_bytes + free_mib * MIB);
+        site.write(8, 20);
+        let kept = site.kept();
+        assert!(kept >= before - before / 8, "{kept} of {before} readings with {free_mib} MiB free");
+        assert!(
+            site.disk.used_bytes() <= used_bytes + 3 * MIB / 2,
+            "{} from {used_bytes}",
+            site.disk.used_bytes()
+        );
+        site = site.restart();
+    }
+
+    site.write(2, 20);
+    let removed = site.removed;
+    site.disk.set_capacity(u64::MAX);
+    site.write(8, 20);
+    assert_eq!(site.removed, removed);
+}
+
+#[test]
+fn readings_that_pack_well_displace_only_their_packed_size() {
+    let mut site = SmallDisk::new(6 * MIB);
+    site.write(32, 1);
+    let removed = site.removed;
+    assert!(removed > 0);
+
+    // These are 4 MB before they are packed.
+    for _ in 0..8 {
+        for _ in 0..256 {
+            site.store.add(Reading {
+                collection: "readings".into(),
+                sequence: site.next,
+                received_at: NOW + site.next.cast_signed(),
+                origin: Origin { topic: "s/0".into(), tags: Vec::new() },
+                payload: format!("{{\"state\":\"{}\"}}", "x".repeat(2000)).into(),
+                ..Reading::default()
+            });
+            site.next += 1;
+        }
+        flush(&mut site.store, site.next - 1).unwrap();
+    }
+    let displaced: u64 = site.store.take_removals().iter().map(|removal| removal.readings).sum();
+    assert!(displaced < 256, "{displaced} readings");
+}
+
+#[test]
+fn at_the_reserve_new_readings_reuse_the_space_of_deleted_ones() {
+    let mut site = SmallDisk::new(64 * MIB);
+    site.write(40, 4);
+    site.store.delete("readings", &|_| true, NOW..NOW + 4500).unwrap();
+    site.disk.set_capacity(site.disk.used_bytes() + RESERVE / 2);
+    site.write(12, 4);
+    assert_eq!(site.removed, 0);
 }

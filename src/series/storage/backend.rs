@@ -1,5 +1,6 @@
-//! `series.redb` as redb sees it: a file of the store's folder that may grow up to its cap, and leaves the
-//! file system its reserve; only opening it may go beyond both.
+//! `series.redb` as redb sees it: a file of the store's folder that may get longer up to its cap, and while the file
+//! system has more than its reserve; only opening it may go beyond both. The file is sparse, so it also takes blocks
+//! without getting longer. `store::reserve` bounds those.
 
 use std::io;
 use std::ops::Bound;
@@ -18,6 +19,8 @@ pub(crate) struct Counters {
     pub syncs: AtomicU64,
     /// The cap of the file refused its growth, while the file system had room.
     pub capped: AtomicBool,
+    /// The file could not get longer, because the file system is down to its reserve.
+    pub stopped_by_reserve: AtomicBool,
     /// The file is being opened, which may need some pages of the reserve: a start must not fail for lack of
     /// them.
     pub opening: AtomicBool,
@@ -60,6 +63,7 @@ impl StorageBackend for Backend {
             let reserved = self.disk.free_bytes().unwrap_or(u64::MAX) <= self.reserve_free;
             if len > self.bytes_max || reserved {
                 self.counters.capped.store(!reserved, Ordering::Relaxed);
+                self.counters.stopped_by_reserve.store(reserved, Ordering::Relaxed);
                 return Err(io::Error::new(io::ErrorKind::StorageFull, "series.redb may not grow"));
             }
         }

@@ -56,6 +56,7 @@ pub(crate) struct Change<'s> {
     pub limits: &'s Limits,
     /// The bytes of chunks and staged readings that the file may hold.
     pub usable_bytes: u64,
+    pub log_bytes_max: u64,
     pub offsets: &'s BTreeMap<Box<str>, Offsets>,
     pub log: &'s StagingLog,
     pub gaps: &'s GapTable,

@@ -49,7 +49,8 @@ impl SeriesStore {
             growths.iter().filter(|(_, growth)| growth.bytes_per_day > 0 && growth.age_ms >= HOUR_MS);
         let outlook = |name: &str, growth: &Growth| {
             let others = demands.iter().filter(|(other, _)| *other != name).map(|(_, bytes)| *bytes);
-            let file_bytes = share_bytes(usable_bytes(self.options.bytes_max), others.collect());
+            let file_bytes =
+                share_bytes(self.within_hold(usable_bytes(self.options.bytes_max)), others.collect());
             let rules = self.rules(name);
             let limit = if rules.bytes_max < file_bytes { Limit::Collection } else { Limit::File };
             let holds_ms =

@@ -20,7 +20,6 @@ use crate::storage::database::{Rows, first_entry, last_entry, put};
 use crate::storage::keys;
 use crate::storage::registry::{Series, SeriesId};
 use crate::storage::retention::Cause;
-use crate::storage::staging::log_bytes_max;
 use crate::storage::store::FlushTo;
 use crate::storage::tail::Pending;
 
@@ -63,7 +62,7 @@ impl<'s> Change<'s> {
         now_ms: Option<i64>,
     ) -> Result<(), StoreError> {
         let dues = self.dues(parts, halvings);
-        let log_bytes_max = log_bytes_max(self.usable_bytes);
+        let log_bytes_max = self.log_bytes_max;
         let due_bytes: usize = dues.iter().map(|due| payload_bytes(due.readings)).sum();
         let has_few = dues.len() <= FEW_SERIES;
         let may_stage = !has_few && halvings == 0 && due_bytes as u64 <= log_bytes_max / 2;

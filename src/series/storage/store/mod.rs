@@ -7,6 +7,7 @@
 
 mod damage;
 mod recovery;
+mod reserve;
 mod room;
 mod salvage;
 mod transaction;
@@ -22,6 +23,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_store::{Disk, StoreError};
 
 pub use self::damage::{Salvaging, StartFacts};
+use self::reserve::Hold;
 use self::salvage::Integrity;
 use crate::storage::backend::Counters;
 use crate::storage::clock::{Start, Starts};
@@ -128,6 +130,10 @@ pub struct SeriesStore {
     /// The cap has refused to double the file, so the next open extends it to the full length that the cap
     /// allows.
     extend_to_cap: bool,
+    /// The limit on the stored readings while the disk is down to its reserve.
+    hold: Option<Hold>,
+    /// The most bytes of chunks that a flush has found in the file since the start.
+    chunk_bytes_peak: u64,
     pub(super) file: Arc<SeriesFile>,
     /// The file can be changed. Not so after a failure, until [`SeriesStore::reopen`] succeeds.
     is_open: bool,
@@ -222,6 +228,8 @@ impl SeriesStore {
             disk,
             options,
             extend_to_cap: false,
+            hold: None,
+            chunk_bytes_peak: 0,
             file: Arc::default(),
             is_open: false,
             is_loaded: false,
@@ -290,11 +298,15 @@ impl SeriesStore {
         let now_ms = now_ms.filter(|now_ms| self.retention.is_due(*now_ms, self.registry.len()));
         let flush = Flush { now_ms, ..flush };
         let repairs = self.integrity.repairs;
+        let chunk_bytes_before = room::chunk_bytes(self);
+        self.lift_hold_if_disk_has_room();
         match room::flush(self, flush) {
             Err(_) if self.is_open && self.integrity.repairs > repairs => room::flush(self, flush)?,
             flushed => flushed?,
         }
         self.taken_over.restart();
+        // The readings are stored whatever becomes of this, and the next flush tries again.
+        drop(self.keep_reserve(chunk_bytes_before));
         // The readings are stored whatever becomes of this. `trim` reports a migration that fails.
         drop(self.migrate_some());
         Ok(())
@@ -530,7 +542,8 @@ impl SeriesStore {
     /// # Errors
     /// See [`StoreError`].
     pub fn close(mut self) -> Result<(), StoreError> {
-        if self.log.waiting().len() <= PACKED_AT_CLOSE_MAX {
+        // Packing takes new pages before it frees those of the log.
+        if self.log.waiting().len() <= PACKED_AT_CLOSE_MAX && !self.is_disk_at_reserve() {
             // Staged readings are safe as they are, so a failure costs nothing.
             drop(self.pack_staged(|_| true, TAKEN_MAX));
         }

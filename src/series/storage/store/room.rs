@@ -1,5 +1,8 @@
 //! Makes room in `series.redb` for a flush. The oldest chunks are removed first, in transactions of their
-//! own, so that the file's cap never keeps newer readings out. The module `bounds` does the removing.
+//! own, so that neither the file's cap nor the disk's reserve keeps newer readings out. The module `bounds` does the
+//! removing.
+
+use std::sync::atomic::Ordering;
 
 use gatewayd_store::StoreError;
 
@@ -10,6 +13,8 @@ use crate::storage::store::SeriesStore;
 /// When the cap refuses a flush, at least this many bytes of the oldest chunks are removed; twice as many
 /// each retry.
 const ROOM_BYTES_MIN: u64 = 1 << 20;
+/// The same when the disk's reserve refuses it, which may happen to a much smaller file.
+const RESERVE_ROOM_BYTES_MIN: u64 = 64 << 10;
 /// When no chunk is left to remove, a flush drops the older half of its own readings, at most this many
 /// times.
 const HALVINGS_MAX: u32 = 32;
@@ -24,11 +29,19 @@ pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>) -> Result<(), Sto
         keep_newest(store, usable - due - usable / SPARE)?;
     }
     let mut room = due.max(ROOM_BYTES_MIN);
+    let mut reserve_room = due.max(RESERVE_ROOM_BYTES_MIN);
     let mut halvings = 0;
     let mut has_full_length = false;
     let mut has_packed = false;
     loop {
         let Err(error) = store.try_flush(flush, halvings) else { return Ok(()) };
+        let stored = chunk_bytes(store);
+        // The disk may have room again soon, so a flush that would cost most of the history waits for that.
+        if store.is_open() && is_stopped_by_reserve(store) && reserve_room <= stored / 2 {
+            free_pages(store, stored - reserve_room)?;
+            reserve_room *= 2;
+            continue;
+        }
         if !store.is_capped() || !store.is_open() {
             return Err(error);
         }
@@ -37,11 +50,8 @@ pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>) -> Result<(), Sto
             has_full_length = true;
             continue;
         }
-        let stored = chunk_bytes(store);
         if stored > 0 {
-            keep_newest(store, stored.saturating_sub(room))?;
-            // Freed pages can be used only by the transaction after the next, so an empty one follows.
-            store.transact(|_, _| Ok(()))?;
+            free_pages(store, stored.saturating_sub(room))?;
             room = room.saturating_mul(2);
         } else if store.log.bytes() > 0 && !std::mem::replace(&mut has_packed, true) {
             // Staged readings can be removed only as chunks.
@@ -56,7 +66,19 @@ pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>) -> Result<(), Sto
     }
 }
 
-fn chunk_bytes(store: &SeriesStore) -> u64 {
+/// Removes the oldest chunks beyond `bytes_max`, so that the next transaction can use their pages.
+pub(super) fn free_pages(store: &mut SeriesStore, bytes_max: u64) -> Result<(), StoreError> {
+    keep_newest(store, bytes_max)?;
+    // Freed pages can be used only by the transaction after the next, so an empty one follows.
+    store.transact(|_, _| Ok(()))
+}
+
+/// True when the last change failed because the file may not get longer while the disk is down to its reserve.
+fn is_stopped_by_reserve(store: &SeriesStore) -> bool {
+    store.disk_counters.stopped_by_reserve.load(Ordering::Relaxed)
+}
+
+pub(super) fn chunk_bytes(store: &SeriesStore) -> u64 {
     store.registry.collection_bytes().map(|(_, bytes)| bytes).sum()
 }
 
@@ -73,10 +95,10 @@ fn keep_newest(store: &mut SeriesStore, bytes_max: u64) -> Result<(), StoreError
             Ok(()) => {}
             Err(error) => {
                 // A smaller step needs fewer pages.
-                let is_capped = store.is_capped();
+                let lacks_pages = store.is_capped() || is_stopped_by_reserve(store);
                 store.reopen()?;
                 removals /= 8;
-                if !is_capped || removals == 0 {
+                if !lacks_pages || removals == 0 {
                     return Err(error);
                 }
             }

@@ -12,7 +12,6 @@ use crate::storage::database::{self, Rows};
 use crate::storage::gaps::{self, Gap};
 use crate::storage::registry::{Series, SeriesId};
 use crate::storage::retention::Cause;
-use crate::storage::staging::log_bytes_max;
 use crate::storage::store::{SeriesCounters, SeriesStore};
 use crate::storage::{keys, mirrors};
 
@@ -29,12 +28,14 @@ impl SeriesStore {
         let number = self.last_transaction + 1;
         self.repeats.clear_cache();
         self.disk_counters.capped.store(false, Ordering::Relaxed);
+        self.disk_counters.stopped_by_reserve.store(false, Ordering::Relaxed);
         let mut change = Change {
             registry: &self.registry,
             tails: &self.tails,
             unwritten: &self.unwritten,
             limits: &self.limits,
-            usable_bytes: self.usable_bytes(),
+            usable_bytes: self.within_hold(self.usable_bytes()),
+            log_bytes_max: self.log_limit_bytes(),
             offsets: &self.offsets,
             log: &self.log,
             gaps: &gaps,
@@ -181,7 +182,7 @@ impl SeriesStore {
                 series.evicted_ms = series.evicted_ms.max(Some(time_ms));
             }
         }
-        let bytes_max = log_bytes_max(self.usable_bytes());
+        let bytes_max = self.log_limit_bytes();
         self.log.adopt(&mut self.registry, self.last_transaction, &log, bytes_max);
         self.unwritten.extend(removed);
         for (collection, marks) in marks {
