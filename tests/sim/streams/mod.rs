@@ -267,7 +267,7 @@ impl Site {
                 *offsets.entry(number).or_insert(offset) == offset || may_repeat(number),
                 "reading {number} has moved"
             );
-            assert!(!follows_gap, "a gap is marked where retention removed nothing");
+            assert!(!follows_gap || lost > 0, "a gap is marked where nothing was removed");
         }
         let stored: BTreeSet<_> = self.readers.last().unwrap().seen.iter().map(|seen| seen.number).collect();
         for Reader { seen, filter, .. } in &self.readers {
@@ -329,11 +329,11 @@ fn a_cut_that_tears_the_header_of_the_journal_leaves_no_gap() {
 #[test]
 fn a_refused_reading_does_not_hide_that_older_ones_were_dropped() {
     let mut site = Site::new(689);
-    let lose_one = |site: &mut Site| {
+    let lose_one = |site: &mut Site, bytes| {
         let lost = site.machine.gateway.broker().counters().lost;
         while site.machine.gateway.broker().counters().lost == lost {
-            assert!(site.published < 100, "the collection does not fill up");
-            site.publish(Assurance::AtMostOnce, 20);
+            assert!(site.published < 5000, "the collection does not fill up");
+            site.publish(Assurance::AtMostOnce, bytes);
             site.round();
         }
         site.machine.close_batch_now(&mut site.trace, site.now).unwrap();
@@ -351,12 +351,12 @@ fn a_refused_reading_does_not_hide_that_older_ones_were_dropped() {
         site.readers[0].read(&mut site.machine.gateway, site.now);
     }
     assert_eq!(site.readers[0].seen.len(), 1);
-    // After a failed flush the oldest reading goes. While the flush is repeated, the newest does.
+    // After a failed flush the oldest reading goes. While the flush is repeated, the newest does, beyond an overdraft.
     site.machine.gateway.series_failing(site.now, "the disk fails".into());
-    lose_one(&mut site);
+    lose_one(&mut site, 20);
     site.machine.gateway.want_series_flush();
     site.round();
-    lose_one(&mut site);
+    lose_one(&mut site, 2000);
     site.restart();
     assert!(site.judge() > 0);
 }
