@@ -32,6 +32,7 @@ use super::systemd::watch;
 use super::tasks::Tasks;
 use super::uplink::PreparedUplinks;
 use crate::spawn::spawn_local;
+use gatewayd_broker::FlashFaults;
 use gatewayd_config::OnCorrupt;
 use gatewayd_gateway::{Host, SiteSettings, StartError, Started, StoreAnswer, UplinkMode};
 use gatewayd_host::clock::{self, Clock};
@@ -182,8 +183,13 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         tasks.core.request_round();
         notify::stopping();
         listeners.close();
+        let core = Rc::clone(&tasks.core);
         let stopped = tokio::time::timeout(STOP_TIMEOUT, tasks.stop()).await;
-        if stopped.is_err() {
+        if stopped.is_err() && core.gateway().broker().acknowledges_from_memory() {
+            tracing::error!(
+                "the flash still fails; what was acknowledged from memory and not delivered is lost"
+            );
+        } else if stopped.is_err() {
             tracing::error!("the flash did not take the last batch in time; what was acknowledged is on it");
         }
         if let Ok(control) = &served {

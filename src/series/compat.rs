@@ -128,14 +128,20 @@ pub struct StreamPage {
 }
 
 impl From<crate::StreamPage> for StreamPage {
-    fn from(crate::StreamPage { readings, next, caught_up, skipped }: crate::StreamPage) -> Self {
+    fn from(crate::StreamPage { readings, next, caught_up, skipped, .. }: crate::StreamPage) -> Self {
         Self { readings: readings.into_iter().map(Into::into).collect(), next, caught_up, skipped }
     }
 }
 
 impl From<StreamPage> for crate::StreamPage {
     fn from(StreamPage { readings, next, caught_up, skipped }: StreamPage) -> Self {
-        Self { readings: readings.into_iter().map(Into::into).collect(), next, caught_up, skipped }
+        Self {
+            readings: readings.into_iter().map(Into::into).collect(),
+            next,
+            caught_up,
+            skipped,
+            is_provisional: false,
+        }
     }
 }
 
@@ -163,6 +169,11 @@ impl SeriesStore {
     /// # Errors
     /// See [`QueryError`].
     pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
-        Ok(self.read_page(&query.current(), start)?.into())
+        let page = self.read_page(&query.current(), start)?;
+        if page.is_provisional {
+            Err(QueryError::Store(gatewayd_store::StoreError::NotOpen))
+        } else {
+            Ok(page.into())
+        }
     }
 }

@@ -51,12 +51,13 @@ pub use storage::copy;
 pub use storage::freshness::{clocks_set_back, last_timestamp_ms};
 pub use storage::gaps::{Gap, ReadingsLost};
 pub use storage::limits::DefaultLimits;
-pub use storage::notes::{NoteChange, Notes};
+pub use storage::notes::{Note, NoteChange, Notes};
 pub use storage::outlook::{Limit, Outlook};
 pub use storage::registry::{Extent, Series, SeriesId};
 pub use storage::repair::repair;
 pub use storage::repeats::{Simultaneous, Twins, flushed_span_ms, simultaneous};
 pub use storage::retention::{Cause, Expiry, Removal};
+pub use storage::store::dropped::DroppedReadings;
 pub use storage::store::{
     FlushTo, OpenReport, Rules, Salvaging, SeriesCounters, SeriesOptions, SeriesStore, StartFacts,
     UNCONFIGURED_MAX,

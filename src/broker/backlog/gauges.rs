@@ -125,6 +125,10 @@ impl Gauges<'_> {
     /// The bytes that live messages use of a bound, and the bound's size.
     pub fn level(&self, bound: Bound) -> (u64, u64) {
         match bound {
+            // Dead rows stay until writes work again.
+            Bound::Window if self.usage.ledger.is_failing() => {
+                (self.usage.ledger.bytes_to_keep(), self.usage.policy.flash_quota_bytes)
+            }
             Bound::Window => (self.usage.ledger.bytes_needed(), self.usage.policy.flash_quota_bytes),
             Bound::Memory => (
                 self.usage.memory.get().saturating_sub(self.usage.ledger.elided_memory_bytes()),
@@ -141,6 +145,7 @@ impl Gauges<'_> {
             && match bound {
                 Bound::Window => {
                     !self.usage.backlog.is_usable()
+                        || self.usage.ledger.is_failing()
                         || self.usage.backlog.stuck.is_some_and(|stuck| stuck.bytes > most)
                 }
                 Bound::Memory => used > ceiling(most) || !self.do_rows_move(),

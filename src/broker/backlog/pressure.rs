@@ -41,13 +41,18 @@ impl Bound {
 
     /// Takes out the oldest message that frees some of the bound. The deliveries to an absent client come last.
     fn take_from(self, queue: &mut Queue, context: &mut QueueContext<'_>) -> Option<Entry> {
-        let frees = |entry: &Entry| !entry.is_cold() && (self == Self::Memory || entry.is_durable(DURABLE));
+        let ledger = &*context.ledger;
+        let frees_window = |entry: &Entry| entry.is_durable(DURABLE) && ledger.may_drop_for_room(&entry.held);
+        let frees = |entry: &Entry| !entry.is_cold() && (self == Self::Memory || frees_window(entry));
         let recent = if queue.recent().0 > 0 { queue.take_oldest(frees) } else { None };
         let waiting =
             recent.or_else(|| if self == Self::Memory { queue.take_oldest(|_| true) } else { None });
         waiting.or_else(|| {
-            if queue.is_away() {
-                queue.take_unsent(context, |entry| self == Self::Memory || frees(entry))
+            // Those are few, and mostly have rows, which a failing flash cannot delete.
+            if queue.is_away() && (self == Self::Memory || !context.ledger.is_failing()) {
+                queue.take_unsent(context, |entry| {
+                    self == Self::Memory || !entry.is_cold() && entry.is_durable(DURABLE)
+                })
             } else {
                 None
             }

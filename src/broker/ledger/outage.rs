@@ -8,7 +8,7 @@
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
 
-use super::held::Held;
+use super::held::{Held, Stage};
 use super::view::LedgerView;
 use super::{CHECKPOINT_COMMITS, Ledger, PENDING_ROWS_MAX, rows_of};
 
@@ -78,8 +78,20 @@ impl Ledger {
         self.is_congested() && !self.has_outage()
     }
 
+    /// True from a failed write until one succeeds.
+    pub const fn is_failing(&self) -> bool {
+        matches!(self.outage.phase, Phase::Failing)
+    }
+
     pub const fn acknowledges_from_memory(&self) -> bool {
-        self.outage.may_acknowledge && matches!(self.outage.phase, Phase::Failing)
+        self.outage.may_acknowledge && self.is_failing()
+    }
+
+    /// Whether a message may be dropped to make room in the window. While writes fail no row is deleted, so only one
+    /// without a row helps. Its publisher must not be one that could be held back instead.
+    pub fn may_drop_for_room(&self, held: &Held) -> bool {
+        !self.is_failing()
+            || held.stage.get() == Stage::Pending && (!held.is_awaited() || self.outage.may_acknowledge)
     }
 
     /// The newest batch whose replies may leave.

@@ -36,7 +36,7 @@ impl SeriesRequest {
     pub(super) fn of(request: crate::SeriesRequest) -> Option<Self> {
         Some(match request {
             crate::SeriesRequest::Take(taken) => Self::Take(taken.into()),
-            crate::SeriesRequest::Forget { collection, before } => Self::Forget { collection, before },
+            crate::SeriesRequest::Forget { collection, before, .. } => Self::Forget { collection, before },
             crate::SeriesRequest::Flush { parts, now_ms } => Self::Flush { parts, now_ms },
             crate::SeriesRequest::Trim { now_ms } => Self::Trim { now_ms },
             crate::SeriesRequest::Correct { ahead_ms } => Self::Correct { ahead_ms },

@@ -16,8 +16,8 @@ use gatewayd_base::units::DAY;
 use gatewayd_config::SiteConfig;
 use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks};
 use gatewayd_series::{
-    DefaultLimits, FlushTo, Margins, Notes, Origin, Query, QueryError, Reading, ReadingsLost, Removal, Rules,
-    Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
+    DefaultLimits, DroppedReadings, FlushTo, Margins, Notes, Origin, Query, QueryError, Reading,
+    ReadingsLost, Removal, Rules, Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
@@ -234,11 +234,11 @@ impl SeriesWorker {
             (SeriesRequest::Take(taken), SeriesState::Standby(standby)) => {
                 standby.readings.entry(Arc::clone(&taken.collection)).or_default().push_back(taken);
             }
-            (SeriesRequest::Forget { collection, before }, SeriesState::Serving(store)) => {
-                store.forget(&collection, before);
+            (SeriesRequest::Forget { collection, before, keeps_newest }, SeriesState::Serving(store)) => {
+                store.drop_readings(&collection, before, keeps_newest);
                 clocks::forget_before(&mut self.collector, &collection, before);
             }
-            (SeriesRequest::Forget { collection, before }, SeriesState::Standby(standby)) => {
+            (SeriesRequest::Forget { collection, before, .. }, SeriesState::Standby(standby)) => {
                 if let Some(readings) = standby.readings.get_mut(&collection) {
                     readings.drain(..readings.partition_point(|taken| taken.sequence < before));
                 }
@@ -280,12 +280,24 @@ impl SeriesWorker {
     /// # Errors
     /// See [`QueryError`].
     pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
+        let page = self.read_with(|store| store.read_page(query, start))?;
+        if page.is_provisional && !self.store().is_some_and(SeriesStore::is_open) {
+            // A client asks again in a second, and needs an open file then.
+            self.recover("stream offsets are not saved", &StoreError::NotOpen);
+        }
+        Ok(page)
+    }
+
+    fn read_with(
+        &mut self,
+        read: impl Fn(&mut SeriesStore) -> Result<StreamPage, QueryError>,
+    ) -> Result<StreamPage, QueryError> {
         let store = self.store_mut().ok_or(QueryError::Store(StoreError::NotOpen))?;
         let was_open = store.is_open();
-        let mut page = store.read_page(query, start);
+        let mut page = read(store);
         // A reader does not come back, so it must not pass readings that the repair may save.
         if store.repair_if_damaged() {
-            page = store.read_page(query, start);
+            page = read(store);
             self.report();
             self.retry_if_needed();
         }
@@ -309,7 +321,8 @@ impl SeriesWorker {
         query: &Query,
         start: &mut StreamStart,
     ) -> Option<Result<StreamPage, QueryError>> {
-        match self.read_stream(query, *start) {
+        let from = *start;
+        match self.read_with(|store| store.follow_page(query, from)) {
             Ok(page) if page.caught_up && page.readings.is_empty() && !page.skipped => {
                 *start = StreamStart::Offset(page.next);
                 None

@@ -339,7 +339,7 @@ impl StoreWorker {
     fn fail(&mut self, error: &StoreError) {
         self.is_failing = true;
         self.timer = self.pauses.next_timer();
-        self.notices.push(Notice::error("the flash fails; acknowledgements wait").with("why", error));
+        self.notices.push(Notice::error("the flash fails; nothing new is stored").with("why", error));
         self.answers.push_back(StoreAnswer::Failing(error.to_string()));
     }
 

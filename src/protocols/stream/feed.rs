@@ -26,6 +26,8 @@ pub(super) struct Feed {
     pub waiting: BTreeSet<ReaderId>,
     /// The tail is being extended, or waits for new records.
     pub is_extending: bool,
+    /// The last page of the tail was provisional, so only followers may read from the tail.
+    pub is_provisional: bool,
 }
 
 /// All records of a stream from one offset up to another.
@@ -41,7 +43,14 @@ pub(super) struct Tail {
 
 impl Feed {
     pub const fn new(source: Source) -> Self {
-        Self { source, readers: 0, tail: None, waiting: BTreeSet::new(), is_extending: false }
+        Self {
+            source,
+            readers: 0,
+            tail: None,
+            waiting: BTreeSet::new(),
+            is_extending: false,
+            is_provisional: false,
+        }
     }
 
     /// A reader has found the end of the stream. A tail that nobody follows moves there.

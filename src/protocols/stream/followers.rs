@@ -69,13 +69,19 @@ impl ReadingPages for Streams {
         self.asking.remove(&id);
         let is_follower = self.readers.get(&id).is_some_and(|reader| reader.queue.is_none());
         match (self.feeds.get_mut(&id), page) {
-            (Some(_), Some(page)) => self.extend(id, Some(Page::of_readings(page))),
+            (Some(feed), Some(page)) => {
+                feed.is_provisional = page.is_provisional;
+                self.extend(id, Some(Page::of_readings(page)));
+            }
             (Some(feed), None) => {
                 feed.is_extending = false;
                 self.follow(id, Some(RETRY_AFTER));
             }
             (None, Some(page)) if is_follower => self.keep_page(id, page),
-            (None, page) => self.take_page(broker, now, id, page.map(Page::of_readings)),
+            (None, page) => {
+                let page = page.filter(|page| !page.is_provisional);
+                self.take_page(broker, now, id, page.map(Page::of_readings));
+            }
         }
         self.step(broker, now);
     }
@@ -107,6 +113,6 @@ impl ReadingPages for Streams {
         let caught_up = next == tail.next && !tail.has_more;
         reader.start = StreamStart::Offset(next);
         let readings = self.feeds.get_mut(&reader.feed)?.readings(offset..next);
-        Some(StreamPage { readings, next, caught_up, skipped: false })
+        Some(StreamPage { readings, next, caught_up, ..StreamPage::default() })
     }
 }

@@ -13,6 +13,9 @@ use super::selector::MessageFilter;
 /// The memory that a record takes beside its payload, once it is a message too.
 const RECORD_OVERHEAD_BYTES: u64 = 640;
 
+#[cfg_attr(clippy, expect(deprecated, reason = "it takes the old shape"))]
+type OfReleasedReading = fn(gatewayd_series::compat::StreamReading, bool) -> Message;
+
 /// The functions that know how protocols encode a message's properties.
 #[derive(Clone, Copy, Debug)]
 pub struct MessageForms {
@@ -23,8 +26,7 @@ pub struct MessageForms {
     /// Whether a filter takes a message at this time.
     pub is_selected: fn(&MessageFilter, &Message, Wall) -> bool,
     /// Only `compat` sets it: a program's function in place of `of_reading`.
-    #[cfg_attr(clippy, expect(deprecated, reason = "it takes the old shape"))]
-    pub of_released_reading: Option<fn(gatewayd_series::compat::StreamReading, bool) -> Message>,
+    pub of_released_reading: Option<OfReleasedReading>,
 }
 
 impl Default for MessageForms {

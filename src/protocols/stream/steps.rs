@@ -128,6 +128,9 @@ impl Streams {
             reader.start = StreamStart::Offset(reader.offset().unwrap_or(0).max(tail_next));
             return self.wait_for_records(id);
         }
+        if feed.is_provisional {
+            return self.ask_for_page(id);
+        }
         let end = self.work + TURN_WORK;
         let mut filling = Filling { broker, now, forms: &self.forms, work: &mut self.work };
         for record in records {

@@ -44,10 +44,24 @@ pub trait StreamPages {
     /// # Errors
     /// See [`QueryError`].
     fn read_page(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError>;
+
+    /// As [`StreamPages::read_page`], for a reader that asks after each reading. It does not retry a failed write
+    /// each time.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    fn follow_page(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError>;
 }
 
 impl StreamPages for SeriesStore {
     fn read_page(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
+        self.retry_ceiling(&query.collection);
+        self.follow_page(query, start)
+    }
+
+    fn follow_page(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
+        self.migrate()?;
+        let is_provisional = !self.sync_ceiling(&query.collection)?;
         let (Range { start: from, end }, skipped) = self.offsets_from(query, start)?;
         let takes_all = query.topic.is_none()
             && query.allowed.is_none()
@@ -56,21 +70,19 @@ impl StreamPages for SeriesStore {
         let readings_max =
             usize::try_from(query.limit.unwrap_or(u64::MAX).min(PAGE_READINGS_MAX)).unwrap_or(0);
         if takes_all && let Some(page) = self.take_recent(&query.collection, from, readings_max) {
-            return Ok(StreamPage { skipped, ..page });
+            return Ok(StreamPage { skipped, is_provisional, ..page });
         }
         let page = self.page(query, from, end)?;
         if takes_all && page.caught_up {
             self.keep_recent(&query.collection, end);
         }
-        Ok(StreamPage { skipped: skipped || page.skipped, ..page })
+        Ok(StreamPage { skipped: skipped || page.skipped, is_provisional, ..page })
     }
 }
 
 impl SeriesStore {
     /// The offsets from `start` to the end, and whether readings before them that were asked for are gone.
-    fn offsets_from(&mut self, query: &Query, start: StreamStart) -> Result<(Range<u64>, bool), QueryError> {
-        self.migrate()?;
-        self.sync_ceiling(&query.collection)?;
+    fn offsets_from(&self, query: &Query, start: StreamStart) -> Result<(Range<u64>, bool), QueryError> {
         let end = self.stream_end(&query.collection);
         let from = match start {
             StreamStart::First => Some(0),

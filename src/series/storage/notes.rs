@@ -12,10 +12,13 @@ use crate::storage::store::{FlushTo, SeriesStore};
 /// The name of a note, of two bytes or more, and its content. `None` removes it.
 pub type NoteChange = (Vec<u8>, Option<Vec<u8>>);
 
+/// The name and the content of a note.
+pub type Note = (Vec<u8>, Vec<u8>);
+
 /// Reading and writing notes.
 pub trait Notes {
     /// The names and contents of the notes that the file had when it was opened. Later calls give none.
-    fn take_notes(&mut self) -> Vec<(Vec<u8>, Vec<u8>)>;
+    fn take_notes(&mut self) -> Vec<Note>;
 
     /// As [`SeriesStore::flush`], and changes the notes in the same transaction.
     ///
@@ -30,7 +33,7 @@ pub trait Notes {
 }
 
 impl Notes for SeriesStore {
-    fn take_notes(&mut self) -> Vec<(Vec<u8>, Vec<u8>)> {
+    fn take_notes(&mut self) -> Vec<Note> {
         std::mem::take(&mut self.opened_notes)
     }
 
@@ -63,7 +66,7 @@ pub(super) fn write(rows: &mut Rows<'_>, notes: &[NoteChange]) -> Result<(), Sto
     })
 }
 
-pub(super) fn read(view: &ReadView<'_>) -> Result<Vec<(Vec<u8>, Vec<u8>)>, StoreError> {
+pub(super) fn read(view: &ReadView<'_>) -> Result<Vec<Note>, StoreError> {
     let mut notes = Vec::new();
     view.range(keys::NOTES, &keys::after(keys::EVICTED), |key, content| {
         notes.extend(keys::read_note(key).map(|name| (name.to_vec(), content.to_vec())));

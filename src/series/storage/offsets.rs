@@ -7,8 +7,8 @@
 //! with the next ceiling or flush; if the previous start wrote neither, nobody knows where in the row log it
 //! jumped, and the whole replay goes above the ceiling.
 //!
-//! Rules must read while the file takes no writes, so readers do not wait for a ceiling that has failed. Then only
-//! the clock keeps the offsets of the next start above those that were shown.
+//! Rules must read while the file takes no writes, so a page whose ceiling has failed is handed out all the same,
+//! as *provisional*. Clients do not get its readings.
 
 use gatewayd_base::message::record::{Reader, put_integer};
 
@@ -48,6 +48,8 @@ pub(crate) struct Offsets {
     pub marks: Marks,
     /// The readings that wait for a reader at the end of the stream, while there is one.
     pub recent: Option<Recent>,
+    /// All offsets that were dropped before a flush are below this.
+    pub dropped_end: u64,
     next: u64,
     /// The ceiling of the previous start.
     floor: u64,
@@ -92,13 +94,21 @@ impl Offsets {
     /// The ceiling that must be synced before a reader sees the newest reading, if the present one is too
     /// low.
     pub fn ceiling_due(&self) -> Option<u64> {
-        let covered = self.marks.ceiling.max(self.marks.stored);
-        (self.next > covered.max(self.retry_from)).then_some(self.next + LEASE)
+        (self.next > self.marks.ceiling.max(self.marks.stored)).then_some(self.next + LEASE)
     }
 
     /// Notes that the ceiling could not be written.
     pub const fn postpone_ceiling(&mut self) {
         self.retry_from = self.next + RETRY_AFTER;
+    }
+
+    pub const fn is_ceiling_postponed(&self) -> bool {
+        self.next <= self.retry_from
+    }
+
+    /// Has the next page try a ceiling that has failed.
+    pub const fn resume_ceiling(&mut self) {
+        self.retry_from = 0;
     }
 
     /// The stored form: the three marks, then each jump that a replay may need, then the ceiling's start
@@ -134,6 +144,15 @@ impl Offsets {
             Marks { stored, ceiling, removed, expiry, ceiling_start: last.first().copied().unwrap_or(0) };
         let lacks_jump = marks.ceiling_start + 1 < u64::from(start);
         let jumps = jumps.iter().map(|[from, to]| (*from, *to)).collect();
-        Some(Self { marks, recent: None, next: stored, floor: ceiling, retry_from: 0, lacks_jump, jumps })
+        Some(Self {
+            marks,
+            recent: None,
+            dropped_end: 0,
+            next: stored,
+            floor: ceiling,
+            retry_from: 0,
+            lacks_jump,
+            jumps,
+        })
     }
 }

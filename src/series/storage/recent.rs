@@ -118,7 +118,7 @@ impl SeriesStore {
             readings,
             next: recent.from,
             caught_up: recent.readings.is_empty(),
-            skipped: false,
+            ..StreamPage::default()
         })
     }
 

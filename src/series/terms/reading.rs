@@ -149,6 +149,8 @@ pub struct StreamPage {
     pub next: u64,
     /// No reading follows yet.
     pub caught_up: bool,
-    /// Readings at or after the start that was asked for are gone, through retention or damage.
+    /// Readings at or after the start that was asked for are gone, through retention, a bound or damage.
     pub skipped: bool,
+    /// The file takes no writes, so a restart may give these offsets to other readings. Clients must not see them.
+    pub is_provisional: bool,
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::Fault;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::setup::parse_config;
@@ -111,4 +112,50 @@ fn each_reading_of_an_outage_is_evaluated_and_then_stored_or_on_a_receipt() {
         assert!(lost > 0);
         assert_eq!(stored + lost, READINGS, "{fault:?}");
     }
+}
+
+#[test]
+fn a_tile_keeps_its_value_and_a_rule_gets_a_receipt_when_readings_are_dropped() {
+    let mut world = world("[ingest.readings]\n[rule.warm]\nraise = 'value > 5'");
+    let has_slow =
+        |world: &World| world.workers.readings("readings").iter().any(|reading| reading["value"] == 4);
+    world.fail(Fault::Io);
+    world.send("pub", r#"PUBLISH topic=sensors/slow payload="{\"value\":4}""#);
+    world.pass(Duration::from_secs(1));
+
+    world.hold_pages = true;
+    (0..300).for_each(|_| world.send("pub", "PUBLISH topic=sensors/fast payload=x*100000"));
+    world.hold_pages = false;
+    world.pass(Duration::from_secs(20));
+    assert!(has_slow(&world));
+    assert!(world.gateway.broker().loss_receipts().any(|receipt| receipt.queue.contains("warm")));
+
+    world.heal();
+    world.pass(Duration::from_secs(120));
+    assert!(!has_slow(&world), "a reading that a receipt counts is not stored");
+}
+
+#[test]
+fn an_uplink_that_is_down_leaves_room_for_the_alarms_of_others() {
+    let config = "[ingest.readings]\n[rule.warm]\nraise = 'value > 5'\n[uplink.down]\nurl = 'amqp://far.test'\nsource = ['sensors/#']";
+    let config = parse_config(config).unwrap();
+    let mut world = World::new(Setup { series: true, store: StoreOptions::default(), ..Setup::of(config) });
+    world.send("pub", "CONNECT client=pub keep_alive=0");
+    world.send("pager", "CONNECT client=pager clean=0 keep_alive=0");
+    world.send("pager", "SUBSCRIBE id=1 filter=alarms/# qos=1");
+    world.send("pub", "PUBLISH topic=sensors/a qos=1 id=1 payload=1");
+    world.fail(Fault::Io);
+    for (count, bytes) in [(700, 100_000), (300, 2000), (1000, 20)] {
+        (0..count).for_each(|_| world.send("pub", &format!("PUBLISH topic=sensors/a payload=x*{bytes}")));
+    }
+    world.lines();
+
+    world.send("pub", "PUBLISH topic=sensors/b payload=9");
+    world.pass(Duration::from_secs(1));
+    assert_eq!(world.lines_of("pager").len(), 1);
+
+    world.heal();
+    world.pass(Duration::from_secs(120));
+    assert!(world.gateway.is_healthy());
+    assert_eq!(world.workers.store().refusals(), 0);
 }

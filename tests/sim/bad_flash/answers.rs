@@ -84,7 +84,7 @@ impl Trial {
         let mut seen = vec![false; self.oracle.sent.len()];
         let (mut start, mut has_gap) = (StreamStart::First, false);
         for _ in 0..PAGES_MAX {
-            let StreamPage { readings, next, caught_up, skipped } =
+            let StreamPage { readings, next, caught_up, skipped, .. } =
                 self.site.world.workers.series_mut().read_stream(&all_readings(), start)?;
             for reading in readings {
                 self.oracle.see_reading(&mut seen, &reading.origin.topic, reading.time.ms, &reading.payload);

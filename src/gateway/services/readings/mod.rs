@@ -67,6 +67,8 @@ pub enum SeriesRequest {
     Forget {
         collection: Arc<str>,
         before: u64,
+        /// The tiles keep their values. A request without this follows before the collection is flushed.
+        keeps_newest: bool,
     },
     /// Store, sync, and answer with [`crate::Gateway::series_flushed`] or [`crate::Gateway::series_failing`]. Not asked
     /// again before.
@@ -284,7 +286,7 @@ impl Readings {
     }
 
     /// A flush takes only readings whose rows are written. So during an outage of the row log none makes room, and
-    /// the collections drop their oldest readings. Rules have seen those by then.
+    /// the collections drop their oldest readings. A rule that has not read those yet gets a receipt.
     fn follow_outage(&mut self, broker: &mut Broker) {
         let had_outage = std::mem::replace(&mut self.had_outage, broker.has_outage());
         if (had_outage || self.had_outage) && self.flushing.is_none() {
@@ -419,7 +421,18 @@ impl Readings {
         }
         *forgotten = oldest;
         if let Some(collection) = self.names.get(&index).cloned() {
-            requests.push(SeriesRequest::Forget { collection, before: oldest });
+            requests.push(SeriesRequest::Forget { collection, before: oldest, keeps_newest: !is_on_flash });
+        }
+    }
+
+    /// Lets the collections be flushed again whose receipts have reached flash.
+    fn end_waits_for_receipts(&mut self, broker: &Broker, requests: &mut SeriesBatch) {
+        for index in self.awaiting_receipts.extract_if(.., |index| broker.drops_are_kept(*index)) {
+            if let Some((collection, before)) =
+                self.names.get(&index).cloned().zip(self.forgotten.get(&index).copied())
+            {
+                requests.push(SeriesRequest::Forget { collection, before, keeps_newest: false });
+            }
         }
     }
 
@@ -459,7 +472,7 @@ impl Readings {
         self.wanted = false;
         let mut parts = Vec::new();
         let mut flushing = Vec::new();
-        self.awaiting_receipts.retain(|index| !context.broker.drops_are_kept(*index));
+        self.end_waits_for_receipts(context.broker, requests);
         for index in indexes {
             let flushable =
                 context.broker.flushable(index).filter(|_| !self.awaiting_receipts.contains(&index));

@@ -5,7 +5,9 @@
 //! is replayed after a power cut is not stored twice. The store does flushes, retention, deletion, and the
 //! correction of estimated times. It has one owner, and queries read snapshots beside it.
 
+mod ceiling;
 mod damage;
+pub(crate) mod dropped;
 mod recovery;
 mod reserve;
 mod room;
@@ -627,31 +629,9 @@ impl SeriesStore {
         self.offsets.get(collection).map_or(OFFSET_FIRST, Offsets::end)
     }
 
-    /// All offsets that retention has removed from a collection are below this.
+    /// All offsets that retention or a bound has removed from a collection are below this.
     pub(crate) fn removed_end(&self, collection: &str) -> u64 {
-        self.offsets.get(collection).map_or(0, |offsets| offsets.marks.removed)
-    }
-
-    /// Syncs a new ceiling if a reader may not see the collection's newest offset without one. Only damage is an
-    /// error, since a file that takes no writes can still be read.
-    pub(crate) fn sync_ceiling(&mut self, collection: &str) -> Result<(), StoreError> {
-        let due = self.offsets.get(collection).and_then(Offsets::ceiling_due);
-        let Some(ceiling) = due.filter(|_| self.is_open) else { return Ok(()) };
-        let this_start = self.options.start.number.into();
-        let synced = self.transact(|change, _| {
-            let marks = change.marks_mut(collection);
-            marks.ceiling = ceiling;
-            marks.ceiling_start = this_start;
-            Ok(())
-        });
-        match synced {
-            Ok(()) | Err(StoreError::Corrupted(_)) => synced,
-            Err(error) => {
-                self.warnings.push(format!("the stream offsets of {collection} were not saved: {error}"));
-                self.offsets.get_mut(collection).into_iter().for_each(Offsets::postpone_ceiling);
-                Ok(())
-            }
-        }
+        self.offsets.get(collection).map_or(0, |offsets| offsets.marks.removed.max(offsets.dropped_end))
     }
 
     pub(crate) const fn registry(&self) -> &Registry {
