@@ -252,6 +252,10 @@ mod tests {
                 _ => {}
             }
         }
+        // `tile replace` needs exactly one of two options.
+        if words == ["tile", "replace"] && !more.contains(&"--same-series") && !more.contains(&"--with=7s") {
+            line.push("--with=x".into());
+        }
         line.extend(more.iter().map(Into::into));
         read_any_command(line).0
     }

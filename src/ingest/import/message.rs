@@ -13,10 +13,10 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use gatewayd_base::freshness::Freshness;
 use gatewayd_base::topic::TopicName;
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::Payload;
-use gatewayd_base::freshness::Freshness;
 use gatewayd_series::{ExactTime, Item, Origin, Reading, Twins, members};
 use serde_json::{Map, Value, json};
 

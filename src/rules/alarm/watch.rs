@@ -288,7 +288,8 @@ impl Watch {
             put_bytes(out, note.unwrap_or_default().as_bytes());
         }
         if self.past.is_some() || has_old_reading {
-            self.past.as_deref().unwrap_or(&Past::default()).put(out);
+            let none = Past::default();
+            self.past.as_deref().unwrap_or(&none).put(out);
         }
         // Version 0.6.0 reads no further.
         if has_old_reading {

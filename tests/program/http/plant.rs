@@ -257,7 +257,8 @@ fn a_replaced_sensor_continues_the_tile_the_chart_and_the_wall() {
     let answer = get(&daemon, "/api/v1/tiles?topic=sensors/old").json();
     let tile = &answer["tiles"][0];
     assert_eq!(summary(tile), "Cold | Fish | air -12.0 °C");
-    assert_eq!(tile["alarm"]["text"], "Fish (Cold): air is -12.0 °C, above -15 °C");
+    let text = tile["alarm"]["text"].as_str().unwrap();
+    assert!(text.starts_with("Fish (Cold): air is -12.0 °C, above -15 °C (reading of "), "{text}");
     assert_eq!(answer["groups"], json!([{"name": "Cold", "tiles": 1, "alarms": 1, "stale": 0}]));
     let first =
         usize::try_from((start_ms - answer["line_start_ms"].as_u64().unwrap()) / (HOUR_MS / 2)).unwrap();

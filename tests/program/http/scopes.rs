@@ -146,6 +146,7 @@ fn variants(route: &Route) -> &'static [&'static str] {
             "field=value&calibration=5",
             "in_group=Cold&field=value&high=2",
         ],
+        "replaceSensor" => &["", "same_series=true"],
         "addDisplay" | "changeDisplay" => &["tiles=Walrus", "groups=Cold"],
         "queryCollection" => &["", "format=csv&captions=true", "agg=max(value)"],
         "influxQuery" | "influxForm" => {
@@ -180,7 +181,7 @@ fn targets(route: &Route) -> Vec<String> {
         targets = with(&targets, parameter.name);
     }
     let selectors =
-        route.parameters.iter().filter(|one| !one.required && ["topic", "tile"].contains(&one.name));
+        route.parameters.iter().filter(|one| !one.required && ["topic", "tile", "with"].contains(&one.name));
     let selected: Vec<_> = selectors.flat_map(|one| with(&targets, one.name)).collect();
     [targets, selected].concat()
 }

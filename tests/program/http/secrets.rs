@@ -33,7 +33,7 @@ const SHOWN_KEYS: &[(&str, &str)] = &[
     ),
     ("poll", "fields.NAME.states fields.NAME.formula"),
     ("profile", "description source advertisement fields.NAME.tag fields.NAME.states fields.NAME.formula"),
-    ("rule", "fields deadband hours text"),
+    ("rule", "fields deadband hours text rate_max"),
     ("presence", "clients"),
     (
         "uplink",
@@ -43,7 +43,8 @@ const SHOWN_KEYS: &[(&str, &str)] = &[
     ("bridge", "batch_topic loss_topic state_topic client_id alpn"),
     (
         "caption",
-        "tags units decimals field_names points point_groups states low high delay no_data calibrations replaces since",
+        "tags units decimals field_names points point_groups states low high delay no_data calibrations replaces since \
+         rate_max meter_changes",
     ),
     ("bus", "url line"),
 ];

@@ -117,7 +117,8 @@ fn late_messages_do_not_keep_a_wrong_clock_from_being_known() {
 
 #[test]
 fn clocks_that_stand_still_or_drift_or_count_only_minutes_are_no_buffers() {
-    let clocks: [(u32, fn(i64) -> i64); 5] = [
+    type Clock = fn(i64) -> i64;
+    let clocks: [(u32, Clock); 5] = [
         (600, |_| 0),
         (3600, |passed_ms| passed_ms / 20 * 21),
         (600, |passed_ms| passed_ms / 100),

@@ -6,6 +6,8 @@
 //! SEED=78 TRACE=1 cargo test --test core rules::timestamps -- --nocapture  one, with its messages
 //! ```
 
+#![expect(clippy::print_stderr, reason = "a traced story shows its messages")]
+
 mod cases;
 mod story;
 
