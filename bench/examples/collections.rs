@@ -4,10 +4,6 @@
 //! `collections fill FOLDER READINGS [SENSORS]` fills `FOLDER/state/series.redb` for the gateway to serve. Each leaves the same
 //! readings beside it as lines of time, topic and payload with tabs between.
 
-#![cfg_attr(
-    clippy,
-    expect(deprecated, reason = "it uses the released library, so that versions can be compared")
-)]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods, reason = "a measurement")]
 #![allow(clippy::indexing_slicing, clippy::cast_precision_loss, reason = "a measurement")]
 

@@ -2,11 +2,6 @@
 //! minute as under `durability = "60s"`, where at this rate the row log gets none of them.
 //!
 //! `flash_day FOLDER [DAYS]` prints a line for each simulated day.
-
-#![cfg_attr(
-    clippy,
-    expect(deprecated, reason = "it uses the released library, so that versions can be compared")
-)]
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a measurement")]
 
 use std::path::Path;
