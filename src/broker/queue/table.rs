@@ -217,9 +217,10 @@ impl Queues {
         }
 
         // While rows can move, the window and memory are only on their way, and the backlog is the limit.
+        let can_move = backlog.is_usable() && !usage.ledger.is_failing();
         let flash_half = policy.flash_quota_bytes.max(backlog.quota) / 2;
         let all_bytes = backlog.bytes + usage.ledger.bytes_needed() + charge;
-        let flash_room = match (queue.durable, backlog.is_usable()) {
+        let flash_room = match (queue.durable, can_move) {
             (false, _) => u64::MAX,
             (true, true) if all_bytes <= flash_half => u64::MAX,
             (true, true) => flash_half.saturating_sub(self.rejecting_backlog_bytes(backlog)),
@@ -234,10 +235,10 @@ impl Queues {
             return Crowding::None;
         }
         let mut bytes = charge;
-        let mut memory = if queue.durable && backlog.is_usable() { 0 } else { charge };
+        let mut memory = if queue.durable && can_move { 0 } else { charge };
         for queue in self.iter().filter(rejects).filter(|queue| !is_stream_reader(queue)) {
             bytes += queue.window_bytes();
-            memory += queue.memory_bytes() - if backlog.is_usable() { queue.window_bytes() } else { 0 };
+            memory += queue.memory_bytes() - if can_move { queue.window_bytes() } else { 0 };
         }
         if bytes > flash_room || memory > memory_half { Crowding::Full } else { Crowding::None }
     }

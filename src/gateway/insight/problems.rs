@@ -171,7 +171,7 @@ impl View<'_> {
                     .to_owned()
             }
             (LossReason::Expired, _) if name.starts_with("rule.") => {
-                "readings were removed before the rule had read them: raise their collection's retention".to_owned()
+                "readings were removed before the rule had read them: raise their collection's retention, unless the flash has failed".to_owned()
             }
             (LossReason::FlashQuota, Some(key)) if is_disk_low && key.starts_with("storage.") => {
                 "the disk is down to storage.reserve_free, so old readings make room for new ones: free some disk space"

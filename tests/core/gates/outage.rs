@@ -137,8 +137,17 @@ fn a_tile_keeps_its_value_and_a_rule_gets_a_receipt_when_readings_are_dropped() 
 
 #[test]
 fn an_uplink_that_is_down_leaves_room_for_the_alarms_of_others() {
+    page_beside_a_full_spool("");
+}
+
+#[test]
+fn an_uplink_that_is_down_and_rejects_leaves_room_too() {
+    page_beside_a_full_spool("overflow = 'reject'");
+}
+
+fn page_beside_a_full_spool(uplink_keys: &str) {
     let config = "[ingest.readings]\n[rule.warm]\nraise = 'value > 5'\n[uplink.down]\nurl = 'amqp://far.test'\nsource = ['sensors/#']";
-    let config = parse_config(config).unwrap();
+    let config = parse_config(&format!("{config}\n{uplink_keys}")).expect("a valid configuration");
     let mut world = World::new(Setup { series: true, store: StoreOptions::default(), ..Setup::of(config) });
     world.send("pub", "CONNECT client=pub keep_alive=0");
     world.send("pager", "CONNECT client=pager clean=0 keep_alive=0");
