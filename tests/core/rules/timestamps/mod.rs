@@ -127,10 +127,13 @@ impl Player {
         let (number, newest) = self.sent.iter().enumerate().max_by_key(|(_, sent)| sent.true_ms()).unwrap();
 
         // The buffer of a lost clock looks like a reboot, and a buffered reading of a clock that is ahead may carry the
-        // very time of its arrival. So may the first of a slow upload, once it has been given that time.
+        // very time of its arrival, or of a late message. So may the first of a slow upload, once it has been given that
+        // time.
         let looks_present = |sent: &Sent| {
             sent.has_lost_clock()
                 || sent.stamp_ms().abs_diff(sent.arrival_ms) <= 30_000
+                || sent.message.clock_ms > 300_000
+                    && (0..=300_000).contains(&(sent.arrival_ms - sent.stamp_ms()))
                 || matches!(sent.message.role, Role::Buffered { position: 0, gap_ms } if gap_ms > 2000)
                     && sent.message.age_ms > 365 * 24 * HOUR_MS
         };
