@@ -63,7 +63,12 @@ fn play(seed: u64) -> usize {
             }
             7 => network.publish(at, ["private/door", "badges/door"][below(2)], "1"),
             8..11 => network.set_line(at, below(3) == 0),
-            11 => network.replay(at, "gatewayd replay readings").unwrap(),
+            11 => {
+                // A site that has stored only private readings so far is refused.
+                if let Err(why) = network.replay(at, "gatewayd replay readings") {
+                    assert_eq!(why, "it needs --all");
+                }
+            }
             12 => network.follow_advice(at),
             _ => network.restart([CENTRE, at][below(2)], below(2) == 0),
         }
