@@ -2,8 +2,8 @@
 //! kept for the failure message. Killed and removed when dropped.
 
 use std::fs;
-use std::io;
-use std::net::SocketAddr;
+use std::io::{self, Read};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::LazyLock;
@@ -16,6 +16,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// Longest wait for a start, a stop or an expected line.
 pub const PATIENCE: Duration = Duration::from_secs(30);
+/// Longest wait between the first bound listener and the first connection that is served.
+const SERVED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The program under test: this build's, or the one that `GATEWAYD_PROGRAM` names, such as an earlier
 /// release.
@@ -167,7 +169,9 @@ impl Broker for Daemon {
 
     fn wait_listening(&mut self) -> io::Result<()> {
         let server = self.server.as_mut().ok_or_else(|| io::Error::other("the daemon is not started"))?;
-        server.wait_listening(self.mqtt, PATIENCE).map(|_| ())
+        server.wait_listening(self.mqtt, PATIENCE)?;
+        wait_until_served(self.mqtt);
+        Ok(())
     }
 
     fn kill(&mut self) -> io::Result<()> {
@@ -182,6 +186,15 @@ impl Drop for Daemon {
         }
         self.server = None;
         fs::remove_dir_all(&self.folder).ok();
+    }
+}
+
+/// The daemon binds its listeners one by one, and serves none before all are bound. So once it has answered the end of
+/// a connection, the other listeners are there too. Whether it answers at all is for the test to check.
+fn wait_until_served(address: SocketAddr) {
+    let Ok(mut probe) = TcpStream::connect(address) else { return };
+    if probe.set_read_timeout(Some(SERVED_WITHIN)).and_then(|()| probe.shutdown(Shutdown::Write)).is_ok() {
+        probe.read_to_end(&mut Vec::new()).ok();
     }
 }
 
