@@ -82,6 +82,11 @@ impl Starts {
         self.true_ms.get_or_insert(true_ms);
     }
 
+    /// The wall clock at the moment of this start, if that is known.
+    pub fn started_at_ms(&self) -> Option<i64> {
+        self.true_ms.map(|true_ms| true_ms.saturating_add(self.this.began_ms)).or(self.this.estimate_ms)
+    }
+
     /// The milliseconds to add to the estimates of a start, if that is known.
     pub fn shift(&self, number: u32) -> Option<i64> {
         Some(self.true_ms?.saturating_sub(*self.ahead_ms.get(&number)?))

@@ -184,9 +184,11 @@ impl SeriesStore {
             && time_ms < series.stored_extent().last
         {
             front.is_file_searched = true;
-            // The arrival is read from an offset, and offsets leap ahead at a start.
+            // The arrival is read from an offset, and offsets leap up to ten minutes ahead at a start. But a reading
+            // that only the file knows has arrived before this start.
+            let latest_ms = self.starts.started_at_ms().map_or(now_ms, |start_ms| start_ms.min(now_ms));
             front.before = last_live::stored_front(&self.file, key.0, series)
-                .map(|stored| Timing { arrival_ms: stored.arrival_ms.min(now_ms), ..stored });
+                .map(|stored| Timing { arrival_ms: stored.arrival_ms.min(latest_ms), ..stored });
         }
         front
     }

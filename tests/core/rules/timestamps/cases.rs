@@ -183,6 +183,22 @@ fn a_corrected_clock_raises_at_once_and_clears_after_a_minute() {
 }
 
 #[test]
+fn a_corrected_clock_clears_at_once_after_two_restarts_in_a_row() {
+    for (pause, expected) in [(2 * MINUTE, &OK[..]), (10 * SECOND, &[])] {
+        let mut site = Site::new(SETTINGS);
+        site.send_aged(0, 4);
+        site.world.stop();
+        site.send_aged(-HOUR_MS, 12);
+        site.world.stop();
+
+        site.world.pass(pause);
+        site.states();
+        site.send_aged(0, 4);
+        assert_eq!(site.states(), expected, "{pause:?} later");
+    }
+}
+
+#[test]
 fn a_timestamp_far_ahead_hides_no_alarm_of_readings_that_arrive_a_little_late() {
     for old_timestamps in ["auto", "buffer"] {
         for (ahead_ms, pause, age_ms) in [
