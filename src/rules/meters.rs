@@ -46,15 +46,18 @@ impl DeclaredMeters {
         let inherited = self.of_point(rule.source_collection(), &source, &key);
         meter.rate_max = meter.rate_max.or(inherited.rate_max);
         for change_ms in inherited.changes_ms {
-            // That window's first value is the old meter's, and its last is the new one's. Any other summary may have
-            // the values of either meter, or a mean of both.
-            let window = rule.window(change_ms);
-            let has_old = change_ms > window.start && function != Function::Last;
-            let has_new = change_ms == window.start || function != Function::First;
-            meter.changes_ms.extend(has_new.then_some(window.start));
-            meter.changes_ms.extend(has_old.then_some(window.end));
+            let window = rule.window(change_ms.start);
+            if change_ms.end == window.start {
+                meter.changes_ms.push(change_ms);
+            } else if matches!(function, Function::First | Function::Last) {
+                // Either meter may have sent nothing in that window.
+                meter.changes_ms.push(window);
+            } else {
+                // Any other summary may have the values of both meters.
+                meter.changes_ms.extend([window.start..window.start, window.end..window.end]);
+            }
         }
-        meter.changes_ms.compact_sort();
+        meter.changes_ms.compact_sort_by_key(|change_ms| change_ms.start);
         meter
     }
 

@@ -296,7 +296,10 @@ fn check_field_meters(declare: fn(&Meter) -> captions::Meter) {
 
 #[test]
 fn with_its_changes_recorded_increase_is_the_true_consumption_or_else_less_with_a_notice() {
-    check_field_meters(|meter| captions::Meter { changes_ms: meter.changes_ms.clone(), rate_max: None });
+    check_field_meters(|meter| captions::Meter {
+        changes_ms: meter.changes_ms.iter().map(|at_ms| *at_ms..*at_ms).collect(),
+        rate_max: None,
+    });
 }
 
 #[test]
@@ -326,32 +329,17 @@ fn without_a_declaration_increase_is_the_true_consumption_or_else_has_a_notice()
     });
 }
 
-/// With `TEST_EFFORT=full`, one window of this seed has an increase of 3 167 351 or of 43, depending on the query.
-const SEED_OF_KNOWN_FAULT: u64 = 4;
-
-fn check_long_history(seed: u64) {
-    let mut random = Random::new(seed);
-    let values: Vec<u64> = if seed.is_multiple_of(2) {
-        (0..effort(3, 15)).flat_map(|_| field_meter(&mut random).sent).collect()
-    } else {
-        (0..effort(500, 12_000)).map(|_| random.below(100_000) >> random.below(12)).collect()
-    };
-    check_parts(&store_of(&values), &Declared::default(), &mut random);
-}
-
 #[test]
 fn parts_add_up_to_the_whole_in_a_long_history_and_in_noise() {
     Seeds::new(0..effort(2, 40)).run(|seed| {
-        if seed != SEED_OF_KNOWN_FAULT {
-            check_long_history(seed);
-        }
+        let mut random = Random::new(seed);
+        let values: Vec<u64> = if seed.is_multiple_of(2) {
+            (0..effort(3, 15)).flat_map(|_| field_meter(&mut random).sent).collect()
+        } else {
+            (0..effort(500, 12_000)).map(|_| random.below(100_000) >> random.below(12)).collect()
+        };
+        check_parts(&store_of(&values), &Declared::default(), &mut random);
     });
-}
-
-#[test]
-#[ignore = "fails with TEST_EFFORT=full: a known fault of the counter"]
-fn parts_add_up_to_the_whole_for_the_seed_of_the_known_fault() {
-    check_long_history(SEED_OF_KNOWN_FAULT);
 }
 
 #[test]

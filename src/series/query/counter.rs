@@ -18,6 +18,8 @@ mod pace;
 #[cfg(test)]
 mod tests;
 
+use std::ops::Range;
+
 use crate::terms::captions::Meter;
 use falls::OpenFalls;
 use outlook::{Course, Fall};
@@ -114,8 +116,8 @@ struct Detour {
 #[derive(Clone, Debug)]
 pub(super) struct Counter {
     meter: Meter,
-    /// The time of the next recorded meter change.
-    until_ms: i64,
+    /// The next recorded meter change.
+    change_ms: Range<i64>,
     /// It began at a meter change, so nothing earlier bears on it.
     has_whole_history: bool,
     /// The value up to which everything is counted, and when the counter last showed it.
@@ -138,7 +140,7 @@ pub(super) struct Counter {
 impl Counter {
     pub fn at(first: Sample, meter: Meter) -> Self {
         Self {
-            until_ms: meter.next_change_ms(first.time_ms),
+            change_ms: meter.next_change_ms(first.time_ms),
             meter,
             has_whole_history: false,
             level: first,
@@ -163,7 +165,7 @@ impl Counter {
 
     /// Takes the next reading. An ordinary step does not look at `later`.
     pub fn advance(&mut self, sample: Sample, later: &mut dyn Later) -> Step {
-        if sample.time_ms >= self.until_ms {
+        if sample.time_ms >= self.change_ms.start && self.is_of_next_meter(sample, later) {
             *self = Self { has_whole_history: true, ..Self::at(sample, std::mem::take(&mut self.meter)) };
             return Step { remark: Some(Remark::MeterChange), ..Step::default() };
         }
@@ -176,7 +178,8 @@ impl Counter {
             return Step::default().irregular_if(self.detour.is_some());
         }
 
-        let later = &mut OfSameMeter { later, until_ms: self.until_ms };
+        let later = &mut OfSameMeter { later, until_ms: self.change_ms.start };
+        let was_on_detour = self.detour.is_some();
         let mut step = match self.follow_detour(last, sample) {
             Some(step) => step,
             None if sample.value > self.level.value => self.rise(sample, later),
@@ -190,8 +193,19 @@ impl Counter {
         // recover from a first value that was itself wrong.
         let is_far = self.needs_long_history || outlook::may_lead_back(step.increase, sample.value);
         step.lacks_history |= self.rises.count() < 2 * if is_far { FAR_VALUES } else { NEAR_VALUES };
+        step.lacks_history |= was_on_detour && self.rises.may_depend_on_older_loads();
         step.lacks_history &= !self.has_whole_history;
         step
+    }
+
+    /// A value that may be of either meter belongs to the one whose total is nearer.
+    fn is_of_next_meter(&self, sample: Sample, later: &mut dyn Later) -> bool {
+        let distance = |value: f64| (value - sample.value).abs();
+        if sample.time_ms >= self.change_ms.end {
+            return true;
+        }
+        sample.value != self.last.value
+            && later.value(0).is_none_or(|next| distance(next) <= distance(self.last.value))
     }
 
     /// `None` outside a detour, and for the value that ends it.
@@ -229,8 +243,12 @@ impl Counter {
         let is_jump = if pace.is_known() { pace } else { Pace::after(sample, later) }.is_jump(rise);
         let is_known_load = rise <= self.rises.load_max();
         // A jump may win back a fall of long ago.
-        let lacks_history = is_jump && self.total < NEGLIGIBLE * rise;
-        self.needs_long_history |= is_jump;
+        let lacks_history =
+            is_jump && (self.total < NEGLIGIBLE * rise || self.rises.may_depend_on_older_loads());
+        if is_jump {
+            self.needs_long_history = true;
+            self.rises.note_jump();
+        }
 
         // Several high values are no spike if they are a sum that is whole again, or a day's count before the next.
         let may_cycle = is_known_load && self.level.value <= MAGNITUDE * self.rises.load_max();
@@ -342,6 +360,11 @@ impl Counter {
         }
 
         self.needs_long_history = true;
+        let lacks_history = self.rises.may_depend_on_older_loads();
+        Step { lacks_history, ..self.deep_fall(sample, fall, later) }
+    }
+
+    fn deep_fall(&mut self, sample: Sample, fall: Fall, later: &mut dyn Later) -> Step {
         let course = outlook::after_fall(fall, &self.rises, later);
         if let Course::Returns { values_left, end } = course {
             return self.begin_detour(sample, values_left, end);

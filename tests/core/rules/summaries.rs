@@ -380,6 +380,32 @@ fn a_meter_change_costs_kept_first_and_last_values_only_one_window() {
 }
 
 #[test]
+fn a_meter_change_cuts_kept_values_also_if_one_meter_sent_nothing_in_its_window() {
+    // The change is recorded at half past two. The reading before it or the one after it is missing.
+    for (missing, expected) in [(4, [30, 36]), (5, [36, 30])] {
+        let mut site = Site::new(
+            "[rule.hourly]\nevery = '1h'\nkeep = '9d'\nfields = { a = 'first(value)', b = 'last(value)' }\n\
+             [rule.again]\ncollection = 'hourly'\nevery = '2h'\nwait = '5m'\nkeep = '9d'\n\
+             fields = { a = 'increase(a)', b = 'increase(b)' }",
+        );
+        let first_ms = site.now_ms();
+        site.world.pass(MINUTE);
+        for at in 0..10 {
+            if at != missing {
+                site.temperature("a", 6 * at + if at < 5 { 300 } else { 52_000 });
+            }
+            site.world.pass(30 * MINUTE);
+        }
+        site.world.pass(3 * HOUR);
+        record_meter_change(&mut site, first_ms + 5 * HOUR_MS / 2);
+        site.world.pass(10 * MINUTE);
+
+        let total = |field| site.stored("again").iter().filter_map(|one| one[field].as_u64()).sum::<u64>();
+        assert_eq!(["a", "b"].map(total), expected, "without reading {missing}");
+    }
+}
+
+#[test]
 fn a_meter_change_that_is_recorded_later_revises_the_summaries_across_a_power_cut() {
     let mut site = Site::new(
         "[rule.hourly]\nevery = '1h'\nkeep = '9d'\nfields = { used = 'increase(value)', total = 'last(value)' }\n\

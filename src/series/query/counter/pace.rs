@@ -78,7 +78,7 @@ impl Pace {
     }
 }
 
-/// The last rises that were counted. Nothing older has any effect, so queries that begin at different times agree.
+/// The last rises that were counted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecentRises {
     sizes: [f64; RISES_BEFORE],
@@ -88,6 +88,9 @@ pub(super) struct RecentRises {
     loads: Vec<(usize, f64)>,
     /// The last jump that may have been a meter change, likewise.
     unusual: (usize, f64),
+    /// [`Self::count`] at the last jump, and whether all loads had ever been forgotten before one.
+    last_jump: usize,
+    has_forgotten_loads: bool,
 }
 
 impl RecentRises {
@@ -103,6 +106,18 @@ impl RecentRises {
             self.loads.remove(0);
         }
         self.loads.push((self.count, rise));
+    }
+
+    /// Notes a rise beyond the pace, whatever becomes of it.
+    pub const fn note_jump(&mut self) {
+        self.has_forgotten_loads = !self.may_depend_on_older_loads();
+        self.last_jump = self.count;
+    }
+
+    /// Whether a jump is a load depends on the loads before it, and those on theirs. Only a stretch without jumps that
+    /// outlasts the memory of a load ends this chain. From there on, queries that begin at different times agree.
+    pub const fn may_depend_on_older_loads(&self) -> bool {
+        !self.has_forgotten_loads && self.count - self.last_jump < FAR_VALUES
     }
 
     /// Remembers a jump that may be a meter change.

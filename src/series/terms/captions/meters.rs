@@ -1,6 +1,7 @@
 //! What users declare about a counter where its values cannot tell: its largest rate, and when its meter was changed.
 
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 use gatewayd_base::sort::CompactSort;
@@ -61,8 +62,10 @@ impl fmt::Display for RateMax {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Meter {
     pub rate_max: Option<RateMax>,
-    /// The readings from each of these times on come from another meter. They are in ascending order.
-    pub changes_ms: Vec<i64>,
+    /// Readings before such a span come from one meter, and those from its end on from the next. A recorded change is
+    /// an empty span. A summary of the window with the change lies within one, since it may be of either meter. They
+    /// are in ascending order.
+    pub changes_ms: Vec<Range<i64>>,
 }
 
 impl Meter {
@@ -71,13 +74,14 @@ impl Meter {
         self.rate_max.is_none_or(|rate_max| rate_max.allows(rise, duration_ms))
     }
 
-    /// When the meter that has sent a reading at this time was replaced; `i64::MAX` if it was not.
-    pub(crate) fn next_change_ms(&self, time_ms: i64) -> i64 {
-        self.changes_ms.iter().copied().find(|change_ms| *change_ms > time_ms).unwrap_or(i64::MAX)
+    /// When the meter that has sent a reading at this time was replaced; at `i64::MAX` if it was not.
+    pub(crate) fn next_change_ms(&self, time_ms: i64) -> Range<i64> {
+        let next = self.changes_ms.iter().find(|change_ms| change_ms.start > time_ms);
+        next.cloned().unwrap_or(i64::MAX..i64::MAX)
     }
 
     pub(crate) const fn heap_bytes(&self) -> usize {
-        self.changes_ms.capacity() * size_of::<i64>()
+        self.changes_ms.capacity() * size_of::<Range<i64>>()
     }
 }
 
@@ -92,9 +96,9 @@ impl SeriesCaption {
         // Changes add up, so that recording one does not hide those of the configuration.
         let changes = self.own_layers().flat_map(|caption| &caption.meter_changes);
         let is_of_field = |change: &&MeterChange| change.field.as_ref().is_none_or(|field| *field == key);
-        let mut changes_ms: Vec<i64> = changes.filter(is_of_field).map(|change| change.at_ms).collect();
-        changes_ms.compact_sort();
-        Meter { rate_max, changes_ms }
+        let mut times_ms: Vec<i64> = changes.filter(is_of_field).map(|change| change.at_ms).collect();
+        times_ms.compact_sort();
+        Meter { rate_max, changes_ms: times_ms.into_iter().map(|at_ms| at_ms..at_ms).collect() }
     }
 }
 
