@@ -76,7 +76,7 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
-pub use calls::collections::{is_write_due, reading_keys};
+pub use calls::collections::{is_write_due, next_reading, reading_keys};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::faults::FlashFaults;
 pub use calls::group_commit::SharedSyncs;
@@ -255,7 +255,7 @@ impl Broker {
             || self.gauges().is_window_filling();
         waits_for_rows && !self.ledger.acknowledges_from_memory()
             || self.readings_congested
-            || self.agenda.has_full_collection
+            || self.agenda.has_full_collection && !self.ledger.has_outage()
     }
 
     /// Says how many bytes the window's rows take beyond their charge, until the first batch reports that.

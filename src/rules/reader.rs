@@ -11,7 +11,7 @@
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::record::{self, put_bytes, put_integer};
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, LossReason, MemoOwner, MemoSpace};
+use gatewayd_broker::{Broker, LossReason, MemoOwner, MemoSpace, next_reading};
 use gatewayd_series::{Item, StreamPage, StreamReading, StreamStart};
 
 use crate::Feed;
@@ -154,6 +154,11 @@ impl Reader {
         }
     }
 
+    /// Whether readings before this offset are still to be evaluated.
+    pub fn is_before(&self, offset: u64) -> bool {
+        self.offset.is_some_and(|own| own < offset)
+    }
+
     /// For how long the store has owed a page.
     pub fn unanswered_ms(&self, uptime_ms: i64) -> i64 {
         let awaits_page = self.probe.is_some() && self.page.is_none();
@@ -182,7 +187,7 @@ impl Reader {
         let Some((index, _)) = broker.collections().find(|(_, name)| **name == *self.collection) else {
             return;
         };
-        let taken = broker.oldest_reading(index) + u64::from(broker.unsettled_readings(index).0);
+        let taken = next_reading(broker, index);
         if std::mem::replace(&mut self.messages_taken, taken) != taken {
             self.page_due_ms.get_or_insert(uptime_ms + PAGE_EXPECTED_MS);
         }

@@ -40,6 +40,12 @@ pub fn reading_keys(broker: &Broker, index: QueueIndex) -> Vec<RowKey> {
     queue.waiting.readings().iter().map(|entry| entry.held.key()).collect()
 }
 
+/// The sequence that a collection's next reading gets.
+#[must_use]
+pub fn next_reading(broker: &Broker, index: QueueIndex) -> u64 {
+    broker.queue(index).map_or(u64::MAX, Queue::next_sequence)
+}
+
 /// True when [`Broker::close_batch`] would write a batch now.
 #[must_use]
 pub fn is_write_due(broker: &Broker, now: Now) -> bool {
@@ -174,8 +180,7 @@ impl Broker {
         let queue = self.queue(index)?;
         let collection = queue.collection()?;
         let persisted = self.ledger.persisted();
-        let handed = usize::try_from(collection.handed - collection.popped.min(collection.handed))
-            .unwrap_or(usize::MAX);
+        let handed = queue.readings_before(collection.handed);
         // A flush also stores the dropped readings while a cut could bring their rows back, so it covers those rows.
         let mut row_key = if self.drops_are_kept(index) { RowKey(0) } else { collection.popped_key };
         if row_key.batch() > persisted {
@@ -199,7 +204,9 @@ impl Broker {
         if queue.waiting.readings().iter().skip(count).any(is_below) {
             return None;
         }
-        Some(Flushable { through: collection.popped + (count as u64).checked_sub(1)?, row_key })
+        let through = queue.waiting.readings().get(count.checked_sub(1)?)?.order;
+        // The state of ingest as of the readings before a drop is forgotten, and a flush would have to store it.
+        (through >= collection.outage.dropped_end).then_some(Flushable { through, row_key })
     }
 
     /// The readings from the sequence `from` on that no acknowledgement waited for get a row each in the open
@@ -207,7 +214,7 @@ impl Broker {
     pub fn keep_readings(&mut self, now: Now, index: QueueIndex, from: u64) -> bool {
         let queue = self.queues.get_mut(index);
         let Some(queue) = queue.filter(|queue| queue.durable) else { return false };
-        let skipped = usize::try_from(from.saturating_sub(queue.oldest_sequence())).unwrap_or(usize::MAX);
+        let skipped = queue.readings_before(from);
         let mut kept = false;
         let mut left = false;
         let unkept = |entry: &&mut Entry| entry.assurance == Assurance::AtMostOnce;
@@ -235,7 +242,8 @@ impl Broker {
         self.agenda.has_missed_flush = false;
         let (queues, mut context) = self.queue_context(now);
         while let Some(queue) = queues.get_mut(index)
-            && queue.collection().is_some_and(|collection| collection.popped <= through)
+            && queue.collection().is_some()
+            && queue.oldest_sequence() <= through
             && let Some(entry) = queue.pop_oldest()
         {
             context.counters.settled += 1;

@@ -4,7 +4,9 @@ use gatewayd_base::ids::{BatchNumber, ChunkNumber};
 use gatewayd_base::time::Now;
 
 use crate::Broker;
+use crate::queue::Queue;
 use crate::terms::counters::LossReason;
+use crate::terms::queue::QueueIndex;
 
 /// It is a trait because the frozen library offers [`Broker`].
 pub trait FlashFaults {
@@ -25,6 +27,23 @@ pub trait FlashFaults {
 
     /// The batch that gates are compared with: the newest on flash, unless replies have left from memory.
     fn acknowledged_batch(&self) -> BatchNumber;
+
+    /// True when a collection is full during an outage, and waits for [`Self::drop_unwritten_readings`]. It asks again
+    /// only after further readings.
+    fn asks_for_room(&mut self, collection: QueueIndex) -> bool;
+
+    /// While writes fail, drops a collection's oldest readings without rows before the sequence `end`, with receipts.
+    /// It spares those that `newest` lists in ascending order, if it can. Returns the sequences that it has dropped.
+    fn drop_unwritten_readings(
+        &mut self,
+        now: Now,
+        collection: QueueIndex,
+        end: u64,
+        newest: &[u64],
+    ) -> Vec<u64>;
+
+    /// The topics of the messages that a collection has refused during an outage, since the last call.
+    fn take_refused_readings(&mut self, collection: QueueIndex) -> Vec<Box<str>>;
 
     /// Takes the unread messages of a chunk that is lost out of all queues, with receipts.
     fn lose_chunk(&mut self, now: Now, number: ChunkNumber);
@@ -64,6 +83,27 @@ impl FlashFaults for Broker {
     #[inline]
     fn acknowledged_batch(&self) -> BatchNumber {
         self.ledger.acknowledged()
+    }
+
+    fn asks_for_room(&mut self, collection: QueueIndex) -> bool {
+        self.ledger.is_failing() && self.queues.get_mut(collection).is_some_and(Queue::ask_for_room)
+    }
+
+    fn drop_unwritten_readings(
+        &mut self,
+        now: Now,
+        collection: QueueIndex,
+        end: u64,
+        newest: &[u64],
+    ) -> Vec<u64> {
+        let (queues, mut context) = self.queue_context(now);
+        let queue = queues.get_mut(collection).filter(|_| context.ledger.is_failing());
+        queue.map(|queue| queue.drop_unwritten(&mut context, end, newest)).unwrap_or_default()
+    }
+
+    fn take_refused_readings(&mut self, collection: QueueIndex) -> Vec<Box<str>> {
+        let state = self.queues.get_mut(collection).and_then(|queue| queue.role.collection_mut());
+        state.map(|state| std::mem::take(&mut state.outage.refused)).unwrap_or_default()
     }
 
     fn lose_chunk(&mut self, now: Now, number: ChunkNumber) {

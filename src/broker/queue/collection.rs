@@ -15,7 +15,7 @@ use crate::terms::counters::LossReason;
 
 /// A full collection still takes the window's quota divided by this, for messages that were under way when
 /// publishers were held back: the content of AMQP publishes, wills and dead letters.
-const OVERDRAFT_SHARE: u64 = 4;
+pub(super) const OVERDRAFT_SHARE: u64 = 4;
 
 impl Queue {
     /// Takes a copy for a collection. `binding` is the route's assurance. With at most once, no
@@ -23,7 +23,7 @@ impl Queue {
     /// publisher asked for.
     ///
     /// While the series store works, the reading that passes the bounds is taken and congests the broker.
-    /// Otherwise the oldest readings make room for it.
+    /// Otherwise the oldest readings make room for it. An outage of the row log has [its own rules](super::outage).
     pub fn collect(
         &mut self,
         context: &mut QueueContext<'_>,
@@ -39,7 +39,12 @@ impl Queue {
             self.lose_newcomer(context, entry, LossReason::MemoryBound);
             return Offered::Taken;
         }
-        if self.is_over() && context.agenda.is_storing_readings {
+        if context.ledger.has_outage() {
+            if !self.admit_in_outage(context, held) {
+                self.lose_newcomer(context, entry, LossReason::QueueBound);
+                return if held.is_never_acknowledged() { Offered::Taken } else { Offered::Refused };
+            }
+        } else if self.is_over() && context.agenda.is_storing_readings {
             // After a failure the collection is full for good, and rules would miss what comes during each retry.
             if held.is_never_acknowledged() && !context.agenda.has_missed_flush {
                 self.lose_newcomer(context, entry, LossReason::QueueBound);
@@ -62,8 +67,7 @@ impl Queue {
                 );
             }
         }
-        self.charge(&entry);
-        self.waiting.readings_mut().push_back(entry);
+        self.push_reading(entry);
         context.counters.queued += 1;
         self.entered = self.entered.wrapping_add(1);
         self.bound_collection(context);
@@ -71,11 +75,22 @@ impl Queue {
         if durable { Offered::TakenDurably { likely: false } } else { Offered::Taken }
     }
 
+    /// Appends a reading, and gives it the next sequence.
+    #[inline]
+    pub fn push_reading(&mut self, mut entry: Entry) {
+        if let Some(collection) = self.role.collection_mut() {
+            entry.order = collection.next;
+            collection.next += 1;
+        }
+        self.charge(&entry);
+        self.waiting.readings_mut().push_back(entry);
+    }
+
     /// Has publishers held back if the collection is over its bounds, or drops its oldest readings if no
     /// flush can be waited for.
     #[inline]
     pub fn bound_collection(&mut self, context: &mut QueueContext<'_>) {
-        if !context.agenda.is_storing_readings {
+        if !context.agenda.is_storing_readings && !context.ledger.has_outage() {
             self.keep_bounds(context);
         } else if self.is_over() {
             context.agenda.has_full_collection = true;
@@ -98,15 +113,25 @@ impl Queue {
         else {
             return;
         };
-        let first = collection.handed.max(collection.popped);
-        let seen = usize::try_from(first - collection.popped).unwrap_or(usize::MAX);
-        for (sequence, entry) in (first..).zip(self.waiting.readings().iter().skip(seen)) {
-            context.events.push_back(Event::Deliver(entry.delivery(client, self.index, sequence)));
+        // Drops leave holes only among the readings that were handed over, so the others are the last ones.
+        let readings = self.waiting.readings();
+        let unseen = usize::try_from(collection.next - collection.handed).unwrap_or(usize::MAX);
+        for entry in readings.range(readings.len().saturating_sub(unseen)..) {
+            context.events.push_back(Event::Deliver(entry.delivery(client, self.index, entry.order)));
         }
-        collection.handed = collection.popped + self.waiting.readings().len() as u64;
+        collection.handed = collection.next;
     }
 
     pub fn oldest_sequence(&self) -> u64 {
-        self.collection().map_or(0, |collection| collection.popped)
+        self.waiting.readings().front().map_or_else(|| self.next_sequence(), |entry| entry.order)
+    }
+
+    pub fn next_sequence(&self) -> u64 {
+        self.collection().map_or(0, |collection| collection.next)
+    }
+
+    /// The number of its readings before this sequence.
+    pub fn readings_before(&self, sequence: u64) -> usize {
+        self.waiting.readings().partition_point(|entry| entry.order < sequence)
     }
 }

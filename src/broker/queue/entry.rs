@@ -43,7 +43,8 @@ pub(crate) struct Entry {
     /// The shared subscription that brought it, which has other members; 0 for none.
     pub share: u32,
     /// Its place among the messages of a queue, which it keeps when it comes back; in a session's the number
-    /// of the publish that brought it. Of a value that is replayed: which subscription asked for it.
+    /// of the publish that brought it. Of a value that is replayed: which subscription asked for it. Of a reading:
+    /// its sequence.
     pub order: u64,
     /// When it expires, or when it is due in a delay queue; [`NEVER`] for neither.
     pub expires_at: Mono,

@@ -13,6 +13,7 @@ mod in_flight;
 pub(crate) mod lazy_box;
 mod limits;
 pub(crate) mod named;
+pub(crate) mod outage;
 mod retention;
 pub(crate) mod session;
 pub(crate) mod settlements;
@@ -65,14 +66,15 @@ pub(crate) enum Role {
 pub(crate) struct Collection {
     /// The topic filters of its routes.
     pub filters: BTreeSet<Box<str>>,
-    /// Messages that left at the front: the sequence of the oldest one that is there.
-    pub popped: u64,
+    /// Sequence of the next reading. Each entry has its own as [`Entry::order`].
+    pub next: u64,
     /// Sequence of the first reading that was not handed over yet.
     pub handed: u64,
     /// The newest row that `series.redb` held at the start.
     pub stored_key: RowKey,
     /// The newest row of the readings that have left, whether stored or dropped.
     pub popped_key: RowKey,
+    pub outage: outage::CollectionOutage,
 }
 
 // These borrow the role alone, so the caller may use the queue's other fields meanwhile.
@@ -247,11 +249,11 @@ impl Queue {
     #[inline]
     pub fn take(&mut self, position: Position) -> Option<Entry> {
         let entry = self.waiting.remove(position).sure("the caller found the position")?;
-        if let Role::Collection(collection) = &mut self.role {
-            collection.popped += 1;
-            if entry.is_durable(self.durable) && entry.held.stage.get() == Stage::Written {
-                collection.popped_key = collection.popped_key.max(entry.held.key());
-            }
+        if let Role::Collection(collection) = &mut self.role
+            && entry.is_durable(self.durable)
+            && entry.held.stage.get() == Stage::Written
+        {
+            collection.popped_key = collection.popped_key.max(entry.held.key());
         }
         self.discharge(&entry);
         Some(entry)
@@ -291,8 +293,8 @@ impl Queue {
     pub fn pop_newest(&mut self) -> Option<Entry> {
         let entry = self.waiting.pop_newest()?;
         if let Role::Collection(collection) = &mut self.role {
-            collection.handed =
-                collection.handed.min(collection.popped + self.waiting.readings().len() as u64);
+            collection.next = entry.order;
+            collection.handed = collection.handed.min(entry.order);
         }
         self.discharge(&entry);
         Some(entry)

@@ -434,6 +434,8 @@ impl Recovered {
                 && let Some(session) = queue.role.session_mut()
             {
                 session.replay.push_back(entry);
+            } else if queue.kind() == QueueKind::Collection {
+                queue.push_reading(entry);
             } else {
                 queue.charge(&entry);
                 queue.waiting.push(0, entry, index);

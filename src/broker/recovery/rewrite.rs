@@ -12,6 +12,7 @@ use crate::Broker;
 use crate::ledger::Urgency;
 use crate::ledger::held::{Held, RETAINED, TAKER_CONNECTED};
 use crate::ledger::rows::{self, RecordKey};
+use crate::queue::Queue;
 use crate::queue::entry::{Entry, Flight};
 use crate::session::records::SessionRecord;
 use crate::terms::queue::QueueKind;
@@ -35,6 +36,8 @@ impl Broker {
     /// salvaged, and every reply that waits for a batch waits for these. The damage is named in the receipts.
     pub fn write_anew(&mut self, now: Now, salvaged: Salvaged) {
         let claims = self.claims();
+        // The readings are about to lose their rows, but not their acknowledgements.
+        self.queues.iter_mut().for_each(Queue::note_written_readings);
         let Salvaged { last, rows, damage } = salvaged;
         self.ledger.begin_anew(last, rows);
         let written = claims.range(..(UNWRITTEN, 0)).filter_map(|(_, claims)| claims.first());

@@ -32,15 +32,18 @@ pub enum SeriesRequest {
 }
 
 impl SeriesRequest {
-    /// `None` for a request that follows only an answer of the series worker, which the library does not have.
+    /// `None` for a request that follows or needs an answer of the series worker, which the library does not have.
+    /// So during an outage a full collection refuses new readings there.
     pub(super) fn of(request: crate::SeriesRequest) -> Option<Self> {
         Some(match request {
             crate::SeriesRequest::Take(taken) => Self::Take(taken.into()),
-            crate::SeriesRequest::Forget { collection, before, .. } => Self::Forget { collection, before },
+            crate::SeriesRequest::Forget { collection, before } => Self::Forget { collection, before },
             crate::SeriesRequest::Flush { parts, now_ms } => Self::Flush { parts, now_ms },
             crate::SeriesRequest::Trim { now_ms } => Self::Trim { now_ms },
             crate::SeriesRequest::Correct { ahead_ms } => Self::Correct { ahead_ms },
-            crate::SeriesRequest::EndWaits { .. } => return None,
+            crate::SeriesRequest::EndWaits { .. }
+            | crate::SeriesRequest::FindNewest { .. }
+            | crate::SeriesRequest::Drop { .. } => return None,
         })
     }
 

@@ -1,7 +1,7 @@
 //! The readings that a deletion waits for. One that is only in the row log would come back at the next start.
 
 use gatewayd_base::time::Now;
-use gatewayd_broker::QueueIndex;
+use gatewayd_broker::{QueueIndex, next_reading};
 
 use crate::Gateway;
 
@@ -18,9 +18,7 @@ impl FlushGoal {
         let broker = &mut gateway.broker;
         broker.commit(now);
         let index = broker.collections().find(|(_, name)| *name == collection).map(|(index, _)| index);
-        let end =
-            |index| broker.oldest_reading(index).saturating_add(broker.unsettled_readings(index).0.into());
-        Self { end: index.map(|index| (index, end(index))) }
+        Self { end: index.map(|index| (index, next_reading(broker, index))) }
     }
 
     /// True once all of them are in `series.redb`, or lost.

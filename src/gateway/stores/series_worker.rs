@@ -54,6 +54,13 @@ pub enum SeriesAnswer {
     Waiting {
         deadline_ms: i64,
     },
+    /// The answer to [`SeriesRequest::FindNewest`].
+    Newest {
+        collection: Arc<str>,
+        sequences: Vec<u64>,
+        /// The end of the collection's stream.
+        stream_end: u64,
+    },
 }
 
 impl SeriesAnswer {
@@ -70,6 +77,9 @@ impl SeriesAnswer {
             Self::Scrubbed(scrubbed) => gateway.scrubbed(now, ScrubTarget::Series, scrubbed),
             Self::Written(bytes) => gateway.flash_written(now, bytes),
             Self::Waiting { deadline_ms } => gateway.services.readings.end_waits_at(now, deadline_ms),
+            Self::Newest { collection, sequences, stream_end } => {
+                gateway.services.readings.take_newest(now, &collection, sequences, stream_end);
+            }
             Self::Removed(removals) => gateway.report_removals(now, &removals),
         }
     }
@@ -79,7 +89,7 @@ impl SeriesRequest {
     /// Whether the request may write to the flash, and so may take long.
     #[must_use]
     pub const fn may_write(&self) -> bool {
-        !matches!(self, Self::Take(_) | Self::Forget { .. })
+        !matches!(self, Self::Take(_) | Self::Forget { .. } | Self::FindNewest { .. } | Self::Drop { .. })
     }
 }
 
@@ -234,14 +244,30 @@ impl SeriesWorker {
             (SeriesRequest::Take(taken), SeriesState::Standby(standby)) => {
                 standby.readings.entry(Arc::clone(&taken.collection)).or_default().push_back(taken);
             }
-            (SeriesRequest::Forget { collection, before, keeps_newest }, SeriesState::Serving(store)) => {
-                store.drop_readings(&collection, before, keeps_newest);
+            (SeriesRequest::Forget { collection, before }, SeriesState::Serving(store)) => {
+                store.drop_oldest(&collection, before);
                 clocks::forget_before(&mut self.collector, &collection, before);
             }
-            (SeriesRequest::Forget { collection, before, .. }, SeriesState::Standby(standby)) => {
+            (SeriesRequest::Forget { collection, before }, SeriesState::Standby(standby)) => {
                 if let Some(readings) = standby.readings.get_mut(&collection) {
                     readings.drain(..readings.partition_point(|taken| taken.sequence < before));
                 }
+            }
+            (SeriesRequest::Drop { collection, sequences }, SeriesState::Serving(store)) => {
+                store.drop_messages(&collection, &sequences);
+                let end = sequences.last().map_or(0, |last| last + 1);
+                clocks::forget_before(&mut self.collector, &collection, end);
+            }
+            (SeriesRequest::Drop { collection, sequences }, SeriesState::Standby(standby)) => {
+                if let Some(readings) = standby.readings.get_mut(&collection) {
+                    readings.retain(|taken| sequences.binary_search(&taken.sequence).is_err());
+                }
+            }
+            (SeriesRequest::FindNewest { collection }, _) => {
+                let store = self.store();
+                let sequences = store.map(|store| store.newest_messages(&collection)).unwrap_or_default();
+                let stream_end = store.map_or(0, |store| store.stream_end(&collection));
+                self.answers.push_back(SeriesAnswer::Newest { collection, sequences, stream_end });
             }
             (SeriesRequest::Flush { parts, now_ms }, _) => self.flush(now_ms, &parts),
             (SeriesRequest::EndWaits { deadline_ms }, _) => self.end_waits(deadline_ms, show),

@@ -69,10 +69,19 @@ impl StreamPages for SeriesStore {
             && query.condition.is_none();
         let readings_max =
             usize::try_from(query.limit.unwrap_or(u64::MAX).min(PAGE_READINGS_MAX)).unwrap_or(0);
-        if takes_all && let Some(page) = self.take_recent(&query.collection, from, readings_max) {
+        let hole = self.hole_from(&query.collection, from);
+        if takes_all
+            && hole.is_none()
+            && let Some(page) = self.take_recent(&query.collection, from, readings_max)
+        {
             return Ok(StreamPage { skipped, is_provisional, ..page });
         }
-        let page = self.page(query, from, end)?;
+
+        // A page ends before a hole, so that the mark goes to the reading that follows it.
+        let page_end = hole.as_ref().map(|hole| hole.start).filter(|start| *start > from).unwrap_or(end);
+        let mut page = self.page(query, from, page_end)?;
+        page.caught_up &= page_end == end;
+        page.skipped |= hole.is_some_and(|hole| hole.contains(&from));
         if takes_all && page.caught_up {
             self.keep_recent(&query.collection, end);
         }

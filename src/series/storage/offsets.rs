@@ -10,6 +10,8 @@
 //! Rules must read while the file takes no writes, so a page whose ceiling has failed is handed out all the same,
 //! as *provisional*. Clients do not get its readings.
 
+use std::ops::Range;
+
 use gatewayd_base::message::record::{Reader, put_integer};
 
 use crate::encoding::stamps::RANK_BITS;
@@ -26,6 +28,8 @@ const SEPARATOR: u64 = 1 << 60;
 const LEASE: u64 = 600_000 << RANK_BITS;
 /// A ceiling that has failed is tried again after a minute of arrivals, since each failure closes the file.
 const RETRY_AFTER: u64 = 60_000 << RANK_BITS;
+/// The most holes that are told apart. An outage leaves one.
+const HOLES_MAX: usize = 16;
 
 /// The bounds on a collection's offsets that are stored in `series.redb`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -48,8 +52,10 @@ pub(crate) struct Offsets {
     pub marks: Marks,
     /// The readings that wait for a reader at the end of the stream, while there is one.
     pub recent: Option<Recent>,
-    /// All offsets that were dropped before a flush are below this.
+    /// The oldest unflushed readings were dropped up to this offset.
     pub dropped_end: u64,
+    /// The offsets among which readings were dropped while older ones stayed, in ascending order.
+    holes: Vec<Range<u64>>,
     next: u64,
     /// The ceiling of the previous start.
     floor: u64,
@@ -89,6 +95,23 @@ impl Offsets {
     pub fn raise_to(&mut self, end: u64) {
         self.marks.stored = self.marks.stored.max(end);
         self.next = self.next.max(end);
+    }
+
+    /// Notes that readings among these offsets were dropped.
+    pub fn note_dropped(&mut self, offsets: Range<u64>) {
+        // No flush ends within a hole, so one that no flush has passed is of the same outage.
+        let is_full = self.holes.len() == HOLES_MAX;
+        match self.holes.last_mut() {
+            Some(last) if last.end > self.marks.stored || is_full => {
+                *last = last.start.min(offsets.start)..last.end.max(offsets.end);
+            }
+            _ => self.holes.push(offsets),
+        }
+    }
+
+    /// The hole in which a reader at this offset is, or the next that it will meet.
+    pub fn hole_from(&self, offset: u64) -> Option<Range<u64>> {
+        self.holes.iter().find(|hole| hole.end > offset).cloned()
     }
 
     /// The ceiling that must be synced before a reader sees the newest reading, if the present one is too
@@ -148,6 +171,7 @@ impl Offsets {
             marks,
             recent: None,
             dropped_end: 0,
+            holes: Vec::new(),
             next: stored,
             floor: ceiling,
             retry_from: 0,

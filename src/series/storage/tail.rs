@@ -96,9 +96,14 @@ impl Tail {
         let has_later = self.readings.last().is_some_and(|last| last.sequence >= sequence);
         if has_later && self.readings[0].sequence < sequence {
             self.retain(|pending| pending.sequence >= sequence);
-            Arc::make_mut(&mut self.readings).shrink_to_fit();
+            self.shrink();
         }
         has_later
+    }
+
+    /// Frees the room of readings that have left.
+    pub fn shrink(&mut self) {
+        Arc::make_mut(&mut self.readings).shrink_to_fit();
     }
 
     fn push(&mut self, pending: Pending) {

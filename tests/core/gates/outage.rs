@@ -114,25 +114,94 @@ fn each_reading_of_an_outage_is_evaluated_and_then_stored_or_on_a_receipt() {
     }
 }
 
-#[test]
-fn a_tile_keeps_its_value_and_a_rule_gets_a_receipt_when_readings_are_dropped() {
-    let mut world = world("[ingest.readings]\n[rule.warm]\nraise = 'value > 5'");
-    let has_slow =
-        |world: &World| world.workers.readings("readings").iter().any(|reading| reading["value"] == 4);
-    world.fail(Fault::Io);
-    world.send("pub", r#"PUBLISH topic=sensors/slow payload="{\"value\":4}""#);
-    world.pass(Duration::from_secs(1));
-
-    world.hold_pages = true;
+/// The readings of `sensors/fast` overflow the collection, with a round after each.
+fn overflow(world: &mut World) {
     (0..300).for_each(|_| world.send("pub", "PUBLISH topic=sensors/fast payload=x*100000"));
-    world.hold_pages = false;
-    world.pass(Duration::from_secs(20));
-    assert!(has_slow(&world));
-    assert!(world.gateway.broker().loss_receipts().any(|receipt| receipt.queue.contains("warm")));
+}
+
+fn values(world: &World) -> Vec<u64> {
+    world.workers.readings("readings").iter().filter_map(|reading| reading["value"].as_u64()).collect()
+}
+
+/// The messages on the receipts whose names contain this one.
+fn lost(world: &World, name: &str) -> u64 {
+    let receipts = world.gateway.broker().loss_receipts();
+    receipts.filter(|receipt| receipt.queue.contains(name)).map(|receipt| receipt.messages).sum()
+}
+
+#[test]
+fn what_was_acknowledged_before_an_outage_outlasts_it() {
+    for ends_with_cut in [false, true] {
+        let mut world = world("[ingest.readings]");
+        for value in 1..=3 {
+            world.send(
+                "pub",
+                &format!(r#"PUBLISH topic=sensors/fast qos=1 id=1 payload="{{\"value\":{value}}}""#),
+            );
+            assert_eq!(world.lines(), ["< pub PUBACK id=1"]);
+        }
+        world.fail(Fault::Io);
+        world.refuse_flushes(true);
+        world.send("pub", "PUBLISH topic=sensors/fast qos=1 id=2 payload=x");
+        overflow(&mut world);
+        world.pass(Duration::from_secs(120));
+        assert!(lost(&world, "readings") > 0);
+
+        world.refuse_flushes(false);
+        if !ends_with_cut {
+            // The series store is tried later than the row log, and readings go on meanwhile.
+            world.heal();
+            overflow(&mut world);
+            world.pass(Duration::from_secs(120));
+        }
+        world.cut_power();
+        assert_eq!(values(&world), [1, 2, 3]);
+    }
+}
+
+#[test]
+fn the_newest_reading_of_each_series_outlasts_an_outage() {
+    let mut world = world("[ingest.readings]\ntopics = ['sensors/#']\ntag_fields = ['id']");
+    world.fail(Fault::Io);
+    world.send("pub", "PUBLISH topic=kept qos=1 id=1");
+    // Only their tags tell these sensors apart.
+    for (id, value) in [("a", 1), ("a", 2), ("b", 3), ("b", 4)] {
+        world.send(
+            "pub",
+            &format!(r#"PUBLISH topic=sensors/radio payload="{{\"id\":\"{id}\",\"value\":{value}}}""#),
+        );
+    }
+    overflow(&mut world);
+    assert_eq!(values(&world), [2, 4]);
 
     world.heal();
     world.pass(Duration::from_secs(120));
-    assert!(!has_slow(&world), "a reading that a receipt counts is not stored");
+    world.cut_power();
+    assert_eq!(values(&world), [2, 4]);
+    assert_eq!(world.workers.readings("readings").len() as u64 + lost(&world, "readings"), 304);
+}
+
+#[test]
+fn the_receipt_of_a_rule_counts_the_readings_that_it_has_missed() {
+    let rule = |name| format!("[rule.{name}]\ntopics = ['sensors/{name}']\nraise = 'value > 5'\n");
+    let mut world = world(&format!("[ingest.readings]\n{}{}", rule("fast"), rule("slow")));
+    world.fail(Fault::Io);
+    world.send("pub", "PUBLISH topic=kept qos=1 id=1");
+    world.send("pub", "PUBLISH topic=sensors/slow payload=4");
+
+    // The rules fall behind by more than the collection can hold.
+    world.hold_pages = true;
+    overflow(&mut world);
+    overflow(&mut world);
+    world.hold_pages = false;
+    world.pass(Duration::from_secs(20));
+    overflow(&mut world);
+    world.pass(Duration::from_secs(20));
+
+    let evaluated = Vec::from_iter(world.gateway.rules().status(world.now).iter().map(|rule| rule.readings));
+    assert!(lost(&world, "fast") > 1);
+    assert_eq!(evaluated[0] + lost(&world, "fast"), 900);
+    assert_eq!((evaluated[1], lost(&world, "slow")), (1, 0));
 }
 
 #[test]

@@ -21,6 +21,10 @@ struct Reading {
 #[derive(Default)]
 pub struct Ledger {
     readings: Vec<Reading>,
+    /// The number of the first reading of the last failure.
+    failure_from: usize,
+    /// The power was cut during the last failure, which takes its readings and their receipts.
+    is_cut_in_outage: bool,
     /// For each receiver and sensor, the alarms that were raised, and whether the last has ended.
     alarms: BTreeMap<(&'static str, &'static str), (u32, bool)>,
     /// Polled readings that have reached the cloud.
@@ -47,6 +51,14 @@ impl Ledger {
             is_forwarded: false,
         });
         self.readings.len() - 1
+    }
+
+    pub const fn note_failure(&mut self) {
+        self.failure_from = self.readings.len();
+    }
+
+    pub const fn note_cut_in_outage(&mut self) {
+        self.is_cut_in_outage = true;
     }
 
     pub fn note_acknowledged(&mut self, number: usize, now_ms: u64) {
@@ -103,7 +115,8 @@ impl Ledger {
 
         let receipts = world.gateway.broker().loss_receipts();
         let receipts = Vec::from_iter(receipts.filter(|receipt| receipt.queue.ends_with("readings")));
-        let missing = Vec::from_iter((0..copies.len()).filter(|number| copies[*number] == 0));
+        let accounted = if self.is_cut_in_outage { self.failure_from } else { copies.len() };
+        let missing = Vec::from_iter((0..accounted).filter(|number| copies[*number] == 0));
         let counted: u64 = receipts.iter().map(|receipt| receipt.messages).sum();
         self.check("receipt count", counted == missing.len() as u64, || {
             format!("{} of {} readings are not stored, with {receipts:?}", missing.len(), copies.len())

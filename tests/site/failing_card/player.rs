@@ -13,7 +13,7 @@ use gatewayd_test_support::setup::parse_config;
 use gatewayd_uplink::{UplinkOutput, Uplinks};
 
 use super::ledger::{Ledger, payload};
-use super::story::{Failure, Layout, Step, Story};
+use super::story::{Failure, Layout, SLOW_SENSOR, Step, Story};
 use crate::audit::query;
 use crate::line::Cable;
 use crate::paging::webhooks::Webhooks;
@@ -40,6 +40,8 @@ struct Player<'a> {
     in_flight: BTreeMap<u16, usize>,
     last_identifier: u16,
     spells: BTreeMap<&'static str, u32>,
+    /// The last value of [`SLOW_SENSOR`].
+    slow_value: Option<u64>,
     /// How much the heap has grown since the failure began.
     growth_bytes: i64,
 }
@@ -54,6 +56,7 @@ pub fn play(story: &Story) -> BTreeMap<&'static str, String> {
 
         let in_flight = &player.in_flight;
         player.ledger.check_forwarded(|number| in_flight.values().any(|waiting| *waiting == number));
+        player.check_slow_tile();
     }
 
     // The power cut shows that readings and receipts are on the card, and not just in memory.
@@ -62,6 +65,7 @@ pub fn play(story: &Story) -> BTreeMap<&'static str, String> {
     player.ledger.step = "after a power cut".to_owned();
     player.near.cut_power();
     player.ledger.check_stored(&player.near);
+    player.check_slow_tile();
     player.ledger.violations
 }
 
@@ -94,6 +98,7 @@ impl<'a> Player<'a> {
             in_flight: BTreeMap::new(),
             last_identifier: 0,
             spells: BTreeMap::new(),
+            slow_value: None,
             growth_bytes: 0,
         };
         player.pass_minute();
@@ -107,6 +112,22 @@ impl<'a> Player<'a> {
             Step::Pass { seconds } => (0..PAUSE_STEPS).for_each(|_| self.pass(seconds * 1000 / PAUSE_STEPS)),
             Step::Flood { readings, padding_bytes } => self.flood(readings, padding_bytes),
             Step::Log { readings } => self.log(readings),
+            Step::LogBriefly => {
+                (0..WINDOW).for_each(|_| self.publish("logger", "sensors/logger/1", 0, 0));
+                self.pass(2000);
+                self.check_nothing_waits();
+            }
+            Step::Report(value) => {
+                self.publish("device", SLOW_SENSOR, value, 0);
+                self.slow_value = Some(value);
+                self.pass(2000);
+            }
+            Step::CutPower => {
+                self.near.disk.set_read_only(false);
+                self.near.cut_power();
+                self.ledger.note_cut_in_outage();
+                (self.failure, self.slow_value) = (None, None);
+            }
             Step::WarmSpell(sensor) => self.warm_spell(sensor),
             Step::Abandon { filter } => {
                 let name = format!("absent{}", self.near.now.wall.0);
@@ -126,6 +147,7 @@ impl<'a> Player<'a> {
             Failure::File(name) => disk.set_unwritable(Some(name)),
         }
         self.failure = Some(failure);
+        self.ledger.note_failure();
         self.growth_bytes = 0;
     }
 
@@ -226,6 +248,13 @@ impl<'a> Player<'a> {
         let now_ms = self.near.now.wall.0.cast_signed();
         fields.refresh(&mut Scan::new(&snapshot, source), member, &[], now_ms).ok()?;
         fields.values.get("value")?.0.number()
+    }
+
+    fn check_slow_tile(&mut self) {
+        let Some(value) = self.slow_value else { return };
+        let tile = self.tile(SLOW_SENSOR);
+        let is_shown = tile.is_some_and(|tile| tile.to_string() == value.to_string());
+        self.ledger.check("slow tile", is_shown, || format!("it shows {tile:?} for {value}"));
     }
 
     fn check_nothing_waits(&mut self) {

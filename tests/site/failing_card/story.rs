@@ -10,6 +10,8 @@ use crate::story::{DAY_S, pick};
 
 /// A rule watches the first, and a limit the second.
 pub const SENSORS: [&str; 2] = ["sensors/freezer/1", "sensors/fridge/1"];
+/// It reports so seldom that its newest reading is among the oldest of its collection.
+pub const SLOW_SENSOR: &str = "sensors/cellar/1";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Failure {
@@ -36,6 +38,12 @@ pub enum Step {
     Log {
         readings: u64,
     },
+    /// A few readings with QoS 1, and too little time afterwards for a flush.
+    LogBriefly,
+    /// [`SLOW_SENSOR`] reports this value.
+    Report(u64),
+    /// The power fails, and the card works at the next start. Nothing follows.
+    CutPower,
     /// One of [`SENSORS`] is too warm for a minute.
     WarmSpell(&'static str),
     /// A persistent client subscribes with QoS 1, and never comes back.
@@ -143,6 +151,9 @@ impl Story {
             let (failure, flood) = (draw_failure(random), draw_flood(random));
             steps.extend(draw_outage(random, failure, flood));
         }
+        if seed.is_multiple_of(2) {
+            steps.extend(overflowing_outage(seed % 4 == 2));
+        }
         Self { layout, steps }
     }
 }
@@ -182,4 +193,17 @@ fn draw_outage(random: &mut Random, failure: Failure, flood: Step) -> Vec<Step> 
     steps.extend(SENSORS.map(Step::WarmSpell));
     steps.extend([Step::Heal, Step::Log { readings: 30 }, Step::WarmSpell(pick(random, &SENSORS))]);
     steps
+}
+
+/// The card fails while acknowledged readings wait for a flush, and then more arrive than their collection holds.
+fn overflowing_outage(ends_with_cut: bool) -> [Step; 7] {
+    [
+        Step::Report(1),
+        Step::LogBriefly,
+        Step::Fail(Failure::ReadOnly),
+        Step::Report(2),
+        Step::Flood { readings: 600, padding_bytes: 30_000 },
+        Step::WarmSpell(SENSORS[0]),
+        if ends_with_cut { Step::CutPower } else { Step::Heal },
+    ]
 }

@@ -37,7 +37,7 @@ impl Gateway {
     #[doc(hidden)]
     pub fn series_batch(&mut self, now: Now) -> SeriesBatch {
         let (services, context) = &mut self.lend_to_services(now);
-        services.readings.requests(context)
+        services.readings.requests(context, &services.rules.rules)
     }
 
     /// The flush that was asked for is synced.

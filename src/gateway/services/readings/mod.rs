@@ -8,6 +8,7 @@
 mod batch;
 pub(crate) mod collections;
 mod driver;
+mod outage;
 mod unsynced;
 mod writes;
 
@@ -18,15 +19,19 @@ use std::time::Duration;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{self as broker, Broker, Delivery, FlashFaults, QueueIndex, Ration, TraceStep};
+use gatewayd_broker::{
+    self as broker, Broker, Delivery, FlashFaults, QueueIndex, Ration, TraceStep, next_reading,
+};
 use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
+use gatewayd_rules::Rules;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{EstimatedBy, FlushTo};
 
 pub use self::batch::SeriesBatch;
 use self::batch::{Arrival, Lent};
 pub use self::driver::ReadingsAudience;
+use self::outage::Outage;
 use self::unsynced::UnsyncedReadings;
 use super::{Service, ServiceContext, ServiceEvent, Setup};
 use crate::problem::{CHECK_DISK, ProblemKind};
@@ -67,8 +72,15 @@ pub enum SeriesRequest {
     Forget {
         collection: Arc<str>,
         before: u64,
-        /// The tiles keep their values. A request without this follows before the collection is flushed.
-        keeps_newest: bool,
+    },
+    /// Answer with [`crate::SeriesAnswer::Newest`]: which messages have the newest reading of a series.
+    FindNewest {
+        collection: Arc<str>,
+    },
+    /// The messages with these sequences, which are in ascending order, were dropped during an outage.
+    Drop {
+        collection: Arc<str>,
+        sequences: Vec<u64>,
     },
     /// Store, sync, and answer with [`crate::Gateway::series_flushed`] or [`crate::Gateway::series_failing`]. Not asked
     /// again before.
@@ -121,11 +133,7 @@ pub struct Readings {
     forgotten: BTreeMap<QueueIndex, u64>,
     /// Collections with dropped readings that the series store is still to forget.
     dropped: BTreeSet<QueueIndex>,
-    /// Collections of which it has forgotten readings whose receipts are not on flash, because of an outage. A flush
-    /// would mark their rows as stored, so after a power cut they would be gone without a receipt.
-    awaiting_receipts: BTreeSet<QueueIndex>,
-    /// The row log had an outage in the last round.
-    had_outage: bool,
+    outage: Outage,
     /// The flush under way: each of its collections, with the last sequence that it stores.
     flushing: Option<Vec<(QueueIndex, u64)>>,
     /// After a failed flush, the time of the next try.
@@ -168,8 +176,8 @@ impl Service for Readings {
 
     /// All readings in the broker's collections have come from the row log.
     fn new(Setup { now, policy, broker, .. }: &mut Setup<'_>) -> Self {
-        let end = |index| broker.oldest_reading(index) + u64::from(broker.unsettled_readings(index).0);
-        let recovered = broker.collections().map(|(index, _)| (index, end(index))).collect_tree();
+        let recovered =
+            broker.collections().map(|(index, _)| (index, next_reading(broker, index))).collect_tree();
         let with_holes = broker.collections().filter(|(index, name)| {
             policy.keep_intervals.contains_key(*name) || broker.dropped_since_flush(*index)
         });
@@ -239,7 +247,7 @@ impl Readings {
         self.unsynced.retain(&lives);
         self.forgotten.retain(|index, _| lives.contains(index));
         self.dropped.retain(|index| lives.contains(index));
-        self.awaiting_receipts.retain(|index| lives.contains(index));
+        self.outage.retain(&lives);
         self.recovered.retain(|index, _| lives.contains(index));
     }
 
@@ -262,7 +270,7 @@ impl Readings {
         [&self.stalled, &self.closed, &self.failing].into_iter().find_map(Option::as_deref)
     }
 
-    fn requests(&mut self, context: &mut ServiceContext<'_>) -> SeriesBatch {
+    fn requests(&mut self, context: &mut ServiceContext<'_>, rules: &Rules) -> SeriesBatch {
         let mut requests = std::mem::take(&mut self.delivered);
         self.watch_clock(context, &mut requests);
         self.note_deliveries(context, &mut requests);
@@ -272,9 +280,9 @@ impl Readings {
         if let Some((_, deadline_ms)) = self.waits_end.take_if(|(at, _)| *at <= context.now.mono) {
             requests.push(SeriesRequest::EndWaits { deadline_ms });
         }
+        self.follow_outage(context, rules, &mut requests);
         self.flush_if_due(context, &mut requests);
-        self.follow_outage(context.broker);
-        if !self.had_outage {
+        if !context.broker.has_outage() {
             self.unsynced.write_overdue(context.now, context.broker);
         }
         if context.now.wall_trusted && context.now.mono >= self.trim_due {
@@ -283,15 +291,6 @@ impl Readings {
                 .push(SeriesRequest::Trim { now_ms: i64::try_from(context.now.wall.0).unwrap_or(i64::MAX) });
         }
         requests
-    }
-
-    /// A flush takes only readings whose rows are written. So during an outage of the row log none makes room, and
-    /// the collections drop their oldest readings. A rule that has not read those yet gets a receipt.
-    fn follow_outage(&mut self, broker: &mut Broker) {
-        let had_outage = std::mem::replace(&mut self.had_outage, broker.has_outage());
-        if (had_outage || self.had_outage) && self.flushing.is_none() {
-            broker.set_storing_readings(!self.had_outage && self.failing.is_none());
-        }
     }
 
     /// Readings wait for a message until this time of the wall clock. The timer runs here and not in the series worker,
@@ -330,8 +329,8 @@ impl Readings {
         self.retry_pause = pause;
         self.retry_due = Some(context.now.mono + pause);
         // The failure may last, so publishers are not held back. The bounds apply, and receipts record any
-        // loss.
-        context.broker.set_storing_readings(false);
+        // loss. But a failure during an outage does not tell whether the next flush fails, so it costs no reading.
+        context.broker.set_storing_readings(self.outage.has_met_flush);
         context.broker.set_readings_congested(false);
     }
 
@@ -403,36 +402,20 @@ impl Readings {
     }
 
     /// Has the series store forget the readings that a bound dropped. This waits until the drop is on flash,
-    /// since a flush would store them until then, and until no flush is under way, which must not skip them. During an
-    /// outage memory cannot wait for the flash, so the next flush does.
+    /// since a flush would store them until then, and until no flush is under way, which must not skip them.
     fn forget_dropped(&mut self, broker: &Broker, index: QueueIndex, requests: &mut SeriesBatch) {
         let oldest = broker.oldest_reading(index);
         let forgotten = self.forgotten.entry(index).or_insert(0);
         if oldest <= *forgotten {
             return;
         }
-        let is_on_flash = broker.drops_are_kept(index);
-        if self.flushing.is_some() || !is_on_flash && !broker.has_outage() {
+        if self.flushing.is_some() || !broker.drops_are_kept(index) {
             self.dropped.insert(index);
             return;
         }
-        if !is_on_flash {
-            self.awaiting_receipts.insert(index);
-        }
         *forgotten = oldest;
         if let Some(collection) = self.names.get(&index).cloned() {
-            requests.push(SeriesRequest::Forget { collection, before: oldest, keeps_newest: !is_on_flash });
-        }
-    }
-
-    /// Lets the collections be flushed again whose receipts have reached flash.
-    fn end_waits_for_receipts(&mut self, broker: &Broker, requests: &mut SeriesBatch) {
-        for index in self.awaiting_receipts.extract_if(.., |index| broker.drops_are_kept(*index)) {
-            if let Some((collection, before)) =
-                self.names.get(&index).cloned().zip(self.forgotten.get(&index).copied())
-            {
-                requests.push(SeriesRequest::Forget { collection, before, keeps_newest: false });
-            }
+            requests.push(SeriesRequest::Forget { collection, before: oldest });
         }
     }
 
@@ -472,11 +455,8 @@ impl Readings {
         self.wanted = false;
         let mut parts = Vec::new();
         let mut flushing = Vec::new();
-        self.end_waits_for_receipts(context.broker, requests);
         for index in indexes {
-            let flushable =
-                context.broker.flushable(index).filter(|_| !self.awaiting_receipts.contains(&index));
-            let Some(flushable) = flushable else {
+            let Some(flushable) = context.broker.flushable(index) else {
                 // The readings wait for their rows to be written, so look again later.
                 if let Some(at) = self.due.get_mut(&index) {
                     *at = (*at).max(context.now.mono + ROWS_PAUSE);
@@ -526,6 +506,7 @@ impl Readings {
             self.unsynced.begin_flush(index, through, is_in_time && !is_trickle);
         }
         self.flushing = Some(flushing);
+        self.outage.has_met_flush = context.broker.has_outage();
     }
 
     /// While the ration is spent, the collections wait for more readings.

@@ -121,7 +121,7 @@ impl Gateway {
         let (index, bounds) = self.broker.bind_collection(now, collection, topic, unconfigured);
         let (messages, bytes, _) = self.broker.unsettled_readings(index);
         let fits = messages < bounds.messages_max && bytes + size as u64 + OVERHEAD_BYTES <= bounds.bytes_max;
-        // When no flush can come, the oldest readings make room, as they do for any other publisher.
+        // When no flush can come, older readings make room, as they do for any other publisher.
         let awaits_flush = !self.broker.acknowledges_from_memory();
         if awaits_flush && (!fits || bytes > WAITING_BYTES_MAX) {
             let readings = &mut self.services.readings;

@@ -634,6 +634,11 @@ impl SeriesStore {
         self.offsets.get(collection).map_or(0, |offsets| offsets.marks.removed.max(offsets.dropped_end))
     }
 
+    /// See [`Offsets::hole_from`].
+    pub(crate) fn hole_from(&self, collection: &str, offset: u64) -> Option<Range<u64>> {
+        self.offsets.get(collection)?.hole_from(offset)
+    }
+
     pub(crate) const fn registry(&self) -> &Registry {
         &self.registry
     }
