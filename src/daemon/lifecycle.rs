@@ -39,6 +39,7 @@ use gatewayd_host::clock::{self, Clock};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, store_options};
 use gatewayd_host::transfer_hold;
 use gatewayd_series::SeriesStore;
+use gatewayd_store::backend::lock_for_running;
 use gatewayd_store::verify::{finish_repair, verify};
 use gatewayd_store::{Disk, FileDisk, FolderError, OpenError, StoreError};
 
@@ -192,7 +193,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         } else if stopped.is_err() {
             tracing::error!("the flash did not take the last batch in time; what was acknowledged is on it");
         }
-        if let Ok(control) = &served {
+        if let Ok(Some(control)) = &served {
             control.remove();
         }
         served.map(drop)
@@ -256,7 +257,7 @@ fn wait_for_state_folder(source: &SettingsSource, settings: &LoadedSettings) -> 
     loop {
         // A verb may end or begin during the attempt, so its mark is looked for before and after.
         let was_in_maintenance = FileDisk::is_in_maintenance(path);
-        let locked = FileDisk::new(path);
+        let locked = lock_for_running(path);
 
         // A transfer sets its hold while it has the lock, so the hold is looked for after the attempt. There is no
         // waiting for it: the settings that this process has read may be replaced meanwhile.
@@ -353,7 +354,12 @@ fn recover_offline(settings: &LoadedSettings, clock: Clock, disk: FileDisk) -> R
     let LoadedSettings { config, users, acl, .. } = settings;
     let site =
         SiteSettings { config, users: users.as_ref(), acl: acl.as_ref(), uplinks: UplinkMode::SpoolOnly };
-    recover(site, clock, disk).map(|(started, _)| started)
+    let (mut started, _) = recover(site, clock, disk)?;
+    // Work from memory is of use only to clients.
+    match started.findings.write_error.take() {
+        Some(error) => Err(RunError::Open(error)),
+        None => Ok(started),
+    }
 }
 
 /// Starts the core on this system, and logs what it has found.
@@ -408,13 +414,20 @@ async fn serve(
     listeners: &Rc<Listeners>,
     source: SettingsSource,
     settings: LoadedSettings,
-) -> Result<Rc<SocketPath>, RunError> {
+) -> Result<Option<Rc<SocketPath>>, RunError> {
     let core = &tasks.core;
     let mut terminate = signal(SignalKind::terminate()).map_err(RunError::System)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(RunError::System)?;
     // The control socket comes before the listeners. After a kill its old file refuses connections, and a
     // script that has reached a listener must not meet that.
-    let control = Rc::new(bind_control(&settings.config.control_socket())?);
+    let control = match bind_control(&settings.config.control_socket()) {
+        // Outside the default state folder the socket is on the card, and alarms matter more than it does.
+        Err(error) if core.gateway().broker().has_outage() => {
+            tracing::error!("{error}; until a restart, subcommands reach this gateway only with --url");
+            None
+        }
+        bound => Some(Rc::new(bound?)),
+    };
     let prepared = listeners.prepare_start(&settings).await.map_err(RunError::Bind)?;
     spawn_local(watch::run_periodic_tasks(Rc::clone(core)));
     spawn_local(watch::feed_watchdog(Rc::clone(core)));
@@ -432,7 +445,9 @@ async fn serve(
     core.begin_serving();
     reloader.start().map_err(RunError::System)?;
     http.set_reloader(&reloader);
-    spawn_local(accept_control(Rc::clone(http), Rc::clone(&control)));
+    if let Some(control) = &control {
+        spawn_local(accept_control(Rc::clone(http), Rc::clone(control)));
+    }
     core.request_round();
     notify::ready();
     tokio::select! {

@@ -16,8 +16,8 @@ use gatewayd_store::{DamageCause, Disk, OpenError, Recovery, Store, StoreError, 
 use crate::stores::recovery::recover_broker_on;
 use crate::stores::series_opening::SeriesOpener;
 use crate::{
-    Facts, Gateway, GatewayPolicy, LogState, Notice, RecoveredBroker, SeriesWorker, StoreWorker,
-    apply_settings, broker_policy,
+    Facts, Gateway, GatewayPolicy, LogState, Notice, RecoveredBroker, SeriesWorker, StoreCondition,
+    StoreWorker, apply_settings, broker_policy,
 };
 
 /// What an operator has set, as far as the core needs it.
@@ -78,6 +78,8 @@ pub struct Findings {
     pub series_damage: Vec<String>,
     /// Says so if `series.redb` has readings of batches that the row log lacks.
     pub series_ahead: Option<String>,
+    /// Why the store could only be read, if so.
+    pub write_error: Option<OpenError>,
 }
 
 impl Findings {
@@ -117,7 +119,7 @@ pub fn start(
     let began = clock();
     // A clean stop flushes the readings, so later damage to the row log costs none.
     let were_readings_flushed = gatewayd_store::stopped_cleanly(&*disk);
-    let (mut store, found) = open_store(&disk, host.store_options)?;
+    let (mut store, found, write_error) = open_store(&disk, host.store_options)?;
     let quota_bytes = store.usage().quota_bytes.min(host.quota_bytes_max);
     let policy = |_, backlog_quota_bytes| broker_policy(config, quota_bytes, backlog_quota_bytes);
     // A system that does not name its boots gives 0.
@@ -159,6 +161,12 @@ pub fn start(
     let mut gateway =
         Gateway::new(policy, settings.users.cloned(), settings.acl.cloned(), broker, summary, seed, began);
     gateway.set_facts(Facts { recovery_ms, last_stop, ..Facts::default() });
+    if let Some(error) = &write_error {
+        notices.push(
+            Notice::error("the flash takes no writes; the gateway works from memory").with("why", error),
+        );
+        gateway.store_condition(StoreCondition::Failing(error.to_string()));
+    }
     gateway.set_series_closed(series.standby_reason);
     apply_settings(&mut gateway, now, settings, &[]);
     notices.extend(gateway.undeclared().iter().map(|undeclared| Notice::warning(undeclared.to_string())));
@@ -181,12 +189,19 @@ pub fn start(
         damage_cause: store.damage_cause(),
         series_damage: series.damage,
         series_ahead: series.ahead,
+        write_error,
     };
-    Ok(Started { gateway, store: StoreWorker::new(store), series: series.worker, findings })
+    let store =
+        if findings.write_error.is_some() { StoreWorker::failing(store) } else { StoreWorker::new(store) };
+    Ok(Started { gateway, store, series: series.worker, findings })
 }
 
-/// Opens the store, unless it or `series.redb` has a format of another version.
-fn open_store(disk: &Arc<dyn Disk>, options: StoreOptions) -> Result<(Store, Recovery), StartError> {
+/// Opens the store, unless it or `series.redb` has a format of another version. If it could only be read, the third
+/// result says why.
+fn open_store(
+    disk: &Arc<dyn Disk>,
+    options: StoreOptions,
+) -> Result<(Store, Recovery, Option<OpenError>), StartError> {
     let unreadable = |error: &dyn fmt::Display| StartError::Format {
         what: error.to_string(),
         writer: last_writer(&**disk),
@@ -195,8 +210,15 @@ fn open_store(disk: &Arc<dyn Disk>, options: StoreOptions) -> Result<(Store, Rec
     if let Err(error @ StoreError::TooNew { .. }) = SeriesStore::check_format(disk) {
         return Err(unreadable(&error));
     }
-    Store::open(Arc::clone(disk), options).map_err(|error| match error {
-        OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. } => unreadable(&error),
-        OpenError::Damaged { .. } | OpenError::Full(_) | OpenError::Io(_) => StartError::Open(error),
-    })
+    match Store::open(Arc::clone(disk), options.clone()) {
+        Ok((store, found)) => Ok((store, found, None)),
+        Err(error @ OpenError::Io(_)) => match Store::open_unwritable(Arc::clone(disk), options) {
+            Some((store, found)) => Ok((store, found, Some(error))),
+            None => Err(StartError::Open(error)),
+        },
+        Err(error @ (OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. })) => {
+            Err(unreadable(&error))
+        }
+        Err(error @ (OpenError::Damaged { .. } | OpenError::Full(_))) => Err(StartError::Open(error)),
+    }
 }

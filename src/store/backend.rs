@@ -158,6 +158,34 @@ pub fn lock_for_reading(path: &Path) -> Result<FileDisk, FolderError> {
     Ok(FileDisk { path: path.to_owned(), folder, lock, is_read_only: true, maintenance_mark })
 }
 
+/// As [`FileDisk::new`], for a gateway. It also takes a folder that a gateway has used before, on a file system that
+/// has since turned read-only. Its files are opened for writing again as soon as that works.
+///
+/// # Errors
+/// As [`FileDisk::new`].
+pub fn lock_for_running(path: &Path) -> Result<FileDisk, FolderError> {
+    let refusal = match FileDisk::new(path) {
+        Err(FolderError::Io { error, .. }) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => {
+            FolderError::Io { path: path.to_owned(), error }
+        }
+        result => return result,
+    };
+    let (Ok(folder), Ok(mut lock)) = (StdFile::open(path), StdFile::open(path.join(LOCK))) else {
+        return Err(refusal);
+    };
+    take_lock(&mut lock, path)?;
+
+    // This only reads, unless a restore was cut off.
+    exchange::finish(path).map_err(|_| refusal)?;
+    Ok(FileDisk {
+        path: path.to_owned(),
+        folder,
+        lock: Some(lock),
+        is_read_only: false,
+        maintenance_mark: None,
+    })
+}
+
 /// Lets other processes have a folder that is only read. The caller must notice when they change it.
 #[must_use]
 pub fn unlocked(mut disk: FileDisk) -> FileDisk {

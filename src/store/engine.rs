@@ -105,6 +105,9 @@ pub struct Salvaged {
     pub damage: Vec<String>,
 }
 
+/// The memory for a recovery that must not write. It is enough to salvage a full row log of the default size.
+const SHADOW_BYTES_MAX: usize = 80 << 20;
+
 /// The open store. One owner; every call is blocking.
 #[derive(Debug)]
 pub struct Store {
@@ -156,6 +159,23 @@ impl Store {
         // The start has dealt with the reads that failed in it.
         guard.take_failed_read();
         store
+    }
+
+    /// See [`FaultHandling::open_unwritable`](crate::faults::FaultHandling::open_unwritable).
+    pub(super) fn open_in_memory(disk: Arc<dyn Disk>, options: StoreOptions) -> Option<(Self, Recovery)> {
+        let shadow = Shadow::new(Arc::clone(&disk), SHADOW_BYTES_MAX).ok()?;
+        let (mut store, recovery) = Self::open(Arc::new(shadow), options).ok()?;
+        // What was made or repaired in memory would not be found when the real files open.
+        if recovery.created || !recovery.damage.is_empty() || !recovery.backlog_damage.is_empty() {
+            return None;
+        }
+
+        // Only the open journal and row log stay on the shadow, until the first reopen.
+        store.last_before_shadow = Some(store.last);
+        store.disk = ReadGuard::new(disk);
+        store.counters = Arc::default();
+        store.backlog.move_to(&store.disk, &store.counters);
+        Some((store, recovery))
     }
 
     fn open_guarded(guard: &ReadGuard, options: StoreOptions) -> Result<(Self, Recovery), OpenError> {
@@ -415,8 +435,6 @@ impl Store {
 
     /// Recovers the journal and the row log in memory, and leaves the files as they are.
     pub(super) fn open_on_shadow(&mut self) -> Result<(), StoreError> {
-        /// Enough to salvage a full row log of the default size.
-        const SHADOW_BYTES_MAX: usize = 80 << 20;
         let shadow = Shadow::new(Arc::new(self.disk.clone()), SHADOW_BYTES_MAX)?;
         let options = StoreOptions { on_corrupt: OnCorrupt::Quarantine, ..self.options.clone() };
         let running = Running { boot: self.boot, persisted: self.last };

@@ -1,13 +1,16 @@
 //! What the store does on a failing disk: reads that do not wait, the steps of a repair, and a copy without writes.
 
+use std::sync::Arc;
+
 use gatewayd_base::ids::ChunkNumber;
 
 use crate::backlog::chunk::{BacklogChange, BacklogChanged, ChunkRead, ChunkRows};
 use crate::disk::{self, Disk, PAGE_BYTES};
-use crate::engine::Store;
+use crate::engine::{Store, StoreOptions};
 use crate::error::StoreError;
 use crate::folder::replacement_of;
 use crate::journal::JOURNAL;
+use crate::recovery::Recovery;
 use crate::recovery::essentials::ESSENTIALS;
 
 /// Why the backlog needs calls of [`FaultHandling::repair_step`].
@@ -31,7 +34,13 @@ pub struct RepairStep {
 }
 
 /// The calls of an owner that paces repairs itself. It is a trait because the frozen library offers [`Store`].
-pub trait FaultHandling {
+pub trait FaultHandling: Sized {
+    /// [`Store::open`] for a disk that takes no writes. The rows can be replayed and the backlog can be read, but
+    /// nothing is appended before a [`Store::reopen`] succeeds. Only that records the start's number.
+    ///
+    /// `None` when the files are missing, damaged or unreadable.
+    fn open_unwritable(disk: Arc<dyn Disk>, options: StoreOptions) -> Option<(Self, Recovery)>;
+
     /// [`Store::fetch_chunk`] that leaves tries and searches to [`Self::repair_step`].
     ///
     /// # Errors
@@ -61,6 +70,10 @@ pub trait FaultHandling {
 }
 
 impl FaultHandling for Store {
+    fn open_unwritable(disk: Arc<dyn Disk>, options: StoreOptions) -> Option<(Self, Recovery)> {
+        Self::open_in_memory(disk, options)
+    }
+
     fn try_fetch_chunk(&mut self, read: ChunkRead) -> Result<ChunkRows, StoreError> {
         self.backlog.fetch(read)
     }

@@ -4,7 +4,7 @@ use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Wall, calendar};
 use gatewayd_base::topic::{TopicFilter, filters_overlap, matches_text};
-use gatewayd_broker::{Broker, SpoolIndex};
+use gatewayd_broker::{Broker, LossReason, SpoolIndex};
 use gatewayd_codec::batch::PATH_HEADER;
 use gatewayd_codec::mqtt::PropertyList;
 use gatewayd_config::uplink::{Body, Source, Uplink};
@@ -203,19 +203,31 @@ impl Machine {
     ) -> Option<String> {
         let from = unsent_losses(broker, spool).map(|receipt| receipt.first_received_at.0).min()?;
         let to = unsent_losses(broker, spool).map(|receipt| receipt.last_received_at.0).max()?;
+        let span = from..=to;
         let [from, to] = [from, to.saturating_add(1)].map(|ms| calendar::show(ms.cast_signed()));
 
         // A queue may be bound to the topics of any collection. The replay finds that out for each reading.
         let has_queue = source_queues(config).next().is_some();
-        let carried =
-            broker.collections().filter(|(_, name)| has_queue || self.carries_collection(config, name));
-        let commands: Vec<String> = carried
-            .map(|(_, name)| {
-                format!("`gatewayd replay {name} --from {from} --to {to} --uplink {} --arrived`", config.name)
-            })
-            .collect();
-        (!commands.is_empty())
-            .then(|| format!("{} sends dropped readings again", commands.join(" and then ")))
+        let names = broker.collections().map(|(_, name)| name);
+        let carried = Vec::from_iter(names.filter(|name| has_queue || self.carries_collection(config, name)));
+        let command = |name| {
+            format!("`gatewayd replay {name} --from {from} --to {to} --uplink {} --arrived`", config.name)
+        };
+        let commands = Vec::from_iter(carried.iter().map(command)).join(" and then ");
+
+        // What a collection has dropped before a flush was never stored, as during an outage of the card.
+        let has_lost_readings = broker.loss_receipts().any(|receipt| {
+            carried.contains(&&*receipt.queue)
+                && matches!(receipt.reason, LossReason::QueueBound | LossReason::MemoryBound)
+                && receipt.first_received_at.0 <= *span.end()
+                && receipt.last_received_at.0 >= *span.start()
+        });
+        let what = if has_lost_readings {
+            "sends only those that were stored: readings of that time were dropped from the collection too"
+        } else {
+            "sends dropped readings again"
+        };
+        (!carried.is_empty()).then(|| format!("{commands} {what}"))
     }
 
     /// An uplink that was set up only for a backfill has no topics of its own choice. It sends the collection that it

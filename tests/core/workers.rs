@@ -28,7 +28,7 @@ fn a_standby_tries_with_growing_pauses_and_then_stores_what_has_waited() {
     let now = world.now.mono;
     let series = world.workers.series_mut();
     for pause_ms in [200, 400, 800, 1600, 3200, 6400, 10_000, 10_000] {
-        assert!(series.store().is_none());
+        assert!(series.store().is_none_or(|store| !store.is_open()));
         assert_eq!(series.poll_timeout(now), Some(now + Duration::from_millis(pause_ms)));
         series.handle_timeout();
     }

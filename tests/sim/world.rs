@@ -514,8 +514,9 @@ impl World {
                 Ok(machine) => {
                     self.machine = machine;
                     let workers = &self.machine.workers;
-                    self.outcome.standbys +=
-                        u64::from(workers.series().store().is_none() && !disk.power_is_off());
+                    self.outcome.standbys += u64::from(
+                        workers.series().store().is_none_or(|store| !store.is_open()) && !disk.power_is_off(),
+                    );
                     self.trace.note(format_args!("started: {:?}", workers.findings));
                     return Ok(());
                 }

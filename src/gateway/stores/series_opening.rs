@@ -1,5 +1,6 @@
-//! Opens `series.redb` before the first message comes, and reconciles it with the row log. A file that does not
-//! open leaves the worker in standby, so that the gateway starts without its collections.
+//! Opens `series.redb` before the first message comes, and reconciles it with the row log. A file that takes no
+//! writes is only read. One that cannot be read either leaves the worker in standby, so that the gateway starts without
+//! its collections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,6 +90,16 @@ impl SeriesOpener {
             (store, found) = self.attempt();
         }
         let standby_reason = store.as_ref().err().map(ToString::to_string);
+        let mut write_error = None;
+        if let Err(error @ (StoreError::Io(_) | StoreError::Full(_))) = &store
+            && let Some((loaded, report)) = self.load_unwritable()
+        {
+            let notice = Notice::error("the collections take no writes; readings wait in the message store");
+            notices.push(notice.with("error", error));
+            write_error = std::mem::replace(&mut store, Ok(loaded)).err();
+            found.watermarks = report.watermarks;
+            found.damage.extend(report.damage);
+        }
         let state = match store {
             Ok(store) => SeriesState::Serving(Box::new(store)),
             Err(error) if !self.may_wait_for(&error) => return Err(error),
@@ -113,7 +124,7 @@ impl SeriesOpener {
         };
         // An earlier start during this boot may have stored estimated times.
         let correction_ms = now.wall_trusted.then(|| now.wall_ahead_ms());
-        let mut worker = SeriesWorker::new(state, config, correction_ms);
+        let mut worker = SeriesWorker::new(state, write_error, config, correction_ms);
         notices.extend(worker.take_notices());
         if worker.store().is_some_and(SeriesStore::is_migrating) {
             let message =
@@ -170,6 +181,17 @@ impl SeriesOpener {
         let forgotten =
             if self.log.are_foreign(&found.watermarks) { store.forget_watermarks() } else { Ok(()) };
         (forgotten.map(|()| store), found)
+    }
+
+    /// A store that has only read the file, unless that is missing or has to be changed first.
+    fn load_unwritable(&self) -> Option<(SeriesStore, OpenReport)> {
+        if self.is_damaged() || self.is_empty() {
+            return None;
+        }
+        let mut store = self.unopened();
+        let found = store.try_load().ok().filter(|found| !self.log.are_foreign(&found.watermarks))?;
+        store.set_default_limits(self.defaults.clone());
+        Some((store, found))
     }
 
     fn unopened(&self) -> SeriesStore {

@@ -3,7 +3,7 @@
 //! A failed flush is reported to the gateway, which asks for it again. A failed opening of the file and a failed
 //! correction of times are retried here, with growing pauses, while other requests are served.
 //!
-//! Until `series.redb` has opened for the first time, the worker stands by: it fails every flush, and keeps the
+//! Until `series.redb` has been read for the first time, the worker stands by: it fails every flush, and keeps the
 //! readings for the store. The broker's bounds on waiting readings apply to them.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -133,6 +133,8 @@ pub(super) struct Standby {
 #[derive(Debug)]
 pub struct SeriesWorker {
     state: SeriesState,
+    /// Why the start could only read the file, until it has opened for changes.
+    write_error: Option<StoreError>,
     collector: Collector,
     /// How many of the written bytes have been reported to the flash budget.
     reported_bytes: u64,
@@ -150,10 +152,16 @@ pub struct SeriesWorker {
 }
 
 impl SeriesWorker {
-    pub(super) fn new(state: SeriesState, config: &SiteConfig, pending_correction_ms: Option<i64>) -> Self {
+    pub(super) fn new(
+        state: SeriesState,
+        write_error: Option<StoreError>,
+        config: &SiteConfig,
+        pending_correction_ms: Option<i64>,
+    ) -> Self {
         let collector = Collector::with_routes(config.route_settings().collect());
         let mut worker = Self {
             state,
+            write_error,
             collector,
             reported_bytes: 0,
             is_reported_damaged: false,
@@ -213,13 +221,13 @@ impl SeriesWorker {
         &self.collector
     }
 
-    /// The worker, if it has its store.
+    /// The worker, if its store has opened for changes.
     ///
     /// # Errors
     /// Why the store did not open.
-    pub fn require_store(self) -> Result<Self, StoreError> {
+    pub fn require_store(mut self) -> Result<Self, StoreError> {
         match self.state {
-            SeriesState::Serving(_) => Ok(self),
+            SeriesState::Serving(_) => self.write_error.take().map_or(Ok(self), Err),
             SeriesState::Standby(standby) => Err(standby.error),
         }
     }
@@ -606,6 +614,10 @@ impl SeriesWorker {
     /// Reports what the store has written, removed and found damaged since the last report.
     fn report(&mut self) {
         let SeriesState::Serving(store) = &mut self.state else { return };
+        if store.is_open() && self.write_error.take().is_some() {
+            self.notices.push(Notice::info("the collections are open"));
+            self.answers.push_back(SeriesAnswer::Opened);
+        }
         self.notices.extend(store.take_warnings().into_iter().map(Notice::warning));
         let written = store.counters().bytes_written;
         if written > self.reported_bytes {

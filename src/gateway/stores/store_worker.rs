@@ -126,6 +126,14 @@ impl StoreWorker {
         }
     }
 
+    /// The worker of a store that [could only be read](FaultHandling::open_unwritable). It begins with the recovery.
+    pub(crate) fn failing(store: Store) -> Self {
+        let mut worker = Self::new(store);
+        worker.is_failing = true;
+        worker.timer = worker.pauses.next_timer();
+        worker
+    }
+
     /// True from a failure until the files are open again.
     #[must_use]
     pub const fn is_failing(&self) -> bool {

@@ -274,6 +274,14 @@ impl Backlog {
         }
     }
 
+    /// Goes on with the file on another disk, which has the same chunks.
+    pub(super) fn move_to(&mut self, guard: &ReadGuard, counters: &Arc<Counters>) {
+        self.abandon();
+        self.disk = Arc::new(guard.clone());
+        self.guard = guard.clone();
+        self.counters = Arc::clone(counters);
+    }
+
     fn abandon_on_error<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if result.is_err() {
             self.abandon();

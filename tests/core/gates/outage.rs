@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use gatewayd_gateway::ProblemKind;
 use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::Fault;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::setup::parse_config;
 use gatewayd_test_support::transcript::check_in;
+use gatewayd_test_support::workers::SERIES_FILE;
 
 const FROM_MEMORY: &str = "[storage]\nacknowledge_from_memory = true";
 
@@ -236,4 +238,72 @@ fn page_beside_a_full_spool(uplink_keys: &str) {
     world.pass(Duration::from_secs(120));
     assert!(world.gateway.is_healthy());
     assert_eq!(world.workers.store().refusals(), 0);
+}
+
+/// Twice the power fails, and the card takes no writes at the next start. `None` stands for all its files.
+#[test]
+fn a_gateway_that_starts_on_a_failing_card_raises_alarms_and_later_stores() {
+    for file in [None, Some(SERIES_FILE), Some("gateway.journal"), Some("gateway.redb")] {
+        let config = parse_config("[ingest.readings]\n[rule.warm]\nraise = 'value > 5'").unwrap();
+        let mut world = World::new(Setup { series: true, expects_damage: true, ..Setup::of(config) });
+        let measure = |world: &mut World, qos: &str, value: u64| {
+            world.send(
+                "pub",
+                &format!(r#"PUBLISH topic=sensors/{value} {qos} payload="{{\"value\":{value}}}""#),
+            );
+            world.pass(Duration::from_secs(2));
+        };
+        world.send("pub", "CONNECT client=pub keep_alive=0");
+        measure(&mut world, "qos=1 id=1", 1);
+        world.pass(Duration::from_secs(120));
+        measure(&mut world, "qos=1 id=2", 2);
+
+        for value in [8, 9] {
+            world.disk.cut_power();
+            let disk = world.disk.reboot();
+            disk.set_read_only(file.is_none());
+            disk.set_unwritable(file);
+            world.restart_on(disk);
+            world.send("pub", "CONNECT client=pub keep_alive=0");
+            world.send("screen", "CONNECT client=screen keep_alive=0");
+            world.send("screen", &format!("SUBSCRIBE id=1 filter=alarms/+/sensors/{value} qos=0"));
+            world.pass(Duration::from_secs(700));
+            world.lines();
+
+            measure(&mut world, "", value);
+            assert_eq!(world.lines_of("screen").len(), 1, "{file:?}");
+            assert_eq!(values(&world)[..2], [1, 2], "{file:?}");
+            let kind = if file == Some(SERIES_FILE) {
+                ProblemKind::ReadingsNotStored
+            } else {
+                ProblemKind::FlashFails
+            };
+            let problems = world.gateway.view().problems(world.now);
+            assert!(problems.iter().any(|problem| problem.name == kind.name()), "{file:?}: {problems:?}");
+        }
+
+        world.disk.set_read_only(false);
+        world.disk.set_unwritable(None);
+        world.pass(Duration::from_secs(120));
+        let problems = world.gateway.view().problems(world.now);
+        assert!(problems.is_empty(), "{file:?}: {problems:?}");
+        world.cut_power();
+        // The second power cut has taken the reading that was only in memory.
+        let expected: &[u64] = if file == Some(SERIES_FILE) { &[1, 2, 8, 9] } else { &[1, 2, 9] };
+        assert_eq!(values(&world), expected, "{file:?}");
+    }
+}
+
+#[test]
+fn an_uplink_does_not_promise_a_replay_of_readings_that_were_never_stored() {
+    let mut world = world(
+        "[ingest.readings]\n[uplink.down]\nurl = 'amqp://far.test'\nsource = ['sensors/#']\nmessages_max = 10",
+    );
+    let advice = |world: &World| world.gateway.uplink_status(world.now).remove(0).advice.unwrap_or_default();
+    (0..20).for_each(|_| world.send("pub", "PUBLISH topic=sensors/a payload=1"));
+    assert!(advice(&world).ends_with("sends dropped readings again"), "{}", advice(&world));
+
+    world.fail(Fault::Io);
+    overflow(&mut world);
+    assert!(advice(&world).contains("sends only those that were stored"), "{}", advice(&world));
 }

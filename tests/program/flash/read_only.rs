@@ -143,3 +143,18 @@ fn by_default_a_publisher_with_qos_1_waits_and_the_problem_says_so() {
 
     site.resume_storing(3);
 }
+
+#[test]
+fn a_gateway_that_starts_on_a_read_only_card_forwards_and_pages() {
+    let mut site = Site::start("read-only-start", "");
+    site.near.start(program());
+    let status = get(&site.near.daemon, "/api/v1/status").body;
+    assert!(status.contains("the flash fails"), "{status}");
+
+    // The uplink may send the first reading again, since its delivery was not recorded.
+    let mut cloud = Client::new(&site.remote).subscribed("sensors/c", 0);
+    Client::new(&site.near.daemon).send("sensors/c", r#"{"value":3}"#, 0, false);
+    assert_eq!(cloud.receive(), r#"{"value":3}"#);
+    site.page_an_hour_later();
+    site.resume_storing(3);
+}

@@ -68,7 +68,7 @@ fn collections_that_do_not_open_come_back_with_every_reading_once() {
         let problems = problems(&system.daemon, "flash");
         assert!(problems.concat().starts_with("collections are not stored"), "{problems:?}");
         assert_eq!(run(&system.daemon, &["status", "--check"]).0, Some(1));
-        assert_eq!(run(&system.daemon, &["query", "readings"]).0, Some(1), "an empty answer would be wrong");
+        assert_eq!(values(&system.daemon), Vec::from_iter(1..=value));
     }
     system.clear("read-only");
     wait_for_collections(&system.daemon);

@@ -50,6 +50,13 @@ pub trait Salvaging: Sized {
     /// The same, or the repair [is advancing](Self::is_repair_advancing).
     fn try_open(&mut self) -> Result<OpenReport, StoreError>;
 
+    /// As [`Self::try_open`], for a file that takes no writes. The store takes readings and answers queries, and
+    /// [`SeriesStore::reopen`] is still to come.
+    ///
+    /// # Errors
+    /// The file cannot be read, or needs a repair or a migration. The store is of no use then.
+    fn try_load(&mut self) -> Result<OpenReport, StoreError>;
+
     /// Whether damage is known and not repaired yet.
     fn is_damaged(&self) -> bool;
 
@@ -109,6 +116,11 @@ impl Salvaging for SeriesStore {
         {
             return Err(error);
         }
+        Ok(OpenReport { watermarks, damage: self.take_damage() })
+    }
+
+    fn try_load(&mut self) -> Result<OpenReport, StoreError> {
+        let watermarks = self.load_file()?;
         Ok(OpenReport { watermarks, damage: self.take_damage() })
     }
 

@@ -109,6 +109,23 @@ impl SeriesStore {
         self.finish_repair().map(|()| Some(watermarks))
     }
 
+    /// Loads the records of a sound file without opening it for changes. The store is then as after a failed write.
+    pub(super) fn load_file(&mut self) -> Result<Watermarks, StoreError> {
+        let note = SalvageNote::load(&*self.disk, FILE)?;
+        self.check_file(note.is_pending)?;
+        if self.begin_audit(note)? {
+            return Err(StoreError::Corrupted(format!("{FILE} waits for its repair")));
+        }
+        let watermarks = self.read_file()?;
+        if self.migration.is_some() {
+            return Err(StoreError::NotOpen);
+        }
+        self.is_loaded = true;
+        // The first transaction writes it.
+        self.unwritten_start = self.starts.record();
+        Ok(watermarks)
+    }
+
     /// Looks for damage in all that an open reads, before the file or memory is changed.
     fn check_file(&mut self, is_audit_due: bool) -> Result<(), StoreError> {
         let may_repair = self.options.quarantine;
