@@ -76,6 +76,7 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
+pub use calls::acknowledgements::PublisherWindows;
 pub use calls::collections::{is_write_due, next_reading, reading_keys};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::faults::FlashFaults;

@@ -20,10 +20,10 @@ use super::stores::store_thread::{Load, StoreThread};
 use super::uplink::Dialer;
 use crate::spawn::spawn_local;
 use gatewayd_broker::BacklogWaits;
-use gatewayd_gateway::Started;
+use gatewayd_gateway::{Started, Stopping};
 use gatewayd_host::clock::Clock;
 
-/// How long a stop keeps connections open to acknowledge the messages that wait for flash.
+/// How long a stop keeps connections open to acknowledge the messages that it has received.
 const ACKNOWLEDGEMENTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a clean stop waits for the last readings to be stored.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,7 +79,7 @@ impl Tasks {
 
         // What has been received is stored in any case. Without its acknowledgements, the publishers would send it
         // again after the restart.
-        drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, write_open_batch(core)).await);
+        drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, self.acknowledge_received()).await);
         self.rounds.run_one();
 
         core.gateway_mut().shut_down(core.now());
@@ -101,6 +101,19 @@ impl Tasks {
             tracing::info!("stopped cleanly");
         }
         self.sockets.finish_closing().await;
+    }
+
+    /// Writes and acknowledges what has been received. With QoS 2 that takes a further packet from the publisher.
+    async fn acknowledge_received(&self) {
+        let core = &self.core;
+        write_open_batch(core).await;
+
+        let mut completing = core.gateway_mut().begin_stop();
+        completing.iter().for_each(|id| self.sockets.resume_reading(*id));
+        while !completing.is_empty() {
+            sleep(POLL_INTERVAL).await;
+            completing.retain(|id| core.gateway_mut().is_completing(*id));
+        }
     }
 }
 

@@ -69,6 +69,7 @@ pub use policy::{GatewayPolicy, broker_policy};
 pub use problem::ProblemKind;
 pub use protocols::close_reason::CloseReason;
 pub use protocols::endpoint::ListenerTerms;
+pub use protocols::stopping::Stopping;
 pub use protocols::streams::{deliver_page, page_requests};
 pub use protocols::topology::{Undeclared, check_topology};
 pub use reconfigure::apply_settings;
@@ -170,6 +171,8 @@ pub struct Gateway {
     input_bytes: usize,
     /// Bytes that were offered to the sockets since [`Gateway::limit_output`] last measured.
     unmeasured_output_bytes: u64,
+    /// See [`Stopping::begin_stop`].
+    is_stopping: bool,
     #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
     lent_tallies: compat::LentTallies,
 }
@@ -216,6 +219,7 @@ impl Gateway {
             random: gatewayd_base::random::Random::new(seed),
             input_bytes: 0,
             unmeasured_output_bytes: 0,
+            is_stopping: false,
             #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
             lent_tallies: compat::LentTallies::default(),
         };

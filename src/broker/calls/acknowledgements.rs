@@ -24,6 +24,20 @@ use crate::terms::queue::{QueueIndex, QueueKind};
 use crate::terms::source::Source;
 use crate::terms::subscription::is_system;
 
+/// The packet identifiers of QoS 2 that a session's client has used and not released.
+pub trait PublisherWindows {
+    /// Whether the client still has to send a PUBREL.
+    fn awaits_release(&self, session: QueueIndex) -> bool;
+}
+
+impl PublisherWindows for Broker {
+    fn awaits_release(&self, session: QueueIndex) -> bool {
+        self.queue(session)
+            .and_then(Queue::session)
+            .is_some_and(|session| !session.publisher_window.is_empty())
+    }
+}
+
 impl Broker {
     /// The consumer has taken an at-least-once delivery over (MQTT: PUBACK). False when it has none with this
     /// tag.

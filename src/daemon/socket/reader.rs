@@ -17,6 +17,7 @@ use crate::guard::audit::Event;
 use crate::guard::events;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::limits::READ_BYTES_MAX;
+use gatewayd_gateway::Stopping;
 use gatewayd_gateway::{Accept, ListenerTerms};
 
 /// Makes an accepted socket a connection of the gateway and starts its reader. The socket is dropped when the
@@ -51,11 +52,12 @@ async fn read_all(sockets: Rc<ClientSockets>, socket: Rc<ClientSocket>, id: Conn
         }
     }
     loop {
-        if !sockets.core().gateway().wants_read(id) {
+        if !sockets.core().gateway().wants_read(id) || is_held_by_stop(&sockets, id) {
             socket.may_read.notified().await;
             continue;
         }
         match poll_fn(|cx| poll_read(cx, &sockets, id, &socket)).await {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Ok(0) | Err(_) => return finish(&sockets, &socket, id).await,
             Ok(count) => {
                 events::record_denials(sockets.core(), Some(id));
@@ -67,6 +69,11 @@ async fn read_all(sockets: Rc<ClientSockets>, socket: Rc<ClientSocket>, id: Conn
             }
         }
     }
+}
+
+/// During a stop, a connection is only read while it completes an exchange of QoS 2.
+fn is_held_by_stop(sockets: &ClientSockets, id: ConnectionId) -> bool {
+    sockets.core().is_stopping() && !sockets.core().gateway_mut().is_completing(id)
 }
 
 /// Reports the end of a connection once its input is handled. TLS and WebSocket may bring the last packets and
@@ -91,9 +98,8 @@ fn poll_read(
     id: ConnectionId,
     socket: &Rc<ClientSocket>,
 ) -> Poll<io::Result<usize>> {
-    if sockets.core().is_stopping() {
-        // No wake-up is needed: the stop closes the connection, which aborts this task.
-        return Poll::Pending;
+    if is_held_by_stop(sockets, id) {
+        return Poll::Ready(Err(io::ErrorKind::WouldBlock.into()));
     }
 
     let mut read_buffer = sockets.core().read_buffer();

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use tokio::sync::mpsc;
+use tokio::task::yield_now;
 
 use super::store_thread::Answer;
 use crate::core::Core;
@@ -18,6 +19,13 @@ pub(crate) async fn take_answers(core: Rc<Core>, mut answers: mpsc::Receiver<Ans
                     core.store().take(lent);
                 }
                 core.with_gateway(|gateway, now| answer.deliver(gateway, now));
+            }
+            Answer::Stalled(persisted) => {
+                // A repeat is only recognised while its PUBACK is owed, so the sockets are read first. The runtime
+                // polls them during the first pause, and their readers have run after the second.
+                yield_now().await;
+                yield_now().await;
+                core.with_gateway(|gateway, now| gateway.persisted(now, persisted));
             }
             Answer::Closed(Ok(())) => return true,
             Answer::Closed(Err(error)) => {

@@ -28,6 +28,8 @@ use gatewayd_store::{Batch, Persisted, Store, StoreError};
 /// The core appends a lone batch itself while that takes no longer than this, because nothing else is done
 /// meanwhile.
 const QUICK_APPEND_MAX: Duration = Duration::from_micros(500);
+/// After an append that has held up the core thread for this long, a client may have sent its message again.
+const STALLED_APPEND_MIN: Duration = Duration::from_millis(100);
 
 /// A piece of work for the thread. It brings the store back if the core thread had it.
 struct Request {
@@ -42,6 +44,8 @@ enum Work {
     Close(Vec<u8>),
     /// No work. The request only brings the store back.
     ReturnStore,
+    /// Asks for [`Answer::Stalled`], so that it keeps its place among the other answers.
+    ReportStalled(Persisted),
     /// Asks for [`Answer::Alive`], to show that the thread does not hang.
     Ping,
 }
@@ -51,7 +55,7 @@ impl Work {
         match self {
             Self::Store(request, _) => worker.takes(request),
             Self::Close(_) => worker.is_ready(),
-            Self::Copy(..) | Self::ReturnStore | Self::Ping => true,
+            Self::Copy(..) | Self::ReturnStore | Self::ReportStalled(_) | Self::Ping => true,
         }
     }
 }
@@ -99,6 +103,8 @@ pub struct Lent {
 pub enum Answer {
     /// An answer for the gateway, and the store if it is lent.
     Store(StoreAnswer, Option<Lent>),
+    /// The result of an append during which the core thread could not read its sockets for long.
+    Stalled(Persisted),
     /// The answer to a ping.
     Alive,
     /// Files are closed; the thread has ended.
@@ -155,13 +161,15 @@ impl StoreThread {
     }
 
     /// Appends a batch. The caller hands over one at a time. Under light load, with the store lent, the batch
-    /// is appended here and the result is returned. Otherwise the result comes as [`Answer::Store`].
+    /// is appended here and the result is returned. Otherwise, or if that has stalled, the result comes as an [`Answer`].
     pub fn append(&self, batch: Batch, load: Load) -> Option<Persisted> {
-        let persisted = if load == Load::Light { self.append_here(&batch) } else { None };
-        if persisted.is_none() {
-            self.send(Work::Store(StoreRequest::Append(batch), load));
+        let appended = if load == Load::Light { self.append_here(&batch) } else { None };
+        match appended {
+            Some((persisted, took)) if took < STALLED_APPEND_MIN => return Some(persisted),
+            Some((persisted, _)) => self.send(Work::ReportStalled(persisted)),
+            None => self.send(Work::Store(StoreRequest::Append(batch), load)),
         }
-        persisted
+        None
     }
 
     /// Takes the store that the thread has lent.
@@ -222,7 +230,7 @@ impl StoreThread {
 
     /// Appends on the core thread. Returns `None` when the store thread has to do it: the store is not lent,
     /// the append would take long, or it failed and the store must be recovered first.
-    fn append_here(&self, batch: &Batch) -> Option<Persisted> {
+    fn append_here(&self, batch: &Batch) -> Option<(Persisted, Duration)> {
         let mut lent = self.lent.borrow_mut();
         let store = lent.as_mut()?;
         if self.append_time.get() > QUICK_APPEND_MAX {
@@ -230,8 +238,9 @@ impl StoreThread {
         }
         let begun = Instant::now();
         let persisted = store.append_at_once(batch)?;
-        self.appended_in(begun.elapsed());
-        Some(persisted)
+        let took = begun.elapsed();
+        self.appended_in(took);
+        Some((persisted, took))
     }
 
     fn appended_in(&self, took: Duration) {
@@ -323,6 +332,7 @@ impl StoreServer {
                     self.answer(Answer::Closed(worker.close(&essentials)));
                     return true;
                 }
+                Some(Work::ReportStalled(persisted)) => self.answer(Answer::Stalled(persisted)),
                 Some(Work::ReturnStore | Work::Ping) | None => {}
             }
             self.finish_work(worker);

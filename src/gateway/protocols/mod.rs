@@ -11,6 +11,7 @@ pub(super) mod interop;
 mod management;
 mod mqtt;
 pub(super) mod redis;
+pub(crate) mod stopping;
 pub(super) mod streams;
 mod switch;
 pub(super) mod topology;

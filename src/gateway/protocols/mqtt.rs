@@ -10,6 +10,7 @@ use gatewayd_broker::{Broker, Delivery, FlashFaults, SEVERAL_IDENTIFIERS, TraceS
 use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded, Fault, FixedHeader, PacketType};
 use gatewayd_config::Overlap;
 use gatewayd_protocols::batches::{Batch, Unpacked};
+use gatewayd_protocols::mqtt::Exchanges;
 use gatewayd_protocols::mqtt::connection::{Connection, Context, Next};
 use gatewayd_protocols::mqtt::delivery::{Delivered, Delivering};
 
@@ -50,7 +51,15 @@ impl Gateway {
                 if version.is_none() { limits::CONNECT_BYTES_MAX } else { self.policy.mqtt.packet_bytes_max };
             match codec::decode(rest, version, packet_bytes_max) {
                 Ok(Decoded::Packet { packet, consumed }) => {
-                    if waits_for_flash(&packet, &self.broker) {
+                    if self.is_stopping && !completes_exchange(&packet) {
+                        // It gets no answer, so the client sends it again after the restart.
+                        taken += consumed;
+                        continue;
+                    }
+                    // A repeat adds nothing, and after the wait its PUBACK would have left.
+                    if waits_for_flash(&packet, &self.broker)
+                        && !matches!(&packet, ControlPacket::Publish(publish) if connection.is_repeat(publish))
+                    {
                         self.congested.push(id);
                         endpoint.pause = Pause::Congested;
                         return taken;
@@ -232,6 +241,19 @@ impl Gateway {
         };
         Some(act(connection, &mut context))
     }
+}
+
+/// True for a packet that begins nothing new.
+const fn completes_exchange(packet: &ControlPacket<'_>) -> bool {
+    matches!(
+        packet,
+        ControlPacket::PubAck(_)
+            | ControlPacket::PubRec(_)
+            | ControlPacket::PubRel(_)
+            | ControlPacket::PubComp(_)
+            | ControlPacket::PingReq
+            | ControlPacket::Disconnect(_)
+    )
 }
 
 /// True for a packet that adds to the data waiting for the flash and has no other limit, while the broker is

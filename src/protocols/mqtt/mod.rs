@@ -7,9 +7,11 @@
 mod connect;
 pub mod connection;
 pub mod delivery;
+mod exchanges;
 mod publish;
 mod replies;
 mod subscription;
 mod version5;
 
+pub use exchanges::Exchanges;
 pub use gatewayd_codec::mqtt as codec;

@@ -11,6 +11,7 @@ use super::codec::{
     self, Acknowledgement, Fault, PacketIdentifier, PropertyId, ProtocolError, QualityOfService, ReasonCode,
 };
 use super::connection::{Connection, Context, End, Next, assurance};
+use super::exchanges::{Exchanges, fingerprint_of};
 use super::replies::Reply;
 use super::version5::{Version5, relayed};
 use crate::batches::{self, Batch, ReplyTo, Unpacked};
@@ -58,6 +59,10 @@ impl Connection {
             self.explain_too_large(publish.payload.len(), context.policy.message_bytes_max);
             return Next::End(End::Protocol(BODY_TOO_LARGE));
         }
+        if self.is_repeat(publish) {
+            return Next::Continue;
+        }
+
         let mut message = Message::received(context.now, publish.topic.as_str(), publish.payload);
         message.assurance = assurance(publish.qos);
         message.retain = publish.retain;
@@ -110,7 +115,7 @@ impl Connection {
         let reply = if once.is_some() {
             Reply::PubRec(identifier, reason)
         } else {
-            Reply::PubAck(identifier, reason)
+            Reply::PubAck(identifier, reason, fingerprint_of(publish))
         };
         self.owe(context.broker, routed.gate, reply);
         Next::Continue
@@ -187,7 +192,7 @@ impl Connection {
         if self.version5.is_none() && reason.is_failure() {
             return Next::End(End::Protocol(BATCH_NOT_TAKEN));
         }
-        self.owe(context.broker, gate, Reply::PubAck(identifier, reason));
+        self.owe(context.broker, gate, Reply::PubAck(identifier, reason, None));
         Next::Continue
     }
 

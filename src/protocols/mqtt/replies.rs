@@ -1,6 +1,6 @@
 //! The replies a connection owes, in the order of what they answer. [MQTT-4.6.0-2], [MQTT-4.6.0-3]
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
@@ -22,7 +22,8 @@ pub(super) enum Reply {
         session_present: bool,
         properties: Box<[u8]>,
     },
-    PubAck(PacketIdentifier, ReasonCode),
+    /// With the fingerprint of its message, by which a repeat is recognised.
+    PubAck(PacketIdentifier, ReasonCode, Option<u64>),
     PubRec(PacketIdentifier, ReasonCode),
     PubRel(PacketIdentifier, ReasonCode),
     PubComp(PacketIdentifier, ReasonCode),
@@ -42,7 +43,7 @@ impl Reply {
             Self::ConnAck { session_present, .. } => {
                 encode_connack(out, *session_present, ConnectReturnCode::Accepted, version);
             }
-            Self::PubAck(identifier, _) => codec::encode_puback(out, *identifier),
+            Self::PubAck(identifier, ..) => codec::encode_puback(out, *identifier),
             Self::PubRec(identifier, _) => codec::encode_pubrec(out, *identifier),
             Self::PubRel(identifier, _) => codec::encode_pubrel(out, *identifier),
             Self::PubComp(identifier, _) => codec::encode_pubcomp(out, *identifier),
@@ -88,7 +89,7 @@ impl Reply {
                 let reason = ReasonCode::Success;
                 encode_connack5(out, &ConnAck5 { session_present, reason, properties })
             }
-            Self::PubAck(identifier, reason) => acknowledge(out, PacketType::PubAck, *identifier, *reason),
+            Self::PubAck(identifier, reason, _) => acknowledge(out, PacketType::PubAck, *identifier, *reason),
             Self::PubRec(identifier, reason) => acknowledge(out, PacketType::PubRec, *identifier, *reason),
             Self::PubRel(identifier, reason) => acknowledge(out, PacketType::PubRel, *identifier, *reason),
             Self::PubComp(identifier, reason) => acknowledge(out, PacketType::PubComp, *identifier, *reason),
@@ -104,7 +105,7 @@ impl Reply {
     /// The Reason String that explains a failure.
     fn reason_string(&self) -> Option<&'static str> {
         match self {
-            Self::PubAck(_, reason) | Self::PubRec(_, reason) => match reason {
+            Self::PubAck(_, reason, _) | Self::PubRec(_, reason) => match reason {
                 ReasonCode::NotAuthorized => {
                     Some("the access rules do not let this client publish to this topic")
                 }
@@ -132,6 +133,14 @@ impl Reply {
         }
     }
 
+    /// The packet identifier and the fingerprint of the message that a PUBACK is for.
+    const fn acknowledged(&self) -> Option<(u16, u64)> {
+        match self {
+            Self::PubAck(identifier, _, Some(fingerprint)) => Some((identifier.number(), *fingerprint)),
+            _ => None,
+        }
+    }
+
     /// An exchange that the client began ends with this reply. MQTT 5 section 4.9.
     pub const fn ends_exchange(&self) -> bool {
         match self {
@@ -148,12 +157,30 @@ pub(super) struct OwedReplies {
     replies: VecDeque<(Gate, Reply)>,
     /// The memory that the replies take.
     bytes: usize,
+    /// The fingerprints of the owed PUBACKs by their identifiers. It is only made when the client sends a repeat.
+    #[expect(clippy::box_collection, reason = "it costs an idle connection one word")]
+    index: Option<Box<BTreeMap<u16, u64>>>,
 }
 
 impl OwedReplies {
     pub fn push(&mut self, gate: Gate, reply: Reply) {
         self.bytes += memory_bytes(&reply);
+        if let Some(index) = &mut self.index {
+            index.extend(reply.acknowledged());
+        }
         self.replies.push_back((gate, reply));
+    }
+
+    /// Whether the PUBACK for a message with this identifier and fingerprint has yet to leave.
+    pub fn has_puback(&mut self, identifier: PacketIdentifier, fingerprint: u64) -> bool {
+        let acknowledged = self.replies.iter().filter_map(|(_, reply)| reply.acknowledged());
+        !self.replies.is_empty()
+            && self.index.get_or_insert_with(|| Box::new(acknowledged.collect())).get(&identifier.number())
+                == Some(&fingerprint)
+    }
+
+    pub fn has_pubcomp(&self) -> bool {
+        self.replies.iter().any(|(_, reply)| matches!(reply, Reply::PubComp(..)))
     }
 
     /// The next reply that may leave.
@@ -164,6 +191,12 @@ impl OwedReplies {
         }
         let (_, reply) = self.replies.pop_front_if(|(gate, _)| gate.is_due(persisted))?;
         self.bytes -= memory_bytes(&reply);
+        if let Some(index) = &mut self.index
+            && let Some((identifier, _)) = reply.acknowledged()
+        {
+            index.remove(&identifier);
+            self.index.take_if(|index| index.is_empty());
+        }
         Some(reply)
     }
 

@@ -10,5 +10,6 @@ mod flash_failure;
 mod group_commit;
 mod outage;
 mod pressure;
+mod repeats;
 mod rewrite;
 mod table;

@@ -9,8 +9,9 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use board::Board;
+use gateway_bench::packet::{self, ConnectOptions, Publish};
 
-use crate::daemon::{Daemon, program};
+use crate::daemon::{Daemon, PATIENCE, program};
 use crate::support::http::{self, get};
 use crate::support::mqtt::{self, Client, leave_session, resume};
 use crate::support::verbs::run;
@@ -124,6 +125,53 @@ fn a_hanging_flash_starves_the_watchdog_while_live_messages_flow() {
     board.clear("hangs");
     waiting.wait_acknowledged();
     board.wait_until("the watchdog is fed again", |board| board.feeds() > 0);
+}
+
+/// After quick syncs the core thread may be the one that hangs, and then it reads the repeats only afterwards.
+#[test]
+fn a_message_that_is_repeated_while_its_sync_hangs_is_stored_once() {
+    let board = board("flash-repeats", &["ignores-files", "ignores-folder"]);
+    let mut sensor = Client::new(&board.daemon);
+    (0..100).for_each(|number| sensor.publish("log/a", number.to_string()));
+
+    board.set("hangs");
+    sensor.send("log/a", "last", 1, false);
+    board.wait_until("a sync hangs", Board::is_hanging);
+    for _ in 0..3 {
+        sensor.repeat("log/a", "last");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    board.clear("hangs");
+    sensor.wait_acknowledged();
+    sensor.publish("log/a", "next");
+    assert_eq!(queued(&board), 102);
+}
+
+#[test]
+fn a_stop_completes_the_exchanges_of_qos_2_that_it_has_answered_and_begins_no_more() {
+    let board = board("stop-qos-2", &[]);
+    let mut sensor = TcpStream::connect(board.daemon.mqtt()).unwrap();
+    sensor.set_read_timeout(Some(PATIENCE)).unwrap();
+    let publish = |id| Publish { dup: false, qos: 2, retain: false, topic: b"log/a", id, payload: b"x" };
+    let mut packets = Vec::new();
+    packet::encode_connect(&mut packets, &ConnectOptions::clean("sensor"));
+    packet::encode_publish(&mut packets, &publish(1));
+    sensor.write_all(&packets).unwrap();
+    let mut connack_and_pubrec = [0; 8];
+    sensor.read_exact(&mut connack_and_pubrec).unwrap();
+    assert_eq!(connack_and_pubrec[4..], [0x50, 2, 0, 1]);
+
+    // The PUBREL comes behind the next message.
+    board.begin_stop();
+    board.wait_until("the listeners close", |board| TcpStream::connect(board.daemon.http()).is_err());
+    std::thread::sleep(Duration::from_millis(200));
+    packets.clear();
+    packet::encode_publish(&mut packets, &publish(2));
+    packet::encode_pubrel(&mut packets, 1);
+    sensor.write_all(&packets).unwrap();
+    let mut rest = Vec::new();
+    sensor.read_to_end(&mut rest).unwrap();
+    assert_eq!(rest, [0x70, 2, 0, 1], "only the PUBCOMP");
 }
 
 #[test]

@@ -75,6 +75,13 @@ impl Client {
         self.write(|out| packet::encode_publish(out, &publish));
     }
 
+    /// Sends the last publish of QoS 1 again with DUP, as firmware does whose timer has run out.
+    pub fn repeat(&mut self, topic: &str, payload: &str) {
+        let (id, topic, payload) = (self.last_identifier, topic.as_bytes(), payload.as_bytes());
+        let publish = Publish { dup: true, qos: 1, retain: false, topic, id, payload };
+        self.write(|out| packet::encode_publish(out, &publish));
+    }
+
     /// Publishes with QoS 1, and returns when it is acknowledged.
     pub fn publish(&mut self, topic: &str, payload: impl AsRef<[u8]>) {
         self.send(topic, payload, 1, false);
