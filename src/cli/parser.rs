@@ -304,7 +304,7 @@ mod tests {
         }
         assert_eq!(
             with_span.join(", "),
-            "alarm history, rule test, rule replay, replay, client disconnects, query, export, delete, denial ls"
+            "alarm history, rule test, rule replay, replay, client disconnects, client errors, query, export, delete, denial ls"
         );
     }
 

@@ -13,7 +13,7 @@ use crate::state_folder;
 use gatewayd_base::time::{Now, calendar};
 use gatewayd_config::reference::harmless_settings;
 use gatewayd_config::{ConfigSource, SiteConfig};
-use gatewayd_documents::{Denial, Disconnect, Document, Finding, Loss, Queue, Status};
+use gatewayd_documents::{ClientError, Denial, Disconnect, Document, Finding, Loss, Queue, Status};
 use gatewayd_host::display::printable;
 use gatewayd_host::doctor::{AskGateway, Examples, finding_line, findings_with};
 use gatewayd_host::terminal::{Exit, Io};
@@ -22,12 +22,13 @@ use gatewayd_host::terminal::{Exit, Io};
 type Harmless = fn(Value) -> String;
 
 /// The running gateway's documents that are copied, each under its heading.
-const DOCUMENTS: [(&str, &str, Harmless); 5] = [
+const DOCUMENTS: [(&str, &str, Harmless); 6] = [
     ("Status", "/api/v1/status", harmless::<Status>),
     ("The 20 fullest queues", "/api/v1/queues?limit=20", harmless::<Vec<Queue>>),
     ("Loss receipts", "/api/v1/losses", harmless::<Vec<Loss>>),
     ("Denials", "/api/v1/denials", harmless::<Vec<Denial>>),
     ("The last 20 disconnects", "/api/v1/disconnects?limit=20", harmless::<Vec<Disconnect>>),
+    ("The last 20 errors of clients", "/api/v1/client-errors?limit=20", harmless::<Vec<ClientError>>),
 ];
 
 /// The gateway that the file is about.

@@ -179,6 +179,7 @@ impl Rounds {
             let Some(output) = self.next_output() else { break };
             self.carry_out(output);
         }
+        events::log_client_errors(core);
         self.page_tasks.serve(core);
     }
 

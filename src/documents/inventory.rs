@@ -63,6 +63,29 @@ documents! {
         pub why: String,
     }
 
+    /// An error that a client has made, once or often.
+    pub struct ClientError {
+        /// MQTT client identifier, or AMQP connection name.
+        pub client_identifier: String,
+        /// User that it was logged in as.
+        pub user_name: Option<String>,
+        /// Protocol and version that it spoke.
+        pub protocol: String,
+        /// Its address, without the port.
+        pub address: String,
+        /// What the gateway did: `connection_closed`, `channel_closed`, `session_ended`, `link_detached`,
+        /// `message_rejected` or `request_refused`.
+        pub kind: String,
+        /// The code and the text that the client was sent.
+        pub reason: String,
+        /// How often it has happened.
+        pub count: u64,
+        /// When it first happened.
+        pub first_at_ms: u64,
+        /// When it last happened.
+        pub last_at_ms: u64,
+    }
+
     /// A subscription of an MQTT session.
     pub struct Subscription {
         /// The session.

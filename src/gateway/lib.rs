@@ -48,6 +48,7 @@ pub use direct_publish::{DirectPublish, PublishRefused};
 pub use health::CollectionHealth;
 use insight::Insight;
 pub use insight::View;
+pub use insight::client_errors::ClientErrorLog;
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
     fill, full_in_s,

@@ -7,6 +7,7 @@
 
 mod access;
 mod certificates;
+mod client_errors;
 mod collections;
 mod deadlines;
 mod rules;
@@ -178,6 +179,7 @@ pub fn findings_with(
         Ok(status) => {
             write_rate(status, &mut found);
             routes(config, ask, &mut found);
+            client_errors::check(ask, &mut found);
             unstored::check(ask, &mut found);
             collections::check(config, &status.collections, &mut found);
             collections::check_payloads(&status.collections, examples, ask, &mut found);

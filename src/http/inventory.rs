@@ -15,6 +15,7 @@ pub enum InventoryOperation {
     Session,
     RemoveSession,
     Disconnects,
+    ClientErrors,
     Subscriptions,
     Topics,
     TopicTree,
@@ -99,6 +100,16 @@ pub(super) static ROUTES: &[Route] = &[
             "/api/v1/disconnects",
             "disconnects",
             "List how each client's last connection ended",
+        )
+    },
+    Route {
+        access: Access::Operator,
+        parameters: &[CLIENT, SINCE, UNTIL, SEARCH, OFFSET, LIMIT],
+        ..route::<Vec<documents::ClientError>>(
+            InventoryOperation::ClientErrors,
+            "/api/v1/client-errors",
+            "clientErrors",
+            "List what clients got wrong, such as closed channels and refused links",
         )
     },
     Route {

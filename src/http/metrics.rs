@@ -96,6 +96,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_connections_closed_total", Counter, &["protocol", "reason"], "Connections closed"),
     Family("gatewayd_connections_held_back", Gauge, &[], "Connections under backpressure"),
     Family("gatewayd_protocol_errors_total", Counter, &[], "Disconnects for protocol errors"),
+    Family("gatewayd_client_errors_total", Counter, &["protocol", "kind"], "Errors of clients, such as closed channels and refused links"),
     Family("gatewayd_credit_stalls_total", Counter, &[], "Times that messages waited for consumer credit"),
     Family("gatewayd_packets_received_total", Counter, &[], "Packets, frames and commands"),
     Family("gatewayd_received_bytes_total", Counter, &[], "Bytes received from clients, excluding HTTP"),
@@ -233,6 +234,7 @@ pub fn render(
         queue_metrics(&mut scrape, gateway, now);
     }
     connection_metrics(&mut scrape, &figures);
+    client_error_metrics(&mut scrape, view);
     state_metrics(&mut scrape, &figures);
     if let Some((overview, counters)) = series {
         collection_metrics(&mut scrape, overview, *counters);
@@ -394,6 +396,13 @@ fn connection_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
     scrape.family(named!("gatewayd_packets_received_total")).one(figures.counters.packets_received);
     scrape.family(named!("gatewayd_received_bytes_total")).one(figures.counters.bytes_received);
     scrape.family(named!("gatewayd_sent_bytes_total")).one(figures.counters.bytes_sent);
+}
+
+fn client_error_metrics(scrape: &mut Scrape, view: View<'_>) {
+    let mut errors = scrape.family(named!("gatewayd_client_errors_total"));
+    for ((protocol, kind), count) in view.client_error_counts() {
+        errors.with(&[protocol, kind], count);
+    }
 }
 
 fn state_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {

@@ -131,6 +131,7 @@ impl Scope {
             | O::Session
             | O::RemoveSession
             | O::Disconnects
+            | O::ClientErrors
             | O::Subscriptions
             | O::Exchanges
             | O::Bindings => Self::Gateway,

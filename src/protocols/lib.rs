@@ -8,6 +8,7 @@ pub mod amqp;
 pub mod amqp091;
 pub mod amqp10;
 pub mod batches;
+pub mod client_error;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 pub mod endpoint;

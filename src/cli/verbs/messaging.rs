@@ -47,6 +47,8 @@ const LOSS_COLUMNS: &[&str] = &[
     "first_received_at_ms",
     "last_received_at_ms",
 ];
+const ERROR_COLUMNS: &[&str] =
+    &["client_identifier", "user_name", "address", "kind", "count", "last_at_ms", "reason"];
 const DISCONNECT_COLUMNS: &[&str] =
     &["client_identifier", "user_name", "peer", "ended_at_ms", "lasted_ms", "why"];
 
@@ -100,6 +102,8 @@ pub(super) const CLIENT: Verb = group(
             Columns(DISCONNECT_COLUMNS),
         )
         .examples(&["gatewayd client disconnects", "gatewayd client disconnects --client plc-7"]),
+        ask("errors", Operation::Inventory(InventoryOperation::ClientErrors), Columns(ERROR_COLUMNS))
+            .examples(&["gatewayd client errors", "gatewayd client errors --since 1h --search jobs"]),
         ask("release", Operation::ReleaseSession, Count("lifted", "released # session"))
             .with(&[word("CLIENT_ID", "Client identifier")])
             .examples(&["gatewayd client release plc-7"]),

@@ -6,7 +6,8 @@ use super::audit::{Actor, Event};
 use crate::core::Core;
 use gatewayd_auth::Report;
 use gatewayd_base::ids::ConnectionId;
-use gatewayd_gateway::{CloseReason, ConnectionInfo};
+use gatewayd_documents::ClientError;
+use gatewayd_gateway::{ClientErrorLog, CloseReason, ConnectionInfo};
 
 /// Records that a client has logged in.
 pub(crate) fn joined(core: &Core, id: ConnectionId) {
@@ -36,6 +37,16 @@ pub(crate) fn ended(core: &Core, id: ConnectionId, end: &CloseReason) {
         tracing::debug!(peer = %info.peer, "connection closed before a login");
     } else {
         record(core, id, Event::Disconnected, end);
+    }
+}
+
+/// Logs what clients have got wrong. The gateway counts the repeats, and limits the number of lines.
+#[inline]
+pub(crate) fn log_client_errors(core: &Core) {
+    let errors = core.gateway_mut().take_errors_to_log();
+    for ClientError { client_identifier: client, user_name: user, address, kind, reason, count, .. } in errors
+    {
+        tracing::warn!(client, user, address, kind, reason, count, "client error");
     }
 }
 

@@ -54,6 +54,10 @@ pub(super) async fn answer(
             let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
             Response::page(&core.gateway().view().disconnects(client, &selection.within(span_ms)))
         }
+        InventoryOperation::ClientErrors => {
+            let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
+            Response::page(&core.gateway().view().client_errors(client, &selection.within(span_ms)))
+        }
         InventoryOperation::Subscriptions => {
             let listing = Listing::subscriptions(&core.gateway(), core.now(), client, topic, selection);
             Response::page(&complete(core, listing.map_err(ApiError::BadRequest)?).await)

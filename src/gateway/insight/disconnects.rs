@@ -147,6 +147,7 @@ impl Insight {
             let is_persistent =
                 interface == Interface::Mqtt && broker.has_persistent_session(client.client_identifier);
             self.disconnects.note(now, endpoint, end, is_persistent);
+            self.client_errors.note_end(now, endpoint, end);
         }
     }
 }

@@ -3,6 +3,7 @@
 //! [`Insight`] holds what is recorded for these alone. They are made from a [`View`], which can change nothing.
 
 mod activity;
+pub(crate) mod client_errors;
 mod denials;
 mod device_topics;
 mod disconnects;
@@ -36,6 +37,7 @@ use crate::health::Health;
 use crate::maintenance::Schedule;
 use crate::{CollectionHealth, GatewayCounters, GatewayPolicy, Services, Undeclared};
 use activity::Activity;
+use client_errors::ErrorList;
 use disconnects::Disconnects;
 use figures::{Facts, StoreFigures};
 use load::Load;
@@ -69,6 +71,7 @@ pub(crate) struct Insight {
     /// Connections that ended, by protocol and reason.
     pub closed: BTreeMap<(&'static str, &'static str), u64>,
     pub denials: Denials,
+    pub client_errors: ErrorList,
     /// Why a listener does not listen, one text each.
     pub unbound_listeners: Vec<String>,
     /// The exchanges, queues and bindings of the configuration that were refused.
@@ -96,6 +99,7 @@ impl Insight {
             flash_failures: 0,
             closed: BTreeMap::new(),
             denials: Denials::default(),
+            client_errors: ErrorList::default(),
             unbound_listeners: Vec::new(),
             undeclared: Vec::new(),
             futile_bindings: Vec::new(),

@@ -304,6 +304,13 @@ impl Gateway {
             annotated: containers::annotated,
             denials: &self.insight.denials,
         };
-        Some(act(connection, &mut context))
+        let result = act(connection, &mut context);
+
+        if !connection.client_errors().is_empty() {
+            for error in std::mem::take(connection.client_errors()) {
+                self.insight.client_errors.note(now, endpoint, &error);
+            }
+        }
+        Some(result)
     }
 }

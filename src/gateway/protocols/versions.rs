@@ -10,6 +10,7 @@ use gatewayd_protocols::amqp::{Context, End, Next, ReservePool};
 use gatewayd_protocols::amqp10::{self, Product};
 use gatewayd_protocols::amqp091;
 use gatewayd_protocols::batches::{Batch, Unpacked};
+use gatewayd_protocols::client_error::{ClientError, ClientErrors};
 use gatewayd_protocols::endpoint::Peer;
 
 use super::{containers, interop, management};
@@ -90,6 +91,11 @@ impl Amqp {
     /// The peer is gone. True when the connection has work to finish, and will end by itself.
     pub fn outlives_peer(&mut self) -> bool {
         if let Self::V091(connection) = self { connection.outlives_peer() } else { false }
+    }
+
+    #[inline]
+    pub fn client_errors(&mut self) -> &mut Vec<ClientError> {
+        either!(self.client_errors())
     }
 
     pub fn peer(&self) -> &Peer {

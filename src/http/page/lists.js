@@ -1,4 +1,4 @@
-// The views that list clients, sessions, subscriptions, disconnects, queues, exchanges and bindings.
+// The views that list clients, sessions, subscriptions, disconnects, errors of clients, queues, exchanges and bindings.
 
 import { roleButton } from "./api.js";
 import { Details } from "./details.js";
@@ -65,6 +65,17 @@ const disconnectTable = new PagedTable("disconnect-list", "Disconnect", [], [
 ]);
 
 export const showDisconnects = () => disconnectTable.load(["disconnects"], {}, "No connection has ended since the start.");
+
+const errorTable = new PagedTable("error-list", "ClientError", [], [
+  textColumn("client", "client_identifier"),
+  textColumn("reason", "reason"),
+  wordColumn("kind", "kind"),
+  wordColumn("address", "address"),
+  countColumn("times", "count"),
+  momentColumn("last", "last_at_ms"),
+]);
+
+export const showClientErrors = () => errorTable.load(["client-errors"], {}, "No client has made an error since the start.", "operator");
 
 const queueKind = choice("Kind", {
   regular: "regular", messages: "also internal and empty", queue: "AMQP queues", stream: "AMQP streams", session: "MQTT sessions",

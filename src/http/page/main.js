@@ -8,7 +8,7 @@ import { showDisplays } from "./displays.js";
 import { button, byId, element, reason, update } from "./dom.js";
 import { counted, SECOND, seconds, setGatewayTime } from "./format.js";
 import { collectionTable, showDenials, showHealth, showUsers } from "./health.js";
-import { showBindings, showClients, showDisconnects, showExchanges, showQueues, showSessions, showSubscriptions } from "./lists.js";
+import { showBindings, showClientErrors, showClients, showDisconnects, showExchanges, showQueues, showSessions, showSubscriptions } from "./lists.js";
 import { askForLogin, awaitsLogin, resumeLogin } from "./login.js";
 import { enterMessages, showFollowed, stopFollowing } from "./messages.js";
 import { showOverview } from "./overview.js";
@@ -63,6 +63,7 @@ const HEADINGS = {
     { id: "sessions", label: "Sessions", show: showSessions },
     { id: "subscriptions", label: "Subscriptions", show: showSubscriptions },
     { id: "disconnects", label: "Disconnects", show: showDisconnects },
+    { id: "errors", label: "Errors", show: showClientErrors },
     { id: "polls", label: "Modbus polls", show: showPolls },
   ],
   Queues: [

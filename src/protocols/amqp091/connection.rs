@@ -30,6 +30,7 @@ use super::transport::{CONNECTION_CHANNEL, Transport};
 use crate::amqp::rights::may_go_on_consuming;
 use crate::amqp::{Context, End, Next, Reserve, ReservePool};
 use crate::batches::{Batch, Unpacked};
+use crate::client_error::{ClientError, ClientErrors, ErrorKind};
 use crate::endpoint::{Cause, Peer};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,6 +84,12 @@ const OWED_MAX: usize = 20_000;
 
 /// Octets of a frame before the client has logged in.
 const FRAME_BYTES_BEFORE_LOGIN: usize = 16 * 1024;
+
+impl ClientErrors for Connection {
+    fn client_errors(&mut self) -> &mut Vec<ClientError> {
+        &mut self.transport.errors
+    }
+}
 
 impl Connection {
     /// A connection whose protocol header is not handled yet.
@@ -600,6 +607,7 @@ impl Connection {
             method_id: fault.method.method_id,
         };
         self.transport.send(number, &close);
+        self.transport.errors.push(fault.report(ErrorKind::ChannelClosed));
     }
 
     pub(super) fn close_connection(&mut self, context: &mut Context<'_>, fault: &Fault) -> Next {
@@ -608,6 +616,7 @@ impl Connection {
         self.send_close(fault);
         self.state = if fault.code == ReplyCode::FrameError { State::Discarding } else { State::Closing };
         self.end = Some(End::Fault(fault.text()));
+        self.transport.errors.push(fault.report(ErrorKind::ConnectionClosed));
         Next::Faulted
     }
 

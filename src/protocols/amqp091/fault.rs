@@ -2,6 +2,7 @@
 
 use super::codec::{MethodId, ProtocolError, ReplyCode};
 use crate::amqp::rights::Refused;
+use crate::client_error::{ClientError, ErrorKind};
 
 /// The first word of RabbitMQ's explanation for a declaration that differs from the existing one.
 pub(super) const INEQUIVALENT: &str = "inequivalent";
@@ -46,6 +47,11 @@ impl Fault {
     /// The reply text.
     pub fn text(&self) -> String {
         self.code.text(&self.explanation)
+    }
+
+    /// The fault as the operator is told it.
+    pub(super) fn report(&self, kind: ErrorKind) -> ClientError {
+        ClientError { kind, reason: format!("{} {}", self.code.number(), self.text()) }
     }
 }
 

@@ -11,6 +11,7 @@ use gatewayd_broker::{Broker, FlashFaults, Gate, Outlet};
 use super::codec::method::basic;
 use super::codec::{Arguments, encode_method};
 use crate::amqp::Reserve;
+use crate::client_error::ClientError;
 use crate::endpoint::Peer;
 
 /// An answer to a publish that waits for its gate.
@@ -49,6 +50,7 @@ pub(super) struct Transport {
     pub assembling: Reserve,
     /// The channel whose commit is carried out in part.
     pub committing: Option<u16>,
+    pub errors: Vec<ClientError>,
     confirms: VecDeque<Confirm>,
     /// A reply that waits for the flash. Nothing that comes after its request is handled before it has left.
     held_reply: Option<(Gate, Vec<u8>)>,
@@ -68,6 +70,7 @@ impl Transport {
             qos_changes_consumers: false,
             assembling: Reserve::default(),
             committing: None,
+            errors: Vec::new(),
             confirms: VecDeque::new(),
             held_reply: None,
             next_serial: 0,

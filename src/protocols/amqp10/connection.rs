@@ -24,6 +24,7 @@ use super::session::Session;
 use super::transport::{CHANNEL_MAX, FRAME_BYTES_MAX, HANDLE_MAX, Intake, Transport, channel_of, handle_of};
 use crate::amqp::{Context, End, Next, Reserve, ReservePool};
 use crate::batches::{Batch, Unpacked};
+use crate::client_error::{ClientError, ClientErrors, ErrorKind};
 use crate::endpoint::{Cause, Peer};
 
 /// The idle time-out that the gateway announces. It waits twice as long before it closes. Section 2.4.5.
@@ -82,6 +83,12 @@ pub struct Connection {
     overdraft_bytes: usize,
     /// Why the gateway is closing.
     end: Option<End>,
+}
+
+impl ClientErrors for Connection {
+    fn client_errors(&mut self) -> &mut Vec<ClientError> {
+        &mut self.transport.errors
+    }
 }
 
 impl Connection {
@@ -359,7 +366,9 @@ impl Connection {
         if self.state == State::Closing {
             return Next::Continue;
         }
-        self.end = Some(End::Fault(format!("{}: {}", fault.condition, fault.description)));
+        let error = fault.report(ErrorKind::ConnectionClosed);
+        self.end = Some(End::Fault(error.reason.clone()));
+        self.transport.errors.push(error);
         self.close(context, Some(fault));
         if self.state == State::Closing { Next::Faulted } else { self.ended() }
     }

@@ -2,6 +2,7 @@
 
 use super::codec::{Encoded, Error, Value, condition};
 use crate::amqp::rights::Refused;
+use crate::client_error::{ClientError, ErrorKind};
 
 /// Keeps a frame with an error below the 512 bytes that every peer accepts.
 const DESCRIPTION_BYTES_MAX: usize = 320;
@@ -38,6 +39,11 @@ impl Fault {
     pub fn out_of_memory() -> Self {
         let text = "the connection holds too many bytes of incomplete messages or unread responses";
         Self::new(condition::RESOURCE_LIMIT_EXCEEDED, text)
+    }
+
+    /// The fault as the operator is told it.
+    pub fn report(&self, kind: ErrorKind) -> ClientError {
+        ClientError { kind, reason: format!("{}: {}", self.condition, self.description) }
     }
 
     pub fn error(&self) -> Error<'_> {

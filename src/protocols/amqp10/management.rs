@@ -15,6 +15,7 @@ use super::outbox::{Outbox, Outgoing};
 use super::transport::Transport;
 use super::window::Window;
 use crate::amqp::{Context, Reserved};
+use crate::client_error::{ClientError, ErrorKind};
 use crate::endpoint::Peer;
 
 pub(super) const ADDRESS: &str = "/management";
@@ -94,6 +95,13 @@ impl Responder {
                 "a request needs its method in 'subject', its path in 'to' and a well-formed body",
             ),
         };
+        // Clients ask with GET whether something exists.
+        if response.status >= 400 && (response.status, properties.subject.as_str()) != (404, Some("GET")) {
+            let reason =
+                format!("{} {}", response.status, response.body.value().as_str().unwrap_or_default());
+            transport.errors.push(ClientError { kind: ErrorKind::RequestRefused, reason });
+        }
+
         let message = response.encode(properties.message_id);
         let reserved = transport
             .reserve

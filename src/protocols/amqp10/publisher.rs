@@ -15,6 +15,7 @@ use super::transport::{Intake, Transport};
 use super::window::Window;
 use crate::amqp::{Context, Reserved};
 use crate::batches::Unpacked;
+use crate::client_error::ErrorKind;
 
 /// The credit that a client gets. It is renewed when half is used, unless this many messages wait for their
 /// outcome.
@@ -236,6 +237,12 @@ impl Publisher {
             }
             Err(fault) => (Gate::Open, Outcome::Rejected(Box::new(fault)), Ok(())),
         };
+        // A full queue is no error of the client, and has counters of its own.
+        if let Outcome::Rejected(fault) = &outcome
+            && fault.condition != condition::RESOURCE_LIMIT_EXCEEDED
+        {
+            transport.errors.push(fault.report(ErrorKind::MessageRejected));
+        }
         if let Some(id) = unsettled {
             context.await_gate(&gate, &transport.peer);
             let is_request = !properties.items().nth(REPLY_TO_FIELD).unwrap_or_default().is_null();

@@ -23,6 +23,7 @@ use super::window::Window;
 use crate::amqp::Context;
 use crate::amqp::rights::may_go_on_consuming;
 use crate::batches::{ReplyTo, Unpacked};
+use crate::client_error::ErrorKind;
 
 #[derive(Debug)]
 pub(super) struct Session {
@@ -255,6 +256,7 @@ impl Session {
             self.release(transport, context, handle, *link);
         }
         transport.send(self.window.channel, &Detach { handle, closed: true, error: Some(fault.error()) });
+        transport.errors.push(fault.report(ErrorKind::LinkDetached));
     }
 
     fn release(&mut self, transport: &mut Transport, context: &mut Context<'_>, handle: u32, link: Link) {
@@ -280,6 +282,7 @@ impl Session {
             self.has_ended = true;
             self.leave(transport, context);
             transport.send(self.window.channel, &End { error: fault.map(Fault::error) });
+            transport.errors.extend(fault.map(|fault| fault.report(ErrorKind::SessionEnded)));
         }
     }
 

@@ -6,6 +6,7 @@ use super::handshake::Product;
 use super::management::Manage;
 use super::requests::Requests;
 use crate::amqp::Reserve;
+use crate::client_error::ClientError;
 use crate::endpoint::Peer;
 
 /// The largest frame that the gateway accepts or sends.
@@ -42,6 +43,7 @@ pub(super) struct Transport {
     pub manage: Manage,
     /// A password that came through the management node and is not checked yet.
     pub new_secret: Option<Box<[u8]>>,
+    pub errors: Vec<ClientError>,
     serial: u32,
 }
 
@@ -58,6 +60,7 @@ impl Transport {
             intake: Intake::Open,
             manage,
             new_secret: None,
+            errors: Vec::new(),
             serial: 0,
         }
     }

@@ -1,0 +1,45 @@
+//! What the gateway has told a client that it got wrong, on its way to the operator.
+
+/// What the gateway did about an error.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ErrorKind {
+    ConnectionClosed,
+    /// A channel of AMQP 0-9-1.
+    ChannelClosed,
+    /// A session of AMQP 1.0.
+    SessionEnded,
+    /// A link of AMQP 1.0, which may have been refused as soon as it was attached.
+    LinkDetached,
+    MessageRejected,
+    /// A request to the management node of AMQP 1.0, such as a declaration.
+    RequestRefused,
+}
+
+impl ErrorKind {
+    /// The name in lists and metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::ConnectionClosed => "connection_closed",
+            Self::ChannelClosed => "channel_closed",
+            Self::SessionEnded => "session_ended",
+            Self::LinkDetached => "link_detached",
+            Self::MessageRejected => "message_rejected",
+            Self::RequestRefused => "request_refused",
+        }
+    }
+}
+
+/// One error of a client.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClientError {
+    pub kind: ErrorKind,
+    /// The code and the text that the client was sent.
+    pub reason: String,
+}
+
+/// An endpoint that tells its client of errors without ending at once.
+pub trait ClientErrors {
+    /// The errors since the caller last emptied this list, which it does after each input.
+    fn client_errors(&mut self) -> &mut Vec<ClientError>;
+}
