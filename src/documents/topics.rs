@@ -119,6 +119,8 @@ documents! {
         pub groups: Vec<UnstoredGroup>,
         /// Routes with these filters, as TOML for a new drop-in file; empty if there is nothing to add.
         pub config: String,
+        /// The first ten unstored topics that no filter takes, because their payloads are binary, as pictures are.
+        pub binary_topics: Vec<String>,
     }
 
     /// Topics that one filter would store.

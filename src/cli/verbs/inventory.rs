@@ -71,12 +71,16 @@ pub(super) const TOPIC: Verb = group(
 
 /// The text is a configuration file, with the topics in comments.
 fn unstored_text(answer: &[u8]) -> serde_json::Result<String> {
-    let gatewayd_documents::UnstoredTopics { topics, groups, config } = serde_json::from_slice(answer)?;
+    let gatewayd_documents::UnstoredTopics { topics, groups, config, binary_topics } =
+        serde_json::from_slice(answer)?;
+    let binary = binary_topics.iter().map(|topic| replace_controls(topic, ' '));
+    let mut lines: Vec<_> =
+        binary.map(|topic| format!("# left out, since its payload is binary: {topic}")).collect();
     if topics == 0 {
-        return Ok("# no unstored readings have arrived since the start\n".to_owned());
+        lines.push("# no unstored readings have arrived since the start\n".to_owned());
+        return Ok(lines.join("\n"));
     }
 
-    let mut lines = Vec::new();
     for group in &groups {
         let others = if group.topics > 1 { format!(" and {} more", group.topics - 1) } else { String::new() };
         lines.push(format!("# not stored: {}{others}", replace_controls(&group.example, ' ')));

@@ -40,8 +40,8 @@ const SHELLY_HOUSEKEEPING: [&str; 13] = [
 ];
 
 /// Filters that take `topic` and the same topic of similar devices, the widest first.
-/// `has_housekeeping_peers` says that some housekeeping topic has the same first level and depth.
-pub(super) fn filters_for(topic: &str, has_housekeeping_peers: bool) -> Vec<String> {
+/// `has_unwanted_peers` says that some topic without readings has the same first level and depth.
+pub(super) fn filters_for(topic: &str, has_unwanted_peers: bool) -> Vec<String> {
     let levels: Vec<&str> = topic.split('/').collect();
     let with_wildcards = |wild: std::ops::Range<usize>| {
         let levels =
@@ -58,7 +58,7 @@ pub(super) fn filters_for(topic: &str, has_housekeeping_peers: bool) -> Vec<Stri
         [.., "status", component] if component.contains(':') => vec![with_wildcards(1..levels.len() - 2)],
         // This name has a slash, and a wildcard would take the commands to other devices.
         ["zigbee2mqtt", _, _, ..] => Vec::new(),
-        _ if has_housekeeping_peers => vec![with_wildcards(1..levels.len() - 1)],
+        _ if has_unwanted_peers => vec![with_wildcards(1..levels.len() - 1)],
         _ => (1..levels.len().min(4)).map(|kept| with_wildcards(kept..levels.len())).collect(),
     };
     filters.push(topic.to_owned());

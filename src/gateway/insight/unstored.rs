@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use gatewayd_base::topic::{TopicFilter, filters_overlap, matches_text, parse_typed};
+use gatewayd_broker::{LastMessage, TopicView};
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::{UnstoredGroup, UnstoredTopics};
 use gatewayd_ingest::DATABASE_TOPICS;
@@ -16,6 +17,11 @@ const GROUPS_MAX: usize = 50;
 /// These two bound the memory of a survey.
 const SHAPES_MAX: usize = 1024;
 const SHAPE_CHARS_MAX: usize = 64;
+/// The topics with binary payloads that suggestions are checked against, and those that the answer names.
+const BINARY_TOPICS_MAX: usize = 1024;
+const BINARY_TOPICS_NAMED: usize = 10;
+/// The beginning of a payload that shows whether it is text.
+const SAMPLE_BYTES: usize = 192;
 /// The name of the built-in route and of its collection.
 const BUILT_IN: &str = "readings";
 
@@ -24,11 +30,11 @@ const BUILT_IN: &str = "readings";
 pub fn unstored_topics(config: &SiteConfig, inspector: Inspector) -> Listing<UnstoredTopics> {
     let mut survey = Survey::new(config);
     let mut walk = Walk::new("");
-    // Housekeeping topics are found first, so that the suggested filters can avoid them.
+    // The topics without readings are found first, so that the suggested filters can avoid them.
     let mut first_walk = Some(Walk::new(""));
     Listing::reading(move |gateway, _| {
         if let Some(first) = &mut first_walk {
-            if first.step(gateway.broker, |view| survey.note_housekeeping(view.topic)).is_break() {
+            if first.step(gateway.broker, |view| survey.note_unwanted(view)).is_break() {
                 first_walk = None;
             }
             return ControlFlow::Continue(());
@@ -37,7 +43,7 @@ pub fn unstored_topics(config: &SiteConfig, inspector: Inspector) -> Listing<Uns
         let walked = walk.step(gateway.broker, |view| {
             let last = inspector.filter(gateway, view).and_then(|view| view.last);
             if let Some(last) = last.filter(|last| last.payload_bytes > 0) {
-                survey.count(view.topic, last.messages);
+                survey.count(view.topic, last);
             }
         });
         walked.map_break(|()| UnstoredTopics { config: survey.routes(), ..std::mem::take(&mut survey.found) })
@@ -49,7 +55,9 @@ struct Survey {
     /// The filters of the routes, and of what the gateway publishes itself. No suggestion overlaps them, as it would
     /// store readings twice or feed a rule its own output.
     taken: Vec<String>,
-    housekeeping_shapes: BTreeSet<(String, usize)>,
+    /// The shapes of the topics that carry no readings.
+    unwanted_shapes: BTreeSet<(String, usize)>,
+    binary_topics: Vec<String>,
     found: UnstoredTopics,
 }
 
@@ -78,23 +86,42 @@ impl Survey {
         }
 
         let route_names = config.routes.iter().map(|route| route.name.clone()).collect();
-        Self { route_names, taken, housekeeping_shapes: BTreeSet::new(), found: UnstoredTopics::default() }
-    }
-
-    fn note_housekeeping(&mut self, topic: &str) {
-        if self.housekeeping_shapes.len() < SHAPES_MAX && is_housekeeping(topic) {
-            self.housekeeping_shapes.insert(shape_of(topic));
+        Self {
+            route_names,
+            taken,
+            unwanted_shapes: BTreeSet::new(),
+            binary_topics: Vec::new(),
+            found: UnstoredTopics::default(),
         }
     }
 
-    fn count(&mut self, topic: &str, messages: u64) {
+    fn note_unwanted(&mut self, view: TopicView<'_>) {
+        let payload = view.last.map(|last| &last.payload[..]).or_else(|| Some(&view.retained?.body));
+        let is_binary = payload.is_some_and(|payload| is_binary(view.topic, payload));
+        if is_binary && self.binary_topics.len() < BINARY_TOPICS_MAX {
+            self.binary_topics.push(view.topic.to_owned());
+        }
+        if self.unwanted_shapes.len() < SHAPES_MAX && (is_binary || is_housekeeping(view.topic)) {
+            self.unwanted_shapes.insert(shape_of(view.topic));
+        }
+    }
+
+    fn count(&mut self, topic: &str, last: &LastMessage) {
         if topic.starts_with('$')
             || is_housekeeping(topic)
             || self.taken.iter().any(|filter| matches_text(filter, topic))
         {
             return;
         }
-        let filters = filters_for(topic, self.housekeeping_shapes.contains(&shape_of(topic)));
+        if is_binary(topic, &last.payload) {
+            if self.found.binary_topics.len() < BINARY_TOPICS_NAMED {
+                self.found.binary_topics.push(topic.to_owned());
+            }
+            return;
+        }
+
+        let messages = last.messages;
+        let filters = filters_for(topic, self.unwanted_shapes.contains(&shape_of(topic)));
         self.found.topics += 1;
 
         if let Some(group) = self.found.groups.iter_mut().find(|group| matches_text(&group.filter, topic)) {
@@ -111,6 +138,7 @@ impl Survey {
     fn is_free(&self, text: &str) -> bool {
         let mut taken = self.taken.iter().filter_map(|other| TopicFilter::parse(other).ok());
         !text.contains(char::is_control)
+            && !self.binary_topics.iter().any(|topic| matches_text(text, topic))
             && parse_typed(text).is_ok_and(|filter| !taken.any(|other| filters_overlap(filter, other)))
     }
 
@@ -148,6 +176,16 @@ impl Survey {
             quoted.join(", ")
         ))
     }
+}
+
+/// Whether a payload, of which this may be only the beginning, is no text. Of the formats that are not, a topic's name
+/// only shows Sparkplug's.
+fn is_binary(topic: &str, payload: &[u8]) -> bool {
+    let payload = &payload[..payload.len().min(SAMPLE_BYTES)];
+    // Firmware may send the zero that ends a string in C, or a degree sign in Latin-1. Neither makes it a picture.
+    let text = payload.strip_suffix(&[0]).unwrap_or(payload);
+    text.iter().any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace())
+        && topic.split('/').next() != Some(SPARKPLUG)
 }
 
 /// The first level and the depth. The widest suggestion takes all topics of one shape.

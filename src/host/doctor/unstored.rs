@@ -6,7 +6,7 @@ use gatewayd_documents::UnstoredTopics;
 pub(super) fn check(ask: &AskGateway<'_>, found: &mut Findings) {
     let answer = ask("/api/v1/unstored-topics").ok();
     let answer = answer.and_then(|answer| serde_json::from_str(&answer.to_string()).ok());
-    let Some(UnstoredTopics { topics, groups, config }) = answer else { return };
+    let Some(UnstoredTopics { topics, groups, config, .. }) = answer else { return };
     let Some(first) = groups.first() else { return };
 
     let others = if topics > 1 { format!(" and {} more", topics - 1) } else { String::new() };

@@ -20,11 +20,12 @@ export async function showUnstored(isEmpty) {
   if (hasChanged) hint.open = isEmpty;
 
   /** @type {Api.UnstoredTopics} */
-  const { topics, groups, config } = await get(["unstored-topics"]);
+  const { topics, groups, config, binary_topics: binary } = await get(["unstored-topics"]);
   hint.hidden = groups.length === 0;
   if (hint.hidden) return;
   const more = topics > 1 ? ` and ${counted(topics - 1, "more topic")}` : "";
-  byId("unstored-topics").textContent = `Messages arrive on ${withoutOverrides(groups[0].example)}${more}, but are not stored.`;
+  const leftOut = binary.length > 0 ? ` The route leaves out binary payloads, as on ${withoutOverrides(binary[0])}.` : "";
+  byId("unstored-topics").textContent = `Messages arrive on ${withoutOverrides(groups[0].example)}${more}, but are not stored.${leftOut}`;
   // Unlike a new text, this keeps the selection of a user who is copying the lines.
   update(byId("unstored-config"), [new Text(config)]);
 }

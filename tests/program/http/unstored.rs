@@ -84,6 +84,38 @@ fn the_suggested_routes_store_each_reading_once_and_nothing_else() {
 }
 
 #[test]
+fn the_suggested_routes_leave_out_pictures_and_say_so() {
+    let jpeg = [&b"\xff\xd8\xff\xe0\0\x10JFIF\0"[..], &[0x9c; 30_000]].concat();
+    let pictures = ["cam/door/image", "cam/gate/state", "frigate/yard/person/snapshot"];
+    let readings = ["cam/door/motion", "cam/door/state", "frigate/yard/person"];
+    let daemon = Daemon::started("unstored-pictures", "");
+    let publish_all = || {
+        let mut client = Client::new(&daemon);
+        pictures.iter().for_each(|topic| client.publish(topic, &jpeg));
+        readings.iter().for_each(|topic| client.publish(topic, "1"));
+    };
+    publish_all();
+
+    let suggested = printed(&daemon, &["topic", "unstored"]);
+    for topic in pictures {
+        assert!(
+            suggested.contains(&format!("# left out, since its payload is binary: {topic}\n")),
+            "{suggested}"
+        );
+    }
+    let drop_ins = daemon.config().with_extension("d");
+    fs::create_dir_all(&drop_ins).unwrap();
+    fs::write(drop_ins.join("devices.toml"), suggested).unwrap();
+    done(&daemon, &["reload"]);
+    publish_all();
+
+    let stored = rows(&daemon, &["query", "readings"]);
+    let mut topics: Vec<_> = stored.iter().map(|row| row["_topic"].as_str().unwrap()).collect();
+    topics.sort_unstable();
+    assert_eq!(topics, readings);
+}
+
+#[test]
 fn a_field_with_a_colon_is_refused_with_a_spelling_that_works() {
     let daemon = Daemon::started("colon", "");
     Client::new(&daemon).publish("sensors/a", r#"{"params":{"temperature:0":{"tC":4}}}"#);
