@@ -40,6 +40,7 @@ pub(super) struct Core {
     /// The start is over, and this is the daemon and no verb that works on its folder.
     is_serving: Cell<bool>,
     is_stopping: Cell<bool>,
+    stop_begun: Notify,
 }
 
 impl Core {
@@ -61,6 +62,7 @@ impl Core {
             round_request: Notify::new(),
             is_serving: Cell::new(false),
             is_stopping: Cell::new(false),
+            stop_begun: Notify::new(),
         })
     }
 
@@ -76,6 +78,14 @@ impl Core {
     /// From now on no work is taken from clients, who could otherwise keep the last batch from being the last.
     pub fn begin_stopping(&self) {
         self.is_stopping.set(true);
+        self.stop_begun.notify_waiters();
+    }
+
+    /// Completes when a stop has begun.
+    pub async fn stopping(&self) {
+        if !self.is_stopping() {
+            self.stop_begun.notified().await;
+        }
     }
 
     pub const fn is_stopping(&self) -> bool {

@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::caller::Caller;
 use super::error::ApiError;
+use super::refuse_during_stop;
 use super::response::ok;
 use super::state::HttpState;
 use crate::core::Core;
@@ -59,7 +60,10 @@ pub(super) async fn take(state: &HttpState, call: &Call, caller: &Caller) -> Res
         let _permit =
             permit.map_err(|_| ApiError::unavailable("too many requests wait at once; try again"))?;
         // When the time is up, the answer is an empty list.
-        drop(timeout(wait, poll_fn(|context| poll(context.waker()))).await);
+        tokio::select! {
+            _ = timeout(wait, poll_fn(|context| poll(context.waker()))) => {}
+            () = core.stopping() => {}
+        }
     }
 
     // The backlog is read a chunk at a time, and an answer should be as full as one from memory.
@@ -70,6 +74,8 @@ pub(super) async fn take(state: &HttpState, call: &Call, caller: &Caller) -> Res
     };
     drop(timeout(READ_BACK_WAIT, fill).await);
 
+    // A lease would end with the stop, before the worker could settle it.
+    refuse_during_stop(core)?;
     let lease = duration(call, "lease", LEASE_DEFAULT_MS);
     let messages = core.with_services(|services, context| services.workers.finish_take(context, id, lease));
     Ok(ok(&messages?))

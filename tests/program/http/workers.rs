@@ -102,6 +102,19 @@ fn delays_and_leases_hold_a_message_back_for_their_time() {
 }
 
 #[test]
+fn a_worker_that_waits_is_told_of_a_stop() {
+    let mut daemon = with_orders("workers-stop", "");
+    let address = daemon.http();
+    let worker = std::thread::spawn(move || {
+        Request::new("POST", "/api/v1/queues/orders/take?wait=30s").send_to(address)
+    });
+    wait_for_consumers(&daemon, 1);
+    daemon.terminate();
+    let answer = worker.join().unwrap();
+    assert_eq!((answer.status, answer.json()), (503, json!({ "error": "the gateway is stopping" })));
+}
+
+#[test]
 fn a_delayed_publish_survives_a_kill() {
     let mut daemon = with_orders("workers-delayed", "");
     assert_eq!(publish(&daemon, "topic=orders/new&delay=1s", "later").status, 200);
