@@ -83,6 +83,7 @@ pub use calls::faults::FlashFaults;
 pub use calls::group_commit::SharedSyncs;
 pub use calls::late_delivery::LateDelivery;
 pub use calls::memos::MemoSpace;
+pub use calls::moves::{MoveObstacle, MoveReport, MoveRules, MoveStep, QueueMove};
 pub use calls::site_inbox::SiteInbox;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};

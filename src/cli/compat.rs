@@ -261,6 +261,7 @@ impl Show {
                 match find(request.method, path).map(|(route, _)| route.operation) {
                     Ok(Operation::Collections | Operation::Collection) => Self::Usage,
                     Ok(Operation::Trace) => Self::Trace,
+                    Ok(Operation::PeekQueue) => Self::Columns(crate::peek::MESSAGE_COLUMNS),
                     Ok(Operation::Uplink(_)) => Self::Uplinks,
                     Ok(Operation::Rule(RuleOperation::Alarms | RuleOperation::History)) => Self::Alarms,
                     Ok(Operation::Rule(RuleOperation::Test | RuleOperation::Replay)) => Self::RuleRun,

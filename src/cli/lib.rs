@@ -21,6 +21,7 @@ mod job;
 mod local_time;
 mod manual;
 mod parser;
+mod peek;
 mod plant;
 mod plot;
 mod poll;

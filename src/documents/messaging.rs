@@ -1,6 +1,10 @@
 //! Documents about queues, clients, messages, losses and denials.
 
-use super::documents;
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{Death, documents};
 
 documents! {
     /// An AMQP queue or stream, an MQTT session, or the intake of a collection.
@@ -99,6 +103,18 @@ documents! {
         pub redelivered: bool,
         /// Its position on flash; 0 while it is in memory only.
         pub sequence: u64,
+        /// Its properties, as AMQP 0-9-1 names them. Bytes that are not UTF-8 are an object with the member `base64`.
+        pub properties: BTreeMap<String, Value>,
+        /// Its headers, or user properties of MQTT 5, without those that repeat `deaths`.
+        pub headers: BTreeMap<String, Value>,
+        /// Why it last became a dead letter: `rejected`, `expired`, `maxlen` or `delivery_limit`.
+        pub reason: Option<String>,
+        /// The queue or session in which that happened.
+        pub original_queue: Option<String>,
+        /// The topic that it had there.
+        pub original_address: Option<String>,
+        /// Where and why it was dead-lettered, the latest first.
+        pub deaths: Vec<Death>,
     }
 
     /// A message as it is published.
@@ -167,6 +183,14 @@ documents! {
     pub struct Published {
         /// The message is on flash, or no durable queue wants it.
         pub kept: bool,
+        /// A subscriber, session, queue, collection or uplink has received it; null for a message with a delay.
+        pub received: Option<bool>,
+    }
+
+    /// The answer to a move.
+    pub struct Moved {
+        /// Messages that are in their new queues, and on flash if they are persistent.
+        pub moved: u64,
     }
 
     /// The answer to a purge.

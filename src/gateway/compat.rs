@@ -18,7 +18,8 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{BrokerStatus, Policy, QueueKind, RecoverySummary};
 use gatewayd_config::Config;
-use gatewayd_documents::{self as documents, Page, QueuedMessage, Selection, UplinkStatus};
+use gatewayd_documents::compat::QueuedMessage;
+use gatewayd_documents::{self as documents, Page, Selection, UplinkStatus};
 use gatewayd_protocols::compat::PageRequest;
 use gatewayd_protocols::stream::ReaderId;
 use gatewayd_rules::{ReplayRefused, Trial};
@@ -319,7 +320,17 @@ impl Gateway {
     ) -> Option<Vec<QueuedMessage>> {
         let index = self.broker.find_queue(name, kind_of(kind))?;
         let kind = self.broker.status_of_queue(index)?.kind;
-        Some(self.readable(name, kind, &self.broker.first_in_memory(index, limit), reader))
+        let messages = self.readable(name, kind, &self.broker.first_in_memory(index, limit), reader);
+        Some(documents::compat::reshaped(&messages))
+    }
+
+    /// See [`end_peek`](crate::end_peek).
+    pub fn end_peek(
+        &mut self,
+        peek: &crate::PendingPeek,
+        reader: Option<Identity<'_>>,
+    ) -> Option<Vec<QueuedMessage>> {
+        crate::end_peek(self, peek, reader).as_ref().map(documents::compat::reshaped)
     }
 }
 

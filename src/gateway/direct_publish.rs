@@ -9,8 +9,8 @@ use gatewayd_base::message::{Annotations, Assurance, Message, is_reserved};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::{
-    BindingArguments, Broker, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, Service, Source,
-    Target, WillNumber,
+    BindingArguments, Broker, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, QueueIndex, QueueKind,
+    Service, Source, Target, WillNumber,
 };
 
 use super::{Gateway, Ticket};
@@ -30,6 +30,27 @@ pub struct DirectPublish<'a> {
     pub time_to_live_ms: Option<u64>,
     /// The message is kept for this long before it is routed.
     pub delay_ms: Option<u64>,
+}
+
+/// A message that was taken.
+#[derive(Clone, Copy, Debug)]
+pub struct AcceptedPublish {
+    /// [`crate::GatewayOutput::Kept`] reports it as it does for [`Gateway::publish`].
+    pub ticket: Ticket,
+    /// Whether anything has received it. `None` for a delayed message, which is routed later.
+    pub is_received: Option<bool>,
+}
+
+/// [`Gateway::publish`], whose released answer has only the ticket.
+///
+/// # Errors
+/// Why the message was not taken.
+pub fn accept_publish(
+    gateway: &mut Gateway,
+    now: Now,
+    publish: DirectPublish<'_>,
+) -> Result<AcceptedPublish, PublishRefused> {
+    gateway.accept_publish(now, publish)
 }
 
 /// Why a message was not taken.
@@ -90,6 +111,14 @@ impl Gateway {
     /// # Errors
     /// Why it was not taken. [`PublishRefused::QueueFull`] says that other queues may have taken it.
     pub fn publish(&mut self, now: Now, publish: DirectPublish<'_>) -> Result<Ticket, PublishRefused> {
+        self.accept_publish(now, publish).map(|accepted| accepted.ticket)
+    }
+
+    fn accept_publish(
+        &mut self,
+        now: Now,
+        publish: DirectPublish<'_>,
+    ) -> Result<AcceptedPublish, PublishRefused> {
         self.check_publish(now, publish.user_name, publish.topic, publish.body)?;
         if publish.body.len() as u64 > self.policy.message_bytes_max {
             return Err(PublishRefused::TooLarge);
@@ -113,13 +142,27 @@ impl Gateway {
         };
         message.note_publisher(publish.user_name, "");
         let client = Identity { username: publish.user_name, client_identifier: "" };
+        let copies_before = copies(&self.broker);
         let routed =
             self.broker.publish_from(now, Source::allowed(Interface::Http, client), message, envelope).routed;
         if routed.refused {
             self.drain(now);
             return Err(PublishRefused::QueueFull);
         }
-        Ok(self.answer_behind(now, routed.gate))
+
+        // A session matches also when it gets no copy: it keeps nothing with QoS 0 for a client that is offline.
+        let has_copy = copies(&self.broker) > copies_before;
+        let is_received = routed.queues > 0 && (has_copy || !self.reaches_only_sessions(publish.topic));
+        let ticket = self.answer_behind(now, routed.gate);
+        Ok(AcceptedPublish { ticket, is_received: delay_ms.is_none().then_some(is_received) })
+    }
+
+    fn reaches_only_sessions(&mut self, topic: &str) -> bool {
+        let takers = self.broker.takers(topic);
+        let is_session = |index: &QueueIndex| {
+            self.broker.status_of_queue(*index).is_some_and(|status| status.kind == QueueKind::Session)
+        };
+        !takers.is_empty() && takers.iter().all(is_session)
     }
 
     /// Publishes a will whose connection is gone, if the rules still let its client: they may have changed
@@ -143,6 +186,12 @@ impl Gateway {
     pub fn message_bytes_max(&self) -> usize {
         usize::try_from(self.policy.message_bytes_max).unwrap_or(usize::MAX)
     }
+}
+
+/// A count that rises with each copy that is queued or delivered.
+const fn copies(broker: &Broker) -> u64 {
+    let counters = broker.counters();
+    counters.queued + counters.delivered
 }
 
 /// The exchange that holds delayed publishes on flash, and passes them to `amq.topic` when they are due.

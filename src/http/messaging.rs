@@ -61,6 +61,31 @@ pub(super) static ROUTES: &[Route] = &[
         ..PLAIN
     },
     Route {
+        operation: Operation::MoveMessages,
+        method: "POST",
+        path: "/api/v1/queues/{queue}/move",
+        access: Access::Operator,
+        name: "moveMessages",
+        summary: "Move messages back to their original queue, or into another",
+        parameters: &[
+            text("to", "Target queue [default: each dead letter's original queue]"),
+            text("limit", "Move only the first of the chosen messages, this many [default: all]").of(Kind::Integer { min: 1, max: 1_000_000_000 }),
+            text("reason", "Only dead letters with this reason").of(Kind::OneOf(&["rejected", "expired", "maxlen", "delivery_limit"])),
+            text("original_queue", "Only dead letters of this queue"),
+            text("topic", "Only messages whose topic or original topic matches this filter"),
+            text("sequence", "Only the messages with these sequences, between commas, as a peek shows them"),
+        ],
+        answer: Answer::Json(documents::Moved::SHAPE),
+        errors: &[
+            BAD_PARAMETER,
+            (403, "The ACL does not allow it"),
+            NOT_FOUND,
+            (409, "Chosen messages have stayed in the queue; the error says how many were moved, and why not all"),
+            FLASH,
+        ],
+        ..PLAIN
+    },
+    Route {
         parameters: &[
             text("order", "Sort order").of(Kind::OneOf(&["name", "rate", "newest"])),
             SEARCH,

@@ -19,6 +19,7 @@ pub enum Operation {
     Queues,
     PeekQueue,
     PurgeQueue,
+    MoveMessages,
     Clients,
     KickClient,
     QueueHistory,

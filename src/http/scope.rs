@@ -115,7 +115,7 @@ impl Scope {
             | O::Reject
             | O::Release
             | O::ExtendLease => Self::UsesQueue,
-            O::PurgeQueue => Self::EmptiesQueue,
+            O::PurgeQueue | O::MoveMessages => Self::EmptiesQueue,
             O::Inventory(operation) => Self::of_inventory(operation),
             O::Plant(operation) => Self::of_plant(operation),
             O::Rule(operation) => Self::of_rule(operation),

@@ -1,7 +1,9 @@
 """The console in Debian's Chromium, driven by programs/page*.cjs. `PAGE_SCREENSHOTS=FOLDER` keeps a picture of each view."""
 
+import json
 import subprocess
 
+import pika
 import pytest
 from helpers.gateway import PROGRAMS, ROOT, Authority, run
 from helpers.smtp import MailServer
@@ -67,3 +69,23 @@ def test_a_central_gateway_lists_its_sites_worst_first(gateway, screen):
     north.set("uplink.central", url=f"amqp://ada:secret@{gateway.address('amqp')}", report="1m").start()
     addresses = [f"http://{gateway.address('http')}", gateway.address("mqtt"), f"http://{north.address('http')}"]
     run("node", PROGRAMS / "page_sites.cjs", *addresses, screen, cwd=ROOT, timeout=280)
+
+
+@pytest.mark.parametrize("screen", ["desktop", "phone"])
+def test_an_operator_reads_why_messages_died_and_moves_them(gateway, screen):
+    gateway.users(ada="secret").set("auth", operators=["ada"])
+    gateway.set("queue.work", declare=True, dead_letter="amq.default", dead_letter_key="dead")
+    gateway.set("queue.dead", declare=True).set("queue.other", declare=True).start()
+    properties = pika.BasicProperties("text/plain", headers={"note": "<img src=x onerror=alert(1)>"}, delivery_mode=2)
+    with pika.BlockingConnection(pika.URLParameters(f"amqp://ada:secret@{gateway.address('amqp')}")) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for number in range(3):
+            channel.basic_publish("", "work", f"job {number}", properties)
+            channel.basic_reject(channel.basic_get("work")[0].delivery_tag, requeue=False)
+        # Its confirmation comes when the dead letters are on flash too, and so have sequences.
+        channel.basic_publish("", "other", "first", properties)
+
+    run("node", PROGRAMS / "page_dead_letters.cjs", f"http://{gateway.address('http')}", screen, cwd=ROOT, timeout=280)
+    payloads = lambda queue: [message["payload"] for message in json.loads(gateway.verb(f"queue peek {queue} --json"))]
+    assert (payloads("work"), payloads("other")) == (["job 0", "job 2"], ["first", "job 1"])

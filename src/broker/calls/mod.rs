@@ -11,6 +11,7 @@ mod insight;
 mod inventory;
 pub(crate) mod late_delivery;
 pub(crate) mod memos;
+pub(crate) mod moves;
 mod room;
 mod sessions;
 pub(crate) mod site_inbox;

@@ -1,6 +1,7 @@
 //! The verbs about queues, clients, losses and the path of a message.
 
 use crate::argument::{Argument, Kind, WATCH, parameter, word};
+use crate::peek::MESSAGES;
 use crate::printer::Layout::{Columns, Count, TextInZone};
 use crate::trace::trace_text;
 use crate::verb::{Verb, ask, group};
@@ -24,8 +25,6 @@ const QUEUE_COLUMNS: &[&str] = &[
     "out_per_s",
     "state",
 ];
-const MESSAGE_COLUMNS: &[&str] =
-    &["sequence", "address", "assurance", "in_flight", "redelivered", "received_at_ms", "payload"];
 const CLIENT_COLUMNS: &[&str] = &[
     "connection",
     "client_identifier",
@@ -68,14 +67,21 @@ pub(super) const LOSSES: Verb = group(
 
 pub(super) const QUEUES: Verb = group(
     "queue",
-    "Inspect, purge and delete queues",
+    "Inspect, purge and delete queues, and move their messages",
     &[
         ask("ls", Operation::Queues, Columns(QUEUE_COLUMNS))
             .only(&[parameter("search")])
             .examples(&["gatewayd queue ls", "gatewayd queue ls --search line-3 --json"]),
-        ask("peek", Operation::PeekQueue, Columns(MESSAGE_COLUMNS))
+        ask("peek", Operation::PeekQueue, MESSAGES)
             .with(&[QUEUE, QUEUE_KIND])
             .examples(&["gatewayd queue peek jobs --limit 3", "gatewayd queue peek plc-7 --kind session"]),
+        ask("move", Operation::MoveMessages, Count("moved", "moved # messages"))
+            .with(&[word("QUEUE", "Name of the queue that has the messages")])
+            .examples(&[
+                "gatewayd queue move graveyard",
+                "gatewayd queue move graveyard --reason rejected --limit 10",
+                "gatewayd queue move jobs --topic 'orders/#' --to orders",
+            ]),
         ask("purge", Operation::PurgeQueue, Count("purged", "purged # messages"))
             .with(&[QUEUE, QUEUE_KIND])
             .examples(&["gatewayd queue purge jobs"]),

@@ -66,6 +66,7 @@ pub(super) async fn answer(
         | Operation::RemoveUser => administration::verb(state, call, &caller, request).await?,
         Operation::PeekQueue => messages::peek(state, call, &caller).await?,
         Operation::PurgeQueue => messages::purge(core, call).await?,
+        Operation::MoveMessages => super::moves::answer(state, call, &caller).await?,
         Operation::Clients => lists::clients(core, call),
         Operation::KickClient => admission::disconnect_client(core, call)?,
         Operation::Losses => ok(&core.gateway().view().losses()),

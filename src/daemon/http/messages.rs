@@ -15,7 +15,9 @@ use gatewayd_auth::Role;
 use gatewayd_base::limits;
 use gatewayd_base::message::Assurance;
 use gatewayd_documents::{NearMiss, Published, Purged};
-use gatewayd_gateway::{self as gateway, DirectPublish, Listing, PendingPeek, PublishRefused};
+use gatewayd_gateway::{
+    self as gateway, DirectPublish, Listing, PendingPeek, PublishRefused, accept_publish, end_peek,
+};
 use gatewayd_http::Response;
 use gatewayd_http::routes::Call;
 use gatewayd_series::Format;
@@ -76,12 +78,12 @@ pub(super) async fn publish(
         delay_ms,
         time_to_live_ms: call.duration_ms("ttl"),
     };
-    let ticket = state.core().with_gateway(|gateway, now| gateway.publish(now, publish))?;
-    let is_kept = state.core().wait_kept(ticket).await;
+    let accepted = state.core().with_gateway(|gateway, now| accept_publish(gateway, now, publish))?;
+    let is_kept = state.core().wait_kept(accepted.ticket).await;
     if !is_kept {
         return Err(ApiError::unavailable("not on flash yet: publish it again"));
     }
-    Ok(ok(&Published { kept: true }))
+    Ok(ok(&Published { kept: true, received: accepted.is_received }))
 }
 
 /// Shows the first messages of a queue. An admin sees all payloads, as a backup would show them anyway.
@@ -95,7 +97,7 @@ pub(super) async fn peek(state: &HttpState, call: &Call, caller: &Caller) -> Res
     let started = core.gateway_mut().start_peek(call.name(), call.parameter("kind"), limit);
     let open = OpenPeek { core, peek: started.ok_or_else(no_queue)? };
     core.wait_kept(open.peek.ticket).await;
-    let messages = core.gateway_mut().end_peek(&open.peek, reader);
+    let messages = end_peek(&mut core.gateway_mut(), &open.peek, reader);
     Ok(ok(&messages.ok_or_else(|| ApiError::unavailable("the backlog cannot be read now; try again"))?))
 }
 
@@ -107,7 +109,7 @@ struct OpenPeek<'a> {
 
 impl Drop for OpenPeek<'_> {
     fn drop(&mut self) {
-        self.core.gateway_mut().end_peek(&self.peek, None);
+        end_peek(&mut self.core.gateway_mut(), &self.peek, None);
     }
 }
 

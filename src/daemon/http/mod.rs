@@ -24,6 +24,7 @@ mod limits;
 mod lists;
 mod login;
 mod messages;
+mod moves;
 mod points;
 mod polls;
 mod record;

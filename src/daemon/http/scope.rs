@@ -22,7 +22,7 @@ pub(super) fn check(core: &Core, call: &Call, caller: &Caller) -> Result<(), Api
 
     match Scope::of(call.route.operation) {
         Scope::EmptiesQueue if is_named() && denies(call.name()) => {
-            Err(ApiError::forbidden("the ACL denies this queue; an admin can purge it"))
+            Err(ApiError::forbidden("the ACL denies this queue; an admin can take messages out of it"))
         }
         Scope::EmptiesSpool if denies(&format!("amq.uplink.{}", call.name())) => Err(ApiError::forbidden(
             "the ACL denies this uplink's spool; an admin can take messages out of it",

@@ -1,12 +1,14 @@
 //! Documents in the shapes that the library of 0.4.0 offers, where the daemon's have gained members.
 
 mod alarms;
+mod messaging;
 mod status;
 
 use serde::de::DeserializeOwned;
 
 use crate::Document;
 pub use alarms::{Alarm, Alarms};
+pub use messaging::{Published, QueuedMessage};
 pub use status::{Problem, Status};
 
 /// A document in another shape. Members that the shape lacks are left out, and those that the document lacks have

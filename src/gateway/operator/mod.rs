@@ -2,7 +2,9 @@
 //! the broker's help.
 
 pub(crate) mod followers;
+pub(crate) mod moves;
 pub(crate) mod peek;
+mod properties;
 mod trace;
 
 use gatewayd_auth::Acl;

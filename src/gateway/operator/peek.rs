@@ -6,17 +6,30 @@ use gatewayd_broker::{Peeked, QueueKind};
 use gatewayd_documents::QueuedMessage;
 use gatewayd_protocols::stream;
 
+use super::properties::properties_and_headers;
 use crate::insight::kind_of;
 use crate::insight::payload::{self, PAYLOAD_BYTES_MAX};
+use crate::services::workers::deaths_of;
 use crate::{Gateway, GatewayOutput, Ticket};
 
-/// A look into a queue that may have to wait for rows of the backlog. [`Gateway::end_peek`] must end it.
+/// A look into a queue that may have to wait for rows of the backlog. [`end_peek`] must end it.
 #[derive(Debug)]
 pub struct PendingPeek {
     /// [`GatewayOutput::Kept`] reports it when the messages are there.
     pub ticket: Ticket,
     queue: Box<str>,
     kind: QueueKind,
+}
+
+/// Ends a peek. Returns its messages in the order in which they leave, or `None` when some of them have not been
+/// read. With a `reader`, only messages that the ACL lets that user read.
+pub fn end_peek(
+    gateway: &mut Gateway,
+    peek: &PendingPeek,
+    reader: Option<Identity<'_>>,
+) -> Option<Vec<QueuedMessage>> {
+    let messages = gateway.broker.end_peek(peek.ticket.0)?;
+    Some(gateway.readable(&peek.queue, peek.kind, &messages, reader))
 }
 
 impl Gateway {
@@ -29,17 +42,6 @@ impl Gateway {
         self.broker.start_peek(ticket.0, index, limit);
         self.report_peeks();
         Some(PendingPeek { ticket, queue: name.into(), kind })
-    }
-
-    /// Ends a peek. Returns its messages in the order in which they leave, or `None` when some of them have not
-    /// been read. With a `reader`, only messages that the ACL lets that user read.
-    pub fn end_peek(
-        &mut self,
-        peek: &PendingPeek,
-        reader: Option<Identity<'_>>,
-    ) -> Option<Vec<QueuedMessage>> {
-        let messages = self.broker.end_peek(peek.ticket.0)?;
-        Some(self.readable(&peek.queue, peek.kind, &messages, reader))
     }
 
     pub(crate) fn report_peeks(&mut self) {
@@ -78,6 +80,8 @@ impl Gateway {
 fn document(peeked: &Peeked) -> QueuedMessage {
     let message = &peeked.message;
     let (payload, encoding) = payload::shown(&message.body, message.body.len(), PAYLOAD_BYTES_MAX);
+    let (properties, headers) = properties_and_headers(message);
+    let death = message.annotations.as_ref().and_then(|annotations| annotations.deaths.first());
     QueuedMessage {
         address: message.address.to_string(),
         payload,
@@ -90,5 +94,11 @@ fn document(peeked: &Peeked) -> QueuedMessage {
         in_flight: peeked.in_flight,
         redelivered: peeked.redelivered,
         sequence: peeked.key.0,
+        properties,
+        headers,
+        reason: death.map(|death| death.reason.name().to_owned()),
+        original_queue: death.map(|death| death.queue.to_string()),
+        original_address: death.and_then(|death| death.addresses.first()).map(ToString::to_string),
+        deaths: deaths_of(message),
     }
 }

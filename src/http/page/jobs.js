@@ -1,8 +1,8 @@
 // The jobs that several views offer. Those that destroy something ask first.
 
-import { send } from "./api.js";
+import { request, send } from "./api.js";
 import { closeDetails } from "./details.js";
-import { confirmed, notify } from "./dom.js";
+import { confirmed, labelledInput, notify, picked } from "./dom.js";
 import { counted } from "./format.js";
 
 /** @param {string} [queue] all queues if absent */
@@ -18,6 +18,18 @@ export async function purge(kind, name) {
   /** @type {Api.Purged} */
   const { purged } = await send("DELETE", ["queues", name, "messages"], { kind });
   notify(`Purged ${counted(purged, "message")}.`);
+}
+
+/** @param {string} name of a queue @param {number} [sequence] of one message; all if absent */
+export async function move(name, sequence) {
+  const target = labelledInput("To the queue", { placeholder: "its original queue" });
+  if (!(await picked(`Move ${sequence ? "this message" : "all ready messages"} out of ${name}?`, ["Move"], target))) return;
+  const to = target.querySelector("input")?.value;
+  // A large move takes longer than other requests may.
+  const answer = await request(["queues", name, "move"], { ...(to ? { to } : {}), ...(sequence ? { sequence } : {}) }, { method: "POST", signal: null });
+  /** @type {Api.Moved} */
+  const { moved } = await answer.json();
+  notify(`Moved ${counted(moved, "message")}.`);
 }
 
 /** @param {string} name */

@@ -4,8 +4,8 @@ import { findRow, get, meaning, roleButton } from "./api.js";
 import { Chart } from "./chart.js";
 import { Details } from "./details.js";
 import { byId, dim, element, opener, pill, swatch, update } from "./dom.js";
-import { bytes, count, duration, localTime, NONE, now, SECOND, seconds, words } from "./format.js";
-import { kick, purge, removeSession } from "./jobs.js";
+import { bytes, count, duration, localTime, NONE, now, SECOND, seconds, shortened, words } from "./format.js";
+import { kick, move, purge, removeSession } from "./jobs.js";
 import {
   bytesColumn, countColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, payloadColumn, Table, textColumn, topicColumn,
 } from "./table.js";
@@ -18,6 +18,13 @@ import {
  */
 
 const PEEKED_MAX = 20;
+
+/** @param {Record<string, unknown>} values */
+const pairs = values =>
+  shortened(Object.entries(values).map(([name, value]) => `${name}=${typeof value === "string" ? value : JSON.stringify(value)}`).join(", "), 2000);
+
+/** @param {string[]} texts */
+const lines = (...texts) => element("span", {}, ...texts.map(text => element("div", {}, text)));
 
 /** @param {string} name */
 export const exchangeName = name => name || dim("default");
@@ -56,6 +63,9 @@ const peekTable = new Table("peeked", "QueuedMessage", [
   countColumn("QoS", "assurance"),
   flagColumn("unacked", "in_flight"),
   momentColumn("received", "received_at_ms"),
+  { label: "dead letter", member: "reason", kind: "word", format: (reason, { original_queue: queue }) => reason && lines(reason, `in ${shortened(queue ?? "", 40)}`) },
+  { label: "properties, headers", member: "properties", kind: "text", format: (properties, { headers }) => lines(pairs(properties), pairs(headers)) },
+  { label: "", member: "sequence", kind: "word", format: (sequence, message) => (sequence && !message.in_flight && moveButton(`message ${sequence}`, sequence)) || null },
 ]);
 
 /** @type {Subject} */
@@ -149,6 +159,14 @@ async function peek({ kind, name }) {
   byId("peeked").scrollIntoView({ block: "nearest" });
 }
 
+/** Only a queue's messages can be moved. @param {string} object @param {number} [sequence] */
+function moveButton(object, sequence) {
+  const shown = subject;
+  // A move that fails may have moved some.
+  const action = () => move(shown.name, sequence).finally(() => byId("peeked").hidden || peek(shown));
+  return shown.kind === "queue" ? roleButton("operator", "Move", object, action) : undefined;
+}
+
 /** @param {Subject} wanted */
 async function showHistory({ kind, name }) {
   /** @type {Api.QueueMinute[]} */
@@ -171,6 +189,7 @@ async function showSubject() {
   };
   queueDetails.offer(
     queue && roleButton("operator", "Peek", name, () => peek(shown)),
+    queue && moveButton(name),
     queue && roleButton("operator", "Purge", name, purgeShown),
     session && roleButton("operator", "Remove session", name, () => removeSession(name)),
     client && roleButton("operator", "Kick", name || client.peer, () => kick(client)),

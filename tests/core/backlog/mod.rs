@@ -7,6 +7,7 @@ mod costs;
 mod inspection;
 mod merges;
 mod model;
+mod moves;
 mod property;
 mod rules;
 mod sessions;

@@ -12,13 +12,33 @@ fn what_was_answered_is_there_after_a_kill() {
     leave_session(&daemon, "keeper", "log/#");
     for n in 0..5 {
         let answer = publish(&daemon, "topic=log/a", &n.to_string());
-        assert_eq!((answer.status, answer.json()), (200, json!({ "kept": true })));
+        assert_eq!((answer.status, answer.json()), (200, json!({ "kept": true, "received": true })));
     }
     assert_eq!(publish(&daemon, "topic=log/last&retain=true&qos=2", "kept").status, 200);
     daemon.kill_and_restart();
     let messages = resume(&daemon, "keeper", 6);
     assert_eq!(messages, ["0", "1", "2", "3", "4", "kept"]);
     assert_eq!(Client::new(&daemon).subscribed("log/last", 0).receive(), "kept");
+}
+
+#[test]
+fn the_answer_says_whether_anything_received_the_message() {
+    let daemon = Daemon::started("http-received", "");
+    leave_session(&daemon, "offline", "commands/offline");
+    let _online = Client::new(&daemon).subscribed("commands/online", 0);
+    for (parameters, received) in [
+        ("commands/nobody", json!(false)),
+        ("commands/nobody&retain=true", json!(false)),
+        ("commands/offline", json!(true)),
+        ("commands/offline&qos=0", json!(false)),
+        ("commands/online&qos=0", json!(true)),
+        ("sensors/a&qos=0", json!(true)),
+        ("commands/nobody&delay=1h", json!(null)),
+    ] {
+        let answer = publish(&daemon, &format!("topic={parameters}"), "1");
+        let expected = json!({ "kept": true, "received": received });
+        assert_eq!((answer.status, answer.json()), (200, expected), "{parameters}");
+    }
 }
 
 #[test]

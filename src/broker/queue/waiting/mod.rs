@@ -12,7 +12,7 @@
 //! | an entry with a *stub* | all but the body | messages in the backlog that have a state of their own: in flight, requeued, skipped |
 //! | a row in a *part* of a chunk | nothing | all other messages in the backlog |
 //!
-//! This file and `search` serve the rules. The other files serve `backlog` and `recovery`, which move rows.
+//! This file, `search` and `cursor` serve the rules. The other files serve `backlog` and `recovery`, which move rows.
 //!
 //! [`Queue::read`]: super::Queue::read
 //! [`Queue::resume`]: super::Queue::resume
@@ -20,6 +20,7 @@
 mod bodies;
 mod chunk_ranges;
 mod cold;
+mod cursor;
 mod moves;
 mod parts;
 mod reads;
@@ -43,6 +44,7 @@ use cold::Cold;
 use region::Region;
 
 pub(crate) use chunk_ranges::ChunkRanges;
+pub(crate) use cursor::{Ahead, Cursor, Place};
 pub(crate) use moves::Movable;
 pub(crate) use parts::read_cold_record;
 pub(crate) use reads::{expiry_at, wall_expiry_us};

@@ -56,6 +56,20 @@ impl Queue {
             self.waiting.advance(level);
         }
     }
+
+    /// [`Queue::unload_entries`] for one level, where it does not spare the entries that a consumer gets next.
+    pub(super) fn unload_level(&mut self, level: u8, is_chosen: impl Fn(&Entry) -> bool) {
+        if self.waiting.open_chunks().next().is_none() {
+            return;
+        }
+        let index = self.index;
+        let leaves = |entry: &Entry| entry.is_cold() && is_plain(entry, index) && is_chosen(entry);
+        self.waiting.return_to_region(level, self.requeue_range(level), leaves);
+        if let Some(cold) = &mut self.waiting.cold {
+            cold.fold_kept(level, leaves);
+        }
+        self.waiting.advance(level);
+    }
 }
 
 impl Waiting {

@@ -23,7 +23,7 @@ use crate::Ticket;
 use declaration::queue_for_topics;
 use gatewayd_auth::{Resource, Right, Shown};
 use gatewayd_base::interface::Interface;
-use gatewayd_base::message::DeathReason;
+use gatewayd_base::message::Message;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker, Credit, Delivery, Gate, QueueIndex, Settlement, Subscriber};
 use gatewayd_documents::{Death, TakenMessage};
@@ -385,15 +385,6 @@ fn taken(now: Now, delivery: &Delivery) -> TakenMessage {
         Ok(text) => (text.to_owned(), "utf-8"),
         Err(_) => (BASE64_STANDARD.encode(&message.body), "base64"),
     };
-    let deaths = message.annotations.iter().flat_map(|annotations| &annotations.deaths).map(|death| {
-        let reason = match death.reason {
-            DeathReason::Rejected => "rejected",
-            DeathReason::Expired => "expired",
-            DeathReason::QueueFull => "maxlen",
-            DeathReason::DeliveryLimit => "delivery_limit",
-        };
-        Death { queue: death.queue.to_string(), reason: reason.to_owned(), count: death.count }
-    });
     let expires = delivery.expires_at < Mono(u64::MAX);
     TakenMessage {
         topic: message.address.to_string(),
@@ -403,9 +394,21 @@ fn taken(now: Now, delivery: &Delivery) -> TakenMessage {
         redelivered: delivery.redelivered,
         retry_count: delivery.failures,
         expires_in_ms: expires.then(|| milliseconds(delivery.expires_at.since(now.mono))),
-        deaths: deaths.collect(),
+        deaths: deaths_of(message),
         ..TakenMessage::default()
     }
+}
+
+/// Where and why a message was dead-lettered, the latest first.
+pub(crate) fn deaths_of(message: &Message) -> Vec<Death> {
+    let deaths = message.annotations.iter().flat_map(|annotations| &annotations.deaths);
+    deaths
+        .map(|death| Death {
+            queue: death.queue.to_string(),
+            reason: death.reason.name().to_owned(),
+            count: death.count,
+        })
+        .collect()
 }
 
 fn milliseconds(time: Duration) -> u64 {

@@ -1,0 +1,42 @@
+"""command.py URL EXCHANGE KEY BODY: sends a command to a device, and prints its reply."""
+
+import sys
+import time
+import uuid
+
+import pika
+
+REPLY_KEY = "replies.worker"
+
+
+def send_command(url: str, exchange: str, key: str, body: bytes, timeout_s: float = 30) -> bytes:
+    """Raises `UnroutableError` if nothing receives the command, and `TimeoutError` if no reply comes."""
+    with pika.BlockingConnection(pika.URLParameters(url)) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        replies = channel.queue_declare("", exclusive=True).method.queue
+        channel.queue_bind(replies, "amq.topic", REPLY_KEY)
+
+        sent = pika.BasicProperties(
+            headers={"x-reply-to-topic": REPLY_KEY},
+            correlation_id=uuid.uuid4().hex,
+            delivery_mode=pika.DeliveryMode.Persistent,
+            # A command must not be carried out when its sender has given up.
+            expiration=str(round(timeout_s * 1000)),
+            timestamp=int(time.time()),
+        )
+        channel.basic_publish(exchange, key, body, sent, mandatory=True)
+
+        deadline = time.monotonic() + timeout_s
+        for delivery, properties, reply in channel.consume(replies, auto_ack=True, inactivity_timeout=0.1):
+            # Other commands may have their replies on the same topic.
+            if delivery and properties.correlation_id == sent.correlation_id:
+                return bytes(reply)
+            if time.monotonic() > deadline:
+                break
+    raise TimeoutError(f"no reply to {key} within {timeout_s} s")
+
+
+if __name__ == "__main__":
+    url, exchange, key, body = sys.argv[1:]
+    print(send_command(url, exchange, key, body.encode()).decode())
