@@ -24,7 +24,7 @@ const pairs = values =>
   shortened(Object.entries(values).map(([name, value]) => `${name}=${typeof value === "string" ? value : JSON.stringify(value)}`).join(", "), 2000);
 
 /** @param {string[]} texts */
-const lines = (...texts) => element("span", {}, ...texts.map(text => element("div", {}, text)));
+const stacked = (...texts) => element("span", {}, ...texts.map(text => element("div", {}, text)));
 
 /** @param {string} name */
 export const exchangeName = name => name || dim("default");
@@ -63,8 +63,8 @@ const peekTable = new Table("peeked", "QueuedMessage", [
   countColumn("QoS", "assurance"),
   flagColumn("unacked", "in_flight"),
   momentColumn("received", "received_at_ms"),
-  { label: "dead letter", member: "reason", kind: "word", format: (reason, { original_queue: queue }) => reason && lines(reason, `in ${shortened(queue ?? "", 40)}`) },
-  { label: "properties, headers", member: "properties", kind: "text", format: (properties, { headers }) => lines(pairs(properties), pairs(headers)) },
+  { label: "dead letter", member: "reason", kind: "word", format: (reason, { original_queue: queue }) => reason && stacked(reason, `in ${shortened(queue ?? "", 40)}`) },
+  { label: "properties, headers", member: "properties", kind: "text", format: (properties, { headers }) => stacked(pairs(properties), pairs(headers)) },
   { label: "", member: "sequence", kind: "word", format: (sequence, message) => (sequence && !message.in_flight && moveButton(`message ${sequence}`, sequence)) || null },
 ]);
 
