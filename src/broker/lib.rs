@@ -77,6 +77,7 @@ use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
 pub use calls::acknowledgements::PublisherWindows;
+pub use calls::bypass::SpoolBypass;
 pub use calls::collections::{is_write_due, next_reading, reading_keys};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::faults::FlashFaults;

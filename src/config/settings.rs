@@ -14,7 +14,7 @@ use gatewayd_series::Aggregate;
 use gatewayd_series::captions::RateMax;
 
 use super::rules::{OnCall, Rule};
-use super::uplink::{BatchForm, Uplink, Webhook};
+use super::uplink::{BatchForm, Forwarding, Uplink, Webhook};
 use super::{Bind, ClientCert, FieldNames, Listener, ListenerProtocol, SiteConfig, UsernameFromCert};
 
 /// A listener that is served. [`Listener`] describes the keys. It is not a part of this structure, because its `kind`
@@ -45,6 +45,8 @@ pub struct UplinkSettings {
     pub batch_form: BatchForm,
     /// The time between status reports.
     pub report: Option<Duration>,
+    pub tls_name: Option<String>,
+    pub forwarding: Forwarding,
 }
 
 /// A rule. It dereferences to its released keys.
@@ -88,6 +90,8 @@ impl SiteConfig {
             field_names: self.lines.of(&uplink.name).field_names,
             batch_form: self.batch_form(uplink),
             report: self.report_interval(uplink),
+            tls_name: self.tls_name(uplink).map(str::to_owned),
+            forwarding: self.forwarding_of(uplink, gateway_id),
         })
     }
 
@@ -134,6 +138,8 @@ impl From<Uplink> for UplinkSettings {
             field_names: FieldNames::Export,
             batch_form: BatchForm::Lines,
             report: None,
+            tls_name: None,
+            forwarding: Forwarding::default(),
         }
     }
 }

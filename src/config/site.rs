@@ -23,7 +23,7 @@ use super::reader::{Document, Naming, Reader};
 use super::rules::{self, OnCall};
 use super::sites::{self, Reporting, SitesSettings};
 use super::table::{Entry, SectionOf, Table, entries, harmless_part};
-use super::uplink::{self, Batching, Webhook};
+use super::uplink::{self, Batching, Forwarding, TlsName, Webhook};
 
 /// Declares [`SiteConfig`]: a row for each later table, with the name of its section and its [`LaterShape`]. A row's
 /// comment introduces the section in the manuals, unless [`Config`] has that section too.
@@ -108,6 +108,12 @@ later_sections! {
     uplink_reporting as "uplink": ByName<Reporting>;
     /// The status reports of each bridge.
     bridge_reporting as "bridge": ByName<Reporting>;
+    /// The name in the certificate of each uplink's remote server.
+    uplink_tls_names as "uplink": ByName<TlsName>;
+    /// The name in the certificate of each bridge's remote broker.
+    bridge_tls_names as "bridge": ByName<TlsName>;
+    /// What each bridge forwards after an outage.
+    forwarding as "bridge": ByName<Forwarding>;
     /// Messages whose age is not known.
     ages as "limits": Ages;
     /// How publishers share a sync.
@@ -138,6 +144,8 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     lines::check,
     uplink::check_batching,
     sites::check,
+    uplink::check_tls_names,
+    uplink::check_forwarding,
     super::old_timestamps::check,
     super::binary::check,
     listener_protocols::resolve,

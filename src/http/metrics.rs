@@ -151,6 +151,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_uplink_confirmed_total", Counter, &["uplink"], "Messages confirmed"),
     Family("gatewayd_uplink_repeated_total", Counter, &["uplink"], "Messages resent"),
     Family("gatewayd_uplink_dropped_total", Counter, &["uplink"], "Messages dropped by limits or loop detection"),
+    Family("gatewayd_uplink_skipped_total", Counter, &["uplink"], "Messages of `connected_only` that were not forwarded"),
     Family("gatewayd_uplink_line_bytes_total", Counter, &["uplink"], "Traffic both ways, excluding TLS and TCP"),
     Family("gatewayd_uplink_state", Gauge, &["uplink", "state"], "1 for the current state"),
     Family("gatewayd_uplink_parked_total", Counter, &["uplink", "why"], "Messages parked (set aside) because the remote server does not accept them"),
@@ -242,7 +243,7 @@ pub fn render(
     rules::write(&mut scrape, &gateway.rules().status(now));
     polls::write(&mut scrape, gateway, now);
     sites::write(&mut scrape, gateway, now);
-    uplinks::write(&mut scrape, &view.uplink_status(now));
+    uplinks::write(&mut scrape, gateway, &view.uplink_status(now));
     scrape.family(named!("process_resident_memory_bytes")).one(process.resident_bytes);
     scrape.family(named!("process_cpu_seconds_total")).one(process.cpu_s);
     scrape.family(named!("process_open_fds")).one(process.open_files);

@@ -17,6 +17,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatewayd_base::message::Message;
+use gatewayd_base::message::rank::is_resent;
 use gatewayd_base::message::record::{Reader, put_message, read_message};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, Settlement, SpoolIndex, SpoolLane};
@@ -169,7 +170,11 @@ impl Alarms {
         for (lane, message) in broker.take_watched(spool) {
             let is_outdated =
                 self.newest.get(&self.keys.of(&message)).is_some_and(|one| one.rank > rank_of(&message));
-            if lane != Some(SpoolLane::Replay) && !is_outdated && !is_past_report(&message) {
+            if lane != Some(SpoolLane::Replay)
+                && !is_resent(&message)
+                && !is_outdated
+                && !is_past_report(&message)
+            {
                 self.unconfirmed.entered(now, broker, lane, &message);
             }
         }
@@ -230,7 +235,7 @@ impl Alarms {
     /// kept until it is.
     pub fn is_superseded_reminder(&mut self, context: &mut UplinkContext<'_>, item: &Item) -> bool {
         let message = &item.held.message;
-        if !is_alarm(message) || item.is_replayed() || !is_reminder(message) {
+        if !is_alarm(message) || item.is_replayed() || is_resent(message) || !is_reminder(message) {
             return false;
         }
         self.note_entered(context.now, context.broker, context.spool);

@@ -142,6 +142,7 @@ impl Machine {
 
     pub(super) fn forget_discards(&mut self) {
         self.sender.unrouted = Unrouted::default();
+        self.sender.tally.refused_unspooled = 0;
         self.receiver.rejected = Rejected::default();
     }
 }

@@ -6,7 +6,7 @@
 //! `pace` limits the speed, and `objections` holds what the far end did not take. `connector` connects and
 //! backs off, `receiver` publishes what the far end sends, `sources` feeds the spool from named queues, and
 //! `machine` joins them for one uplink. `shaping` makes the bodies of webhooks, and `alarms` restates an alarm
-//! that an older message has followed.
+//! that an older message has followed. `resend` gives a remote broker the retained values again.
 //!
 //! The driver reports what happens to a connection with [`Uplinks::handle`], calls [`Uplinks::poll`] in every
 //! round, and does what [`Uplinks::poll_output`] says.
@@ -33,6 +33,7 @@ mod reason;
 mod receiver;
 pub mod replay;
 mod reporting;
+mod resend;
 mod saved_state;
 mod seen;
 mod sender;
@@ -56,10 +57,11 @@ use machine::Machine;
 pub use moving::MoveRefused;
 pub use reason::Reason;
 pub use reporting::{Listening, ReportBody, UplinkReports};
+use resend::Resend;
 pub use saved_state::Replay;
 use saved_state::SavedState;
 pub use seen::SeenIds;
-pub use status::{State, advice, step_advice};
+pub use status::{State, advice, skipped_messages, step_advice};
 
 use gatewayd_auth::{Acl, Denials};
 use gatewayd_base::invariant::Sure;
@@ -69,7 +71,8 @@ use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{
-    self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolIndex, SpoolLane, SpoolPlan,
+    self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolBypass, SpoolIndex,
+    SpoolLane, SpoolPlan,
 };
 use gatewayd_config::uplink::{BridgeTopic, Uplink, Url, Webhook, is_mail};
 use gatewayd_config::{Config, Overflow, UplinkSettings};
@@ -263,6 +266,7 @@ impl Uplinks {
                 connection.reach(context.now.mono, step);
                 if step == Step::Login {
                     machine.connections += 1;
+                    machine.resend.logging_in();
                     connection.link.open(context.now, &mut connection.wire);
                 }
             }
@@ -482,7 +486,10 @@ impl Entry {
         // The connection outlasts a change of the keys that only shape what is sent.
         let (new, old) = (&config.webhook, &context.config.webhook);
         let changes_link = new.from != old.from || new.to != old.to || new.accept_303 != old.accept_303;
-        if config.base != context.config.base || changes_link {
+        let changes_later_keys =
+            config.tls_name != context.config.tls_name || config.forwarding != context.config.forwarding;
+        if config.base != context.config.base || changes_link || changes_later_keys {
+            machine.resend = Resend::default();
             machine.missed_recipients = None;
             machine.connector.last_ready = None;
             machine.close(context);
@@ -512,6 +519,8 @@ impl Entry {
 
         machine.wake(Some(now.mono));
         context.broker.plan_spool(now, context.spool, config.enabled.then(|| spool_plan(&config)));
+        let connected_only = config.forwarding.connected_only.iter().map(|filter| filter.as_str().into());
+        context.broker.set_bypass_filters(context.spool, connected_only.collect());
         self.config = config;
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::{Mono, earliest};
 use gatewayd_base::units::show_duration;
-use gatewayd_broker::{SiteInbox, SpoolLane};
+use gatewayd_broker::{SiteInbox, SpoolBypass, SpoolLane};
 use gatewayd_config::uplink::{Drain, Protocol, Uplink, is_mail};
 
 use super::alarms::Alarms;
@@ -14,6 +14,7 @@ use super::link::{Failure, FailureKind, LinkEvent, MissedRecipient, Outcome, Ste
 use super::postponed::{copy_for, recipient_key};
 use super::receiver::Receiver;
 use super::reporting::Reporter;
+use super::resend::Resend;
 use super::saved_state::SavedState;
 use super::sender::Sender;
 use super::sources::Sources;
@@ -35,6 +36,7 @@ pub(super) struct Machine {
     pub sender: Sender,
     pub receiver: Receiver,
     pub reporter: Reporter,
+    pub resend: Resend,
     /// The time in which messages from the far end could arrive, up to `heard_at`, when its last bytes came.
     pub listened: Duration,
     pub heard_at: Mono,
@@ -106,13 +108,21 @@ impl Machine {
             if let Err(failure) = self.poll_connection(context) {
                 self.fail(context, failure);
             }
+            self.poll_resend(context);
             self.poll_leaving(context);
             self.poll_interval(context);
             self.poll_connector(context);
             self.wake(self.sender.objections.blocked_at().filter(|at| *at > context.now.mono));
         }
+        context.broker.set_bypass_open(context.spool, self.can_send());
         self.log_changes(context);
         self.announce_state(context);
+    }
+
+    /// True while there is a connection for outbound messages.
+    pub fn can_send(&self) -> bool {
+        let sends = |connection: &Connection| connection.is_ready() && !connection.is_receive_only;
+        self.connector.connection.as_ref().is_some_and(sends) && !self.saved.paused
     }
 
     /// Handles bytes from the far end.
@@ -327,7 +337,11 @@ impl Machine {
         let Some(interval) = config.connect_interval else { return };
         let sends = self.connector.ready().is_some_and(|connection| !connection.is_receive_only);
         let waiting = context.broker.spool_account(context.spool).waiting;
-        if sends && self.connector.rests_at.is_none() && self.sender.has_caught_up(waiting) {
+        if sends
+            && self.connector.rests_at.is_none()
+            && self.sender.has_caught_up(waiting)
+            && !self.resend.is_busy
+        {
             let least = if config.receives() { COMMANDS_WAIT } else { Duration::ZERO };
             self.connector.rests_at = Some(now + config.idle_close.max(least));
             self.wake(self.connector.rests_at);
@@ -369,7 +383,8 @@ impl Machine {
             Some(connection) if connection.is_ready() && closes_when_idle => {
                 let has_work = self.work_at(context).is_some_and(|at| at <= now)
                     || !self.sender.is_empty()
-                    || self.reporter.is_busy();
+                    || self.reporter.is_busy()
+                    || self.resend.is_busy;
                 let idle_since = if has_work { None } else { connection.idle_since.or(Some(now)) };
                 self.connector
                     .connection
@@ -406,7 +421,11 @@ impl Machine {
             && let Some(event) = connection.wire.events.pop_front()
         {
             match event {
-                LinkEvent::LoggedIn if connection.step == Step::Login => connection.reach(now, Step::Target),
+                LinkEvent::LoggedIn if connection.step == Step::Login => {
+                    connection.reach(now, Step::Target);
+                    let is_session_new = connection.link.is_session_new();
+                    self.resend.logged_in(self.connector.url_index(), is_session_new);
+                }
                 LinkEvent::Ready if !connection.is_ready() => {
                     let sends = !connection.is_receive_only;
                     let stays_until = self.sender.first_url_busy_until();
@@ -454,7 +473,12 @@ impl Machine {
                 LinkEvent::Command(command) if self.sender.is_echo(context, &command.message) => {
                     self.receiver.drop_echo(command.token);
                 }
-                LinkEvent::Command(command) => self.receiver.take(context, *command),
+                LinkEvent::Command(command) => {
+                    if command.message.retain {
+                        self.resend.inbound_at = now;
+                    }
+                    self.receiver.take(context, *command);
+                }
             }
         }
         self.save_alarms(context);
@@ -500,6 +524,8 @@ impl Machine {
         self.sender.reset_watchdog(context.now.mono);
         self.reporter.reset_watchdog(context.now.mono);
         self.report_not_before = context.now.mono;
+        context.broker.set_bypass_open(context.spool, self.can_send());
+        self.resend.connected(context, self.sender.skipped(context.broker, context.spool));
         if context.config.drain != Drain::Fifo {
             context.broker.begin_segment(context.now, context.spool, context.config.live_after);
         }

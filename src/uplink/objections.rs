@@ -192,7 +192,11 @@ impl Objections {
 
     /// True when the last message with the parcel's key ended a connection.
     pub fn suspects(&self, parcel: &Parcel) -> bool {
-        self.hang_ups.contains_key(parcel.key())
+        self.suspects_key(parcel.key())
+    }
+
+    pub fn suspects_key(&self, key: &str) -> bool {
+        self.hang_ups.contains_key(key)
     }
 
     /// True when a message should travel alone, since it would probably cost its batch an objection.

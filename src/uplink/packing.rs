@@ -4,16 +4,18 @@
 use std::borrow::Cow;
 
 use gatewayd_base::freshness::REPLAYED_HEADER;
+use gatewayd_base::message::rank::is_resent;
 use gatewayd_base::message::{Message, swap_separators};
 use gatewayd_codec::batch::{self, ESTIMATED_HEADER, Line, PATH_HEADER, Spacing, TIME_HEADER};
 use gatewayd_config::uplink::{BatchForm, Body, Protocol, TOPIC_PLACEHOLDER, Uplink};
 
-use super::alarms::is_deletion;
+use super::alarms::{is_alarm, is_deletion};
 use super::connector::Connection;
 use super::forwarded::FIRST_ID_HEADER;
 use super::link::{CONTENT_ENCODING, HeaderValue, LinkEvent, Offer, Outcome, Outgoing, Token};
 use super::parcel::{Item, Parcel};
 use super::reason::PAYLOAD_BYTES_MAX;
+use super::resend::original_of;
 use super::{Shared, UplinkContext, line_protocol};
 
 /// The longest message-id that Azure Service Bus accepts.
@@ -203,13 +205,20 @@ impl Item {
         id.reserve(ID_BYTES_MAX);
         id.extend(self.id_parts(config, shared));
         self.add_common_headers(&mut headers, config, shared);
+        // A retained value that is sent again is no new reading. An alarm is still the present state.
+        let original = if is_resent(message) { original_of(context, message) } else { None };
+        let is_history = original.is_some() && !is_alarm(message);
+        headers.extend(is_history.then_some((REPLAYED_HEADER, HeaderValue::Flag(true))));
         if config.gateway_headers {
-            let arrival = shared.protocols.arrival(message);
+            let arrival = shared.protocols.arrival(original.unwrap_or(message));
             headers.push(("x-topic", HeaderValue::Text(Cow::Borrowed(&message.address))));
             headers.push((TIME_HEADER, HeaderValue::Integer(arrival.at.0.cast_signed())));
             headers.extend(arrival.is_estimated.then_some((ESTIMATED_HEADER, HeaderValue::Flag(true))));
             // A repeat of the gateway before has a new serial number here.
-            let first_id = shared.protocols.forwarded_id(message).map(short_id);
+            // So has each copy of a retained value, which another gateway must store only once.
+            let id_of_value =
+                || is_history.then(|| format!("{}/retained/{}", shared.gateway_id, arrival.at.0));
+            let first_id = shared.protocols.forwarded_id(message).or_else(id_of_value).map(short_id);
             headers.extend(first_id.map(|id| (FIRST_ID_HEADER, HeaderValue::Text(id.into()))));
         }
         let knows_age = message.received_trusted && now.wall_trusted;

@@ -3,13 +3,14 @@
 use std::rc::Rc;
 
 use gatewayd_base::interface::Interface;
-use gatewayd_base::message::rank::recipient_of;
+use gatewayd_base::message::rank::{is_resent, recipient_of};
 use gatewayd_base::message::swap_separators;
 use gatewayd_base::short_list::ShortList;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, Got, Held, QueueIndex};
+use gatewayd_broker::{Broker, Got, Held, QueueIndex, SpoolBypass};
 use gatewayd_config::uplink::{BridgeTopic, Protocol, TOPIC_PLACEHOLDER, Uplink};
 
+use super::UplinkContext;
 use super::alarms::is_alarm;
 use super::packing::Packed;
 
@@ -32,6 +33,8 @@ pub(super) struct Item {
     pub key: String,
     /// The message tells of an alarm. [`Parcel::of`] fills it in, so that an answer need not read the body.
     pub is_alarm: bool,
+    /// The message is one of `connected_only`, and in no queue.
+    pub bypasses_spool: bool,
 }
 
 /// One message, or a batch of messages, that the far end answers as one. It is never empty.
@@ -94,7 +97,39 @@ impl Item {
         let settled = false;
         let Got { number: tag, held, redelivered, .. } = broker.get(now, queue, settled)?;
         broker.count_sent(Interface::Uplink);
-        Some(Self { queue, tag, held, redelivered, key: String::new(), is_alarm: false })
+        Some(Self {
+            queue,
+            tag,
+            held,
+            redelivered,
+            key: String::new(),
+            is_alarm: false,
+            bypasses_spool: false,
+        })
+    }
+
+    /// Takes the next message of `connected_only`. One that has waited for longer than `stall` is too late, as if the
+    /// connection had been down.
+    pub fn take_from_bypass(context: &mut UplinkContext<'_>) -> Option<Self> {
+        let held = context.broker.take_from_bypass(context.now, context.spool, context.config.stall)?;
+        context.broker.count_sent(Interface::Uplink);
+        // The queue and the tag only tell it from other messages.
+        let queue = context.broker.spool_queues(context.spool).receipts;
+        let tag = context.broker.passed_bypass(context.spool);
+        Some(Self {
+            queue,
+            tag,
+            held,
+            redelivered: false,
+            key: String::new(),
+            is_alarm: false,
+            bypasses_spool: true,
+        })
+    }
+
+    /// The delivery to settle.
+    pub fn delivery(&self) -> Option<(QueueIndex, u64)> {
+        (!self.bypasses_spool).then_some((self.queue, self.tag))
     }
 
     pub fn bytes(&self) -> u64 {
@@ -136,7 +171,10 @@ impl Parcel {
     }
 
     pub fn of(mut item: Item, now: Mono) -> Self {
-        item.is_alarm = is_alarm(&item.held.message) && !item.is_replayed();
+        item.is_alarm = is_alarm(&item.held.message)
+            && !item.is_replayed()
+            && !item.bypasses_spool
+            && !is_resent(&item.held.message);
         Self {
             bytes: item.bytes(),
             spans_topics: false,
@@ -169,7 +207,7 @@ impl Parcel {
 
     /// The deliveries to settle.
     pub fn tags(&self) -> impl Iterator<Item = (QueueIndex, u64)> {
-        self.items.iter().map(|item| (item.queue, item.tag))
+        self.items.iter().filter_map(Item::delivery)
     }
 
     /// A parcel for each message. They inherit the objections to the batch.

@@ -36,7 +36,15 @@ impl Sources {
     }
 
     pub fn arrived(&mut self, Delivery { queue, tag, held, redelivered, .. }: Delivery) {
-        self.arrivals.push_back(Item { queue, tag, held, redelivered, key: String::new(), is_alarm: false });
+        self.arrivals.push_back(Item {
+            queue,
+            tag,
+            held,
+            redelivered,
+            key: String::new(),
+            is_alarm: false,
+            bypasses_spool: false,
+        });
         self.has_arrivals = true;
     }
 
@@ -116,10 +124,14 @@ impl Sources {
 /// True when the spool has room for the message. An empty spool takes any message, so that one above the
 /// spool's bound is lost with a receipt and blocks nothing.
 pub(super) fn fits(context: &UplinkContext<'_>, item: &Item) -> bool {
+    has_room_for(context, item.bytes())
+}
+
+/// The same for a message of this size.
+pub(super) fn has_room_for(context: &UplinkContext<'_>, bytes: u64) -> bool {
     /// The most bytes that the serial number adds to a message's charge.
     const SERIAL_BYTES: u64 = 64;
     let UplinkContext { broker, spool, .. } = context;
     !broker.is_congested()
-        && (broker.spool_has_room(*spool, item.bytes() + SERIAL_BYTES)
-            || broker.spool_account(*spool).waiting == 0)
+        && (broker.spool_has_room(*spool, bytes + SERIAL_BYTES) || broker.spool_account(*spool).waiting == 0)
 }

@@ -12,7 +12,7 @@ use gatewayd_documents::UplinkStatus;
 
 use super::link::Step;
 use super::machine::Machine;
-use super::{Reason, UplinkContext, UplinkOutput};
+use super::{Reason, UplinkContext, UplinkOutput, Uplinks};
 
 /// The interval at which the log repeats a troubled state.
 const REMINDER: Duration = Duration::from_secs(3600);
@@ -45,7 +45,7 @@ pub(super) struct LoggedState {
     since: Option<Mono>,
     failed_step: Option<Step>,
     fill_marks: usize,
-    /// The uplink has parked a message, or dropped one that came in a loop.
+    /// The uplink has parked a message, or dropped one that was refused or came in a loop.
     has_parked_or_looped: bool,
     lacks_inbound: bool,
     logged_at: Mono,
@@ -114,7 +114,9 @@ impl Machine {
         let fill = fill(context.broker.spool_account(context.spool), context.config);
         let fill_marks = FILL_MARKS.iter().filter(|mark| fill >= **mark).count();
         let failed_step = self.connector.failure.as_ref().map(|(step, _)| *step);
-        let has_parked_or_looped = !self.sender.tally.parked.is_empty() || self.looped() > 0;
+        let has_parked_or_looped = !self.sender.tally.parked.is_empty()
+            || self.looped() > 0
+            || self.sender.tally.refused_unspooled > 0;
         let lacks_inbound = self.connector.inbound_refusal().is_some();
         let is_troubled = state.is_troubled() || lacks_inbound;
         let logged = &mut self.logged;
@@ -218,8 +220,8 @@ impl Machine {
                 Some(age) if config.enabled && state != State::Running => full_in_s(age, fill),
                 _ => None,
             },
-            entered: account.entered,
-            confirmed: tally.confirmed,
+            entered: account.entered + tally.confirmed_unspooled,
+            confirmed: tally.confirmed + tally.confirmed_unspooled,
             parked,
             dropped,
             looped: self.looped(),
@@ -242,7 +244,7 @@ impl Machine {
             replaying: self.saved.replay.as_ref().map(|replay| replay.collection.clone()),
             line: String::new(),
         };
-        status.line = line(&status);
+        status.line = line(&status, self.sender.skipped(broker, spool));
         status
     }
 
@@ -353,8 +355,20 @@ impl Machine {
                 "inbound messages wait for space in a local queue".to_owned(),
                 "`gatewayd queue ls` shows which one is full".to_owned(),
             ),
-            _ => self.discards(now.mono).next().map(|discards| (discards.reason, discards.advice))?,
+            _ => {
+                let discards = self.discards(now.mono).next().map(|discards| (discards.reason, discards.advice));
+                discards.or_else(|| self.explain_refused_unspooled())?
+            }
         })
+    }
+
+    fn explain_refused_unspooled(&self) -> Option<(String, String)> {
+        let tally = &self.sender.tally;
+        let refusal = tally.last_refusal.as_ref().filter(|_| tally.refused_unspooled > 0)?;
+        Some((
+            format!("{} messages of connected_only were refused: {refusal}", tally.refused_unspooled),
+            "check the remote broker's rights and limits; these messages are not sent again".to_owned(),
+        ))
     }
 }
 
@@ -368,7 +382,18 @@ fn stream_refusal(broker: &Broker, config: &Uplink) -> Option<(String, String)> 
     Some((format!("its source queue:{name} is a stream, from which nothing is forwarded"), advice.to_owned()))
 }
 
-fn line(status: &UplinkStatus) -> String {
+/// For each uplink, the messages of `connected_only` that it has not forwarded since the start.
+pub fn skipped_messages<'a>(
+    uplinks: &'a Uplinks,
+    broker: &'a Broker,
+) -> impl Iterator<Item = (&'a str, u64)> {
+    uplinks
+        .entries
+        .iter()
+        .map(|(name, entry)| (name.as_str(), entry.machine.sender.skipped(broker, entry.spool)))
+}
+
+fn line(status: &UplinkStatus, skipped: u64) -> String {
     let state = if status.troubled { status.state.to_uppercase() } else { status.state.clone() };
     let mut head = format!("{}  {state} {}", status.name, span(status.state_age_ms));
     head.extend(status.reason.as_ref().map(|reason| format!("  {reason}")));
@@ -385,6 +410,7 @@ fn line(status: &UplinkStatus) -> String {
         ("returned", status.returned),
         ("parked", status.parked_waiting),
         ("dropped", status.dropped),
+        ("skipped", skipped),
     ];
     parts
         .extend(counts.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what} {count}")));

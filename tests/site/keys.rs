@@ -66,6 +66,7 @@ const NOT_TUNED: [(&str, &[&str]); 9] = [
             "token",
             "auth",
             "alpn",
+            "tls_name",
             "headers",
             "exchange",
             "routing_key",
@@ -99,6 +100,8 @@ const NOT_TUNED: [(&str, &[&str]); 9] = [
         "it belongs to a feature that no story has yet",
         &[
             "batch_form",
+            "connected_only",
+            "resend_retained",
             "body",
             "field_names",
             "json",

@@ -3,6 +3,7 @@
 
 pub(crate) mod acknowledgements;
 mod backlog;
+pub(crate) mod bypass;
 pub(crate) mod collections;
 pub(crate) mod consumers;
 pub(crate) mod faults;

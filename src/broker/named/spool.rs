@@ -26,6 +26,7 @@ use crate::context::receipt::LostRun;
 use crate::ledger::held::{Acknowledgement, Held};
 use crate::ledger::rows::RecordKey;
 use crate::ledger::{Urgency, stored_bytes_of};
+use crate::queue::bypass::Bypass;
 use crate::queue::entry::Entry;
 use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::{
@@ -99,6 +100,7 @@ impl NamedContext<'_> {
             dropped_by_ended: 0,
             is_watched: None,
             watched: Vec::new(),
+            bypass: Bypass::default(),
         }));
         SpoolIndex(head)
     }
@@ -221,12 +223,17 @@ impl NamedContext<'_> {
     #[inline(never)]
     pub fn offer_spool(&mut self, head: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
         let spool = SpoolIndex(head);
-        let Spool { plan: Some(plan), muted: false, .. } = self.queues.spool(spool) else { return None };
+        let Spool { plan: Some(plan), muted: false, bypass, .. } = self.queues.spool(spool) else {
+            return None;
+        };
         let address = &held.message.address;
         let same_root = |filter: &str| filter.split('/').next() == address.split('/').next();
         if address.starts_with('$') && !plan.filters.iter().any(|filter| same_root(filter)) {
             // A leading wildcard spares reserved topics. [MQTT-4.7.2-1]
             return None;
+        }
+        if bypass.covers(address) {
+            return self.offer_bypass(spool, &held.message);
         }
         let interval = plan.flush_interval;
         let unacknowledged = held.message.assurance == Assurance::AtMostOnce;
@@ -251,6 +258,20 @@ impl NamedContext<'_> {
         // The copy is no taker of the original, so only the batch may open the publisher's gate.
         self.context.ledger.dropped(held);
         Some(Offered::TakenDurably { likely: false })
+    }
+
+    /// Keeps a copy in memory for a bridge that is connected. For one that is not, the message has no receiver.
+    fn offer_bypass(&mut self, spool: SpoolIndex, message: &Message) -> Option<Offered> {
+        let bypass = &mut self.queues.spool_mut(spool).bypass;
+        bypass.offered += 1;
+        if !bypass.is_open {
+            return None;
+        }
+        let mut copy = Message { annotations: None, ..message.clone() };
+        copy.annotations.get_or_insert_default().serial = Some(self.take_serial(spool).to_string().into());
+        let held = Held::new(copy, self.context.memory);
+        self.queues.spool_mut(spool).bypass.push(self.context.now.mono, held, self.context.policy.memory_max);
+        Some(Offered::Taken)
     }
 
     /// Gives a message its serial number and puts it into a lane. False when the spool is full and rejects.

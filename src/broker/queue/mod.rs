@@ -4,6 +4,7 @@
 //! state; for anything beyond it (flash, events, counters) its methods borrow a `QueueContext`.
 
 mod ages;
+pub(crate) mod bypass;
 mod capacity;
 mod collection;
 mod ending;

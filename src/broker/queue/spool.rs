@@ -6,6 +6,7 @@ use gatewayd_base::message::Message;
 use gatewayd_base::time::Wall;
 
 use super::Queue;
+use super::bypass::Bypass;
 use super::named::NamedKind;
 use crate::terms::queue::{QueueBounds, QueueIndex};
 
@@ -93,6 +94,7 @@ pub(crate) struct Spool {
     pub is_watched: Option<fn(&Message) -> bool>,
     /// Those that have come since it last asked. One that was refused has no lane.
     pub watched: Vec<(Option<SpoolLane>, Message)>,
+    pub bypass: Bypass,
 }
 
 impl Queue {

@@ -103,6 +103,17 @@ impl Uplink {
     }
 }
 
+/// Expands topic filters as [`Uplink::filled`] does those of `topics`.
+pub(super) fn filled_filters(
+    filters: &[String],
+    uplink: &Uplink,
+    gateway_id: &str,
+    labels: &BTreeMap<String, String>,
+) -> Vec<String> {
+    let values = Values::new(&[("id", gateway_id), ("name", &uplink.name)], labels);
+    filters.iter().map(|filter| values.expand_topic(filter).unwrap_or_else(|| filter.clone())).collect()
+}
+
 fn expand_url(url: &mut Url, values: &Values<'_>) {
     url.user = url.user.as_deref().map(|user| values.expand(user));
     if url.is_http() || url.is_websocket() {

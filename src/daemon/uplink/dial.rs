@@ -20,7 +20,7 @@ use super::starttls;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Now, Wall, calendar};
 use gatewayd_config::uplink::{Uplink, Url, uses_starttls};
-use gatewayd_config::{Config, Files, TlsFiles};
+use gatewayd_config::{Files, SiteConfig, TlsFiles};
 use gatewayd_host::tls::ClientCertificates;
 use gatewayd_uplink::STEP_TIMEOUT;
 use gatewayd_uplink::link::Step;
@@ -42,6 +42,8 @@ pub(super) type Stream = Box<dyn Duplex>;
 #[derive(Clone)]
 pub(super) struct Transport {
     pub files: Option<TlsFiles>,
+    /// Takes the place of the URL's host in the handshake.
+    tls_name: Option<String>,
     alpn: Option<String>,
     proxy: Option<Proxy>,
     state_path: PathBuf,
@@ -50,10 +52,11 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    pub fn new(config: &Config, uplink: &Uplink, missing_secret: Option<String>) -> Self {
+    pub fn new(config: &SiteConfig, uplink: &Uplink, missing_secret: Option<String>) -> Self {
         let files = uplink.tls.as_ref().and_then(|name| config.tls.get(name)).cloned();
         Self {
             files,
+            tls_name: config.tls_name(uplink).map(str::to_owned),
             alpn: uplink.alpn.clone(),
             proxy: Proxy::of(uplink),
             state_path: config.storage.path.clone(),
@@ -105,13 +108,13 @@ impl Transport {
     async fn tls_handshake(&self, tcp: TcpStream, url: &Url, now: Now) -> Result<(Stream, String), String> {
         let transport = self.clone();
         let config = off_thread(move || transport.client_config(now)).await?;
-        let name =
-            ServerName::try_from(url.host.clone()).map_err(|error| format!("{}: {error}", url.host))?;
+        let expected = self.tls_name.as_ref().unwrap_or(&url.host);
+        let name = ServerName::try_from(expected.clone()).map_err(|error| format!("{expected}: {error}"))?;
         let connected = TlsConnector::from(Arc::new(config)).connect(name, tcp).await;
         let stream = connected.map_err(|error| explain_handshake(&error, &url.host, now))?;
         let version = stream.get_ref().1.protocol_version().and_then(|version| version.as_str());
         let found =
-            format!("{}, certificate valid for {}", version.unwrap_or("TLS").replace('_', "."), url.host);
+            format!("{}, certificate valid for {expected}", version.unwrap_or("TLS").replace('_', "."));
         Ok((Box::new(stream), found))
     }
 
@@ -229,7 +232,10 @@ fn explain_handshake(error: &io::Error, host: &str, now: Now) -> String {
         }
         CertificateError::NotValidForNameContext { presented, .. } => {
             let names: Vec<_> = presented.iter().map(|name| innermost(name).trim_matches('"')).collect();
-            format!("is for another host: {}", names.join(", "))
+            format!(
+                "is for another host: {}; if that is the right server, set tls_name to its name",
+                names.join(", ")
+            )
         }
         CertificateError::BadSignature => "was not signed by the trusted authority of that name".to_owned(),
         other => match innermost(&format!("{other:?}")) {

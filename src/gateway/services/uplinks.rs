@@ -158,6 +158,11 @@ pub fn is_replayed(gateway: &mut Gateway, uplink: &str, collection: &str, origin
     replay::is_replayed(&gateway.services.uplinks, &mut gateway.broker, uplink, collection, origin)
 }
 
+/// For each uplink, the messages of `connected_only` that it has not forwarded since the start.
+pub fn skipped_messages(gateway: &Gateway) -> impl Iterator<Item = (&str, u64)> {
+    gatewayd_uplink::skipped_messages(&gateway.services.uplinks, &gateway.broker)
+}
+
 /// Returns the order that starts a replay with this scope.
 ///
 /// # Errors

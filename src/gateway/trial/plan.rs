@@ -132,7 +132,9 @@ fn has_same_far_end(old: &UplinkSettings, new: &UplinkSettings) -> bool {
 }
 
 fn has_same_link(old: &UplinkSettings, new: &UplinkSettings) -> bool {
-    with_link_of(old.base.clone(), new) == old.base && new.webhook == old.webhook
+    with_link_of(old.base.clone(), new) == old.base
+        && new.webhook == old.webhook
+        && new.tls_name == old.tls_name
 }
 
 /// Connects and sends as `new` does. What enters the spool and stays there, and the remote session, are as in `old`.
@@ -162,8 +164,10 @@ fn take_link_settings(interim: &mut SiteConfig, candidate: &SiteConfig, name: &s
 
     if new.protocol.is_mqtt() {
         interim.bridge_batching.of_mut(name).clone_from(candidate.bridge_batching.of(name));
+        interim.bridge_tls_names.of_mut(name).clone_from(candidate.bridge_tls_names.of(name));
     } else {
         interim.uplink_batching.of_mut(name).clone_from(candidate.uplink_batching.of(name));
+        interim.uplink_tls_names.of_mut(name).clone_from(candidate.uplink_tls_names.of(name));
         interim.webhooks.of_mut(name).clone_from(candidate.webhooks.of(name));
     }
 }

@@ -11,6 +11,7 @@ use rustls::sign::SingleCertAndKey;
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, RootCertStore};
 
+use super::certificate::{server_names, validity};
 use super::trust::Trust;
 use super::{Certificates, TlsError, certificates, far_ends, provider, unreadable};
 use gatewayd_base::time::Wall;
@@ -91,6 +92,16 @@ impl ClientCertificates {
             }
             None => builder.with_no_client_auth(),
         })
+    }
+}
+
+/// The host names of a `ca` file that holds only a server's own certificate. An authority has none.
+#[must_use]
+pub fn pinned_names(pem: &[u8]) -> Vec<String> {
+    let all: Vec<_> = CertificateDer::pem_slice_iter(pem).flatten().collect();
+    match &all[..] {
+        [only] if validity(only).is_some() => server_names(only),
+        _ => Vec::new(),
     }
 }
 

@@ -95,6 +95,10 @@ fn check_name(der: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Err
     }
     match client_name(der, UsernameFromCert::Cn) {
         Some(name) if name.eq_ignore_ascii_case(&host.to_str()) => Ok(()),
-        _ => Err(CertificateError::NotValidForName.into()),
+        Some(name) => {
+            Err(CertificateError::NotValidForNameContext { expected: host.to_owned(), presented: vec![name] }
+                .into())
+        }
+        None => Err(CertificateError::NotValidForName.into()),
     }
 }

@@ -29,7 +29,7 @@ use sha2::{Digest, Sha256};
 
 pub use certificate::{Validity, client_name};
 pub use client::ClientCertificates;
-pub use client::SYSTEM_ROOTS;
+pub use client::{SYSTEM_ROOTS, pinned_names};
 
 use gatewayd_base::time::Wall;
 use gatewayd_config::{ClientCert, ConfigSource, TlsFiles, TlsVersion};

@@ -1,11 +1,16 @@
 //! The metrics of uplinks and bridges.
 
 use gatewayd_documents::UplinkStatus;
+use gatewayd_gateway::{Gateway, skipped_messages};
 use gatewayd_uplink::State;
 
 use super::{Family, Scrape, family_named};
 
-pub(super) fn write(scrape: &mut Scrape, uplinks: &[UplinkStatus]) {
+pub(super) fn write(scrape: &mut Scrape, gateway: &Gateway, uplinks: &[UplinkStatus]) {
+    let mut skipped = scrape.family(named!("gatewayd_uplink_skipped_total"));
+    for (name, count) in skipped_messages(gateway) {
+        skipped.with(&[name], count);
+    }
     let mut plain = |family: &'static Family, value: fn(&UplinkStatus) -> f64| {
         let mut samples = scrape.family(family);
         for uplink in uplinks {

@@ -8,6 +8,7 @@ use gatewayd_broker::SpoolLane;
 
 use super::is_alarm;
 use crate::UplinkContext;
+use crate::resend::is_from_other_gateway;
 use crate::saved_state::SavedState;
 
 /// Spools the open alarms that only the uplink's new filters match. The filters are saved in the same batch, so this
@@ -22,18 +23,19 @@ pub(crate) fn send_open_alarms(context: &mut UplinkContext<'_>, saved: &mut Save
     saved.write(context);
     // Earlier releases saved no filters, and an upgrade must not page anybody again.
     let Some(former) = former else { return };
+    if config.forwarding.resend_retained {
+        // The alarms are among the retained values, and must not page anybody twice.
+        return;
+    }
 
     let carries = |filters: &[String], topic: &str| filters.iter().any(|filter| matches_text(filter, topic));
-    let may_be_inbound = |message: &Message| {
-        let mut inbound = config.topics.iter().filter(|topic| topic.inbound);
-        inbound.any(|topic| matches_text(&topic.local.filter, &message.address))
-            && context.shared.protocols.path_of(message).is_some()
-    };
     let retained = context.broker.topics_from(Bound::Unbounded).filter_map(|topic| topic.retained);
     let alarms: Vec<Message> = retained
         .filter(|message| carries(&filters, &message.address) && !carries(&former, &message.address))
         .filter(|message| {
-            is_open_alarm(message) && context.broker.is_upheld(message) && !may_be_inbound(message)
+            is_open_alarm(message)
+                && context.broker.is_upheld(message)
+                && !is_from_other_gateway(context, message)
         })
         .cloned()
         .collect();

@@ -15,7 +15,7 @@ use gatewayd_broker::{Broker, MemoGroup, MemoOwner, MemoSpace, SpoolLane};
 
 use super::{Key, Keys, has_parked, is_deletion, rank_of, ranked};
 use crate::UplinkContext;
-use crate::sender::has_no_form;
+use crate::sender::{has_no_form, is_too_late};
 
 /// The memos of all uplinks.
 const MEMOS: RangeInclusive<u64> = MemoGroup::UnconfirmedAlarms.memos();
@@ -286,7 +286,10 @@ fn is_to_be_sent(context: &UplinkContext<'_>, message: &Message) -> bool {
     let site = |message| context.shared.protocols.first_gateway(message);
     let is_replaced = retained
         .is_some_and(|held| held.message.body != message.body && site(&held.message) == site(message));
-    !is_replaced && !has_no_form(context, message) && !context.shared.has_passed_here(message)
+    !is_replaced
+        && !has_no_form(context, message)
+        && !is_too_late(context, message)
+        && !context.shared.has_passed_here(message)
 }
 
 fn free_memo(broker: &Broker) -> Option<u64> {

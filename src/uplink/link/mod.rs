@@ -72,6 +72,11 @@ pub trait Link: fmt::Debug {
     /// Answers a [`LinkEvent::Command`]. Commands are answered in the order in which they came.
     fn settle(&mut self, now: Now, command: Token, verdict: Verdict, wire: &mut Wire);
 
+    /// True after a login for which the far end had no session, so that it may have lost its retained values too.
+    fn is_session_new(&self) -> bool {
+        false
+    }
+
     /// Why a link that is ready does not receive all that it should.
     fn inbound_refusal(&self) -> Option<&str> {
         None

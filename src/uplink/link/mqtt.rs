@@ -56,7 +56,8 @@ pub struct MqttLink {
     convert: Convert,
     is_probe: bool,
     inbound_bytes_max: usize,
-    connected: bool,
+    /// Set by CONNACK: whether the far end had a session.
+    session_present: Option<bool>,
     /// A session at the far end has the present subscriptions. Subscribing again would repeat all retained
     /// values.
     has_subscribed: bool,
@@ -92,7 +93,7 @@ impl MqttLink {
             convert,
             is_probe: setup.is_probe,
             inbound_bytes_max: setup.message_bytes_max.saturating_add(limits::TOPIC_BYTES_MAX),
-            connected: false,
+            session_present: None,
             has_subscribed: false,
             subscribing: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -108,6 +109,10 @@ impl MqttLink {
             last_identifier: 0,
             unconfirmed: BTreeMap::new(),
         }
+    }
+
+    const fn is_connected(&self) -> bool {
+        self.session_present.is_some()
     }
 
     fn is_five(&self) -> bool {
@@ -130,7 +135,7 @@ impl MqttLink {
     fn take_packet(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
         if self.bytes_to_skip == 0
             && let Ok(Some((header, header_bytes))) = FixedHeader::decode(input, Some(self.version))
-            && self.connected
+            && self.is_connected()
             && header.packet_type == PacketType::Publish
             && header_bytes + header.remaining_length > self.inbound_bytes_max
         {
@@ -179,7 +184,7 @@ impl MqttLink {
     }
 
     fn handle(&mut self, now: Now, packet: ServerPacket<'_>, wire: &mut Wire) -> Result<(), Failure> {
-        match (self.connected, packet) {
+        match (self.is_connected(), packet) {
             (false, ServerPacket::ConnAck(connack)) => {
                 if let Some(failure) = refusal(connack.return_code) {
                     return Err(failure);
@@ -250,7 +255,7 @@ impl MqttLink {
 
     /// Goes on after the login: subscribes, unless the session has its subscriptions.
     fn start(&mut self, session_present: bool, wire: &mut Wire) -> Result<(), Failure> {
-        self.connected = true;
+        self.session_present = Some(session_present);
         wire.tell(LinkEvent::LoggedIn);
         self.publish_state(CONNECTED, wire);
         if session_present {
@@ -462,7 +467,8 @@ impl Link for MqttLink {
     }
 
     fn receive(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
-        if !self.connected && self.is_five() && input.starts_with(&[PacketType::ConnAck.first_byte(), 2]) {
+        if !self.is_connected() && self.is_five() && input.starts_with(&[PacketType::ConnAck.first_byte(), 2])
+        {
             return Err(Failure::denied(
                 "the remote broker does not speak MQTT 5; set protocol = \"mqtt311\"",
             ));
@@ -504,12 +510,16 @@ impl Link for MqttLink {
             .expect("it has no properties");
     }
 
+    fn is_session_new(&self) -> bool {
+        self.session_present == Some(false)
+    }
+
     fn inbound_refusal(&self) -> Option<&str> {
         self.refused.values().next().map(String::as_str)
     }
 
     fn poll_timeout(&self) -> Option<Mono> {
-        let ping_at = (self.connected && !self.keep_alive.is_zero())
+        let ping_at = (self.is_connected() && !self.keep_alive.is_zero())
             .then(|| self.pinged_at.unwrap_or(self.last_sent) + self.keep_alive);
         ping_at.into_iter().chain(self.resubscribe_at).min()
     }

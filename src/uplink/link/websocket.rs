@@ -102,6 +102,10 @@ impl Link for WebSocketLink {
         self.framed(wire, |link, wire| link.settle(now, command, verdict, wire));
     }
 
+    fn is_session_new(&self) -> bool {
+        self.inner.is_session_new()
+    }
+
     fn inbound_refusal(&self) -> Option<&str> {
         self.inner.inbound_refusal()
     }

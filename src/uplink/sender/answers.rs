@@ -168,6 +168,11 @@ impl Sender {
 
     /// Acts on an objection. True when the parcel was parked.
     pub(super) fn object(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel, how: Objection) -> bool {
+        if parcel.first().bypasses_spool {
+            // A retry or the parking queue would deliver it late.
+            self.tally.refused_unspooled += 1;
+            return false;
+        }
         let messages = parcel.items.len() as u64;
         let alarms = alarms::of_parcel(&parcel);
         let is_parked =
@@ -184,14 +189,18 @@ impl Sender {
     fn confirm(&mut self, context: &mut UplinkContext<'_>, parcel: &Parcel) {
         let now = context.now.mono;
         let messages = parcel.items.len();
-        let batch = context.broker.open_batch();
-        context.settle(parcel.tags(), Settlement::Accept);
-        match self.unsynced.back_mut() {
-            Some(newest) if newest.batch == batch => newest.messages += messages,
-            _ => self.unsynced.push_back(Unsynced { batch, messages }),
+        if parcel.first().bypasses_spool {
+            self.tally.confirmed_unspooled += 1;
+        } else {
+            let batch = context.broker.open_batch();
+            context.settle(parcel.tags(), Settlement::Accept);
+            match self.unsynced.back_mut() {
+                Some(newest) if newest.batch == batch => newest.messages += messages,
+                _ => self.unsynced.push_back(Unsynced { batch, messages }),
+            }
+            self.tally.confirmed += messages as u64;
         }
         self.tally.add_round_trip(now.since(parcel.since));
-        self.tally.confirmed += messages as u64;
         self.cuts.fruitless = 0;
         self.failures = Failures::default();
         self.batch_messages_max = self

@@ -10,6 +10,7 @@
 //! more messages than a broken connection does.
 
 mod answers;
+mod connected_only;
 mod meaning;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -32,7 +33,9 @@ use super::moving::UnsyncedSerials;
 use super::objections::{Objection, Objections};
 use super::pace::Pace;
 use super::parcel::{Item, Load, Parcel, find_key};
+use super::resend::is_outdated_copy;
 use super::{Reason, Shared, UplinkContext};
+pub(super) use connected_only::is_too_late;
 
 /// No further message is encoded while this much output waits for the socket.
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
@@ -54,6 +57,10 @@ const ROUND_TRIP_SMOOTHING: u32 = 8;
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     pub confirmed: u64,
+    /// The confirmed messages of `connected_only`, which `confirmed` leaves out.
+    pub confirmed_unspooled: u64,
+    /// Those of `connected_only` that the far end has refused.
+    pub refused_unspooled: u64,
     /// Messages that were sent again.
     pub repeated: u64,
     /// Messages that were dropped because they had passed this gateway before.
@@ -128,6 +135,8 @@ pub(super) struct Sender {
     pub former_topics: Vec<BridgeTopic>,
     pace: Pace,
     lanes: Lanes,
+    /// The last message that was taken came from the bypass.
+    is_spools_turn: bool,
     /// Parcels that are still being filled, by queue and key.
     gathering: BTreeMap<(QueueIndex, String), Parcel>,
     /// When all parcels in `gathering` are staged, full or not.
@@ -195,8 +204,9 @@ impl Sender {
     }
 
     /// True when every one of the spool's `waiting` messages has been taken from it.
-    pub const fn has_caught_up(&self, waiting: u64) -> bool {
-        waiting <= (self.window.messages + self.objections.deferred()) as u64
+    pub fn has_caught_up(&self, waiting: u64) -> bool {
+        let taken = self.window.messages + self.objections.deferred();
+        waiting <= taken as u64 && waiting <= (taken - self.unspooled_in_window()) as u64
     }
 
     /// When one of the spool's `waiting` messages may next be sent.
@@ -339,7 +349,7 @@ impl Sender {
         let in_flight_max = usize::from(context.config.in_flight);
         let unsynced = self.await_settlements(context);
         let window_max = if takes_more { in_flight_max.saturating_sub(unsynced) } else { 0 };
-        let mut barred = 0;
+        let mut unsent = 0;
         while connection.wire.output.len() < OUTPUT_BYTES_MAX {
             let not_before = self.not_before();
             if now < not_before {
@@ -347,11 +357,9 @@ impl Sender {
                 return;
             }
             self.stage_next(context, window_max);
-            if let Some(parcel) = self.staged.pop_front_if(|parcel| self.objections.bars(now, parcel)) {
-                self.window.remove(&parcel);
-                self.object(context, Parcel { number: self.next_token, ..parcel }, Objection::HangUp);
-                barred += 1;
-                if barred == UNSENT_PER_TURN_MAX {
+            if self.withhold_staged(context) {
+                unsent += 1;
+                if unsent == UNSENT_PER_TURN_MAX {
                     self.resume_at = Some(now);
                     return;
                 }
@@ -369,6 +377,26 @@ impl Sender {
             }
             self.record_sent(context, parcel);
         }
+    }
+
+    /// Takes the first staged parcel out of the window if it is not to be sent. True if so.
+    fn withhold_staged(&mut self, context: &mut UplinkContext<'_>) -> bool {
+        // This is asked at the last moment, since the bypass or the far end may bring a newer value at any time.
+        if let Some(parcel) = self.staged.pop_front_if(|parcel| {
+            parcel.items.len() == 1 && is_outdated_copy(context, &parcel.first().held.message)
+        }) {
+            self.window.remove(&parcel);
+            self.tally.confirmed += 1;
+            context.settle(parcel.tags(), Settlement::Accept);
+            return true;
+        }
+        let now = context.now.mono;
+        let Some(parcel) = self.staged.pop_front_if(|parcel| self.objections.bars(now, parcel)) else {
+            return false;
+        };
+        self.window.remove(&parcel);
+        self.object(context, Parcel { number: self.next_token, ..parcel }, Objection::HangUp);
+        true
     }
 
     /// True when the next parcel must not be in flight together with those that are.
@@ -419,7 +447,7 @@ impl Sender {
         let drain = if self.alarms.is_crowded() { Drain::Fifo } else { context.config.drain };
         let mut unsent = 0;
         while self.staged.is_empty() && self.has_room(context, window_max) {
-            let Some(item) = self.lanes.take(context, &self.objections, drain) else {
+            let Some(item) = self.take_next(context, drain) else {
                 if self.has_waited && !self.gathering.is_empty() {
                     self.has_waited = false;
                     self.stage_gathered();
@@ -432,6 +460,12 @@ impl Sender {
             };
             if context.shared.has_passed_here(&item.held.message) {
                 self.drop_looped(context, &item);
+                unsent += 1;
+            } else if item.bypasses_spool {
+                self.gather(context, item);
+            } else if is_too_late(context, &item.held.message) {
+                // The operator has asked for this, so it counts as purged.
+                context.settle(std::iter::once((item.queue, item.tag)), Settlement::Accept);
                 unsent += 1;
             } else if has_no_form(context, &item.held.message)
                 || self.alarms.is_superseded_reminder(context, &item)
@@ -461,9 +495,9 @@ impl Sender {
 
     fn drop_looped(&mut self, context: &mut UplinkContext<'_>, item: &Item) {
         self.tally.looped += 1;
-        let was_spooled = true;
+        let was_spooled = !item.bypasses_spool;
         context.broker.count_looped(context.now, context.spool, &item.held.message, was_spooled);
-        context.settle(std::iter::once((item.queue, item.tag)), Settlement::Withhold);
+        context.settle(item.delivery().into_iter(), Settlement::Withhold);
     }
 
     /// Adds a message to the parcel for its queue and key, and stages that parcel when it is full.
@@ -476,8 +510,10 @@ impl Sender {
             self.objections.recall(&mut parcel);
         }
         self.window.add(&parcel);
-        let travels_alone =
-            batch.messages == 1 || self.objections.isolates(&parcel) || parcel.first().is_receipt();
+        let travels_alone = batch.messages == 1
+            || parcel.first().bypasses_spool
+            || self.objections.isolates(&parcel)
+            || parcel.first().is_receipt();
         if travels_alone {
             self.staged.push_back(parcel);
             return;

@@ -1,6 +1,7 @@
 //! A Mosquitto installation taken over: its configuration, passwords and rules serve the same clients,
 //! unchanged, from the gateway; each client command is run against both and must fare the same.
 
+mod bridges;
 mod doors;
 mod material;
 mod state;

@@ -71,6 +71,10 @@ pub struct Cloud {
     pub response: Option<String>,
     /// The will of each CONNECT and each publish with QoS 0, as topic and payload. All are retained.
     pub states: Vec<String>,
+    /// An MQTT client's next login finds its session. `None`: no session is ever kept.
+    pub has_session: Option<bool>,
+    /// The retained values that have come with QoS 1, by topic.
+    pub retained: BTreeMap<String, String>,
     /// The filters of each SUBSCRIBE.
     pub subscribed: Vec<Vec<String>>,
     /// What the down-link's queue holds when a link opens.
@@ -119,6 +123,8 @@ impl Default for Cloud {
             lacks_exchange: false,
             response: None,
             states: Vec::new(),
+            has_session: None,
+            retained: BTreeMap::new(),
             subscribed: Vec::new(),
             commands_waiting: 0,
             verdicts,
@@ -129,6 +135,17 @@ impl Default for Cloud {
 impl Cloud {
     pub fn bodies(&self) -> Vec<&str> {
         self.stored.iter().map(|arrival| arrival.body.as_str()).collect()
+    }
+
+    /// The MQTT broker starts anew without persistence. It keeps sessions from now on.
+    pub fn lose_state(&mut self) {
+        self.has_session = Some(false);
+        self.retained.clear();
+    }
+
+    /// Notes a login, and tells whether it had a session.
+    fn open_session(&mut self) -> bool {
+        self.has_session.as_mut().is_some_and(|has_session| std::mem::replace(has_session, true))
     }
 
     pub fn take(&mut self, arrival: Arrival) -> Answer {
@@ -401,14 +418,14 @@ impl Session {
                     if cloud.refuses_login { ReasonCode::NotAuthorized } else { ReasonCode::Success };
                 mqtt::encode_connack5(
                     &mut self.output,
-                    &mqtt::ConnAck5 { session_present: false, reason, properties },
+                    &mqtt::ConnAck5 { session_present: cloud.open_session(), reason, properties },
                 )
                 .unwrap();
             }
             ControlPacket::Connect(connect) => {
                 mqtt::encode_connack(
                     &mut self.output,
-                    false,
+                    cloud.open_session(),
                     mqtt::ConnectReturnCode::Accepted,
                     connect.version,
                 );
@@ -449,7 +466,13 @@ impl Session {
             pairs.map(|(name, value)| (name.into(), value.into())).collect();
         let (key, id) = (publish.topic.as_str().into(), headers.remove("message-id").unwrap_or_default());
         let body = text_of(publish.payload);
-        let reason = match cloud.take(Arrival { connection: self.number, key, id, headers, body }) {
+        let arrival = Arrival { connection: self.number, key, id, headers, body };
+        let answer = cloud.take(arrival.clone());
+        if publish.retain && answer == Answer::Confirm {
+            cloud.retained.remove(&arrival.key);
+            cloud.retained.extend((!arrival.body.is_empty()).then_some((arrival.key, arrival.body)));
+        }
+        let reason = match answer {
             Answer::Confirm if cloud.lacks_subscribers => ReasonCode::NoMatchingSubscribers,
             Answer::Confirm => ReasonCode::Success,
             Answer::Ignore => return,

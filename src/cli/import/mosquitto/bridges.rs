@@ -3,11 +3,16 @@
 
 use std::path::Path;
 
+use gatewayd_config::ConfigSource;
+use gatewayd_config::uplink::is_host_name;
+use gatewayd_host::tls::pinned_names;
+
+use super::bridge_topics;
 use super::conf::{Conf, Options, words};
 use crate::import::draft::{Draft, SecretFile};
 
 /// Writes a table for each bridge. `host` is this machine's name, and the password files go into `folder`.
-pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft) {
+pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, source: &dyn ConfigSource, draft: &mut Draft) {
     for options in &conf.bridges {
         let written = options.word("connection").unwrap_or("bridge");
         let name = draft.name_like(written, "bridge");
@@ -28,6 +33,7 @@ pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft)
         }
         draft.list("url", &urls);
         draft.list("topics", &topics);
+        bridge_topics::convert(conf, options, &name, &topics, draft);
         let client_id = options.get("remote_clientid clientid", Some);
         draft.text("client_id", Some(client_id.map_or_else(|| format!("{host}.{written}"), str::to_owned)));
         draft.text("user", options.get("remote_username username", Some));
@@ -46,6 +52,11 @@ pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft)
         }
         session(options, draft);
         notifications(options, &name, draft);
+        // Without TLS, Mosquitto ignores this option too.
+        if options.flag("bridge_insecure") == Some(true) && has_tls {
+            let ca = conf.path(options, "bridge_cafile").and_then(|file| source.read(&file).ok());
+            tls_name(&ca.unwrap_or_default(), &name, draft);
+        }
         if has_tls {
             tls(conf, options, &name, draft);
         }
@@ -133,9 +144,7 @@ fn session(options: &Options, draft: &mut Draft) {
     if start_type == Some("lazy") {
         draft.text("idle_close", Some(seconds(options.number("idle_timeout").unwrap_or(60))));
     }
-    for absent in ["round_robin", "bridge_insecure"] {
-        options.get(absent, |value| value.starts_with("false").then_some(()));
-    }
+    options.get("round_robin", |value| value.starts_with("false").then_some(()));
 }
 
 /// Mosquitto tells both ends whether a bridge is connected, unless that is turned off. Here only the far end is told.
@@ -150,6 +159,21 @@ fn notifications(options: &Options, name: &str, draft: &mut Draft) {
         Some(topic) => format!("bridge {name} does not publish {topic} on this gateway; health.publish tells of an outage here"),
         None => format!("bridge {name} does not publish $SYS/broker/connection/ID/state; state_topic tells the remote broker instead"),
     });
+}
+
+/// `bridge_insecure` turns off the check of the certificate's name. Here the name is checked, but may differ from the
+/// address. It is known only if `ca` is the remote broker's own certificate.
+fn tls_name(ca: &[u8], name: &str, draft: &mut Draft) {
+    if let Some(host) = pinned_names(ca).into_iter().find(|host| is_host_name(host)) {
+        draft.text("tls_name", Some(&host));
+        draft.note(format!("bridge {name} verifies the certificate for {host}, the name in bridge_cafile, in place of bridge_insecure"));
+    } else {
+        draft.text("# tls_name", Some("broker.example.com"));
+        draft.remarks.push(format!(
+            "decide: bridge {name} checks the name in the remote broker's certificate, which bridge_insecure turned off; if \
+             `gatewayd uplink test {name}` shows another name, set tls_name to that"
+        ));
+    }
 }
 
 fn tls(conf: &Conf, options: &Options, name: &str, draft: &mut Draft) {
@@ -182,7 +206,11 @@ mod tests {
         fs::remove_file(source).unwrap();
 
         let [text, remarks] = [out, err].map(|bytes| String::from_utf8(bytes).unwrap());
-        assert!(!remarks.contains("decide:") && !remarks.contains("not mapped:"), "{remarks}");
+        assert!(!remarks.contains("not mapped:"), "{remarks}");
+        assert!(
+            remarks.lines().all(|line| !line.starts_with("decide:") || line.starts_with("decide: bridge up")),
+            "{remarks}"
+        );
         (text, remarks)
     }
 
@@ -192,6 +220,38 @@ mod tests {
         let (text, remarks) = imported("bridge-topics", lines);
         assert!(text.contains(r#"topics = ["a/+ out 0 \"\"", "b/+ out 0 y/", "d/+ out 1"]"#), "{text}");
         assert!(remarks.contains("x/ stands in the place of the QoS"), "{remarks}");
+    }
+
+    #[test]
+    fn each_line_that_mosquitto_would_not_keep_is_a_decision() {
+        let topics = "topic W/# out 0\ntopic # both 2 home/ site/\ntopic a\ntopic cmd/# in 1\n";
+        for (option, filters, decisions) in [
+            ("", Some(r#"["W/#", "a"]"#), 2),
+            ("cleansession true", Some(r#"["W/#", "home/#", "a"]"#), 3),
+            ("local_cleansession true", Some(r#"["W/#", "home/#", "a"]"#), 3),
+            ("cleansession true\nlocal_cleansession false", Some(r#"["W/#", "a"]"#), 2),
+            ("start_type lazy", None, 0),
+        ] {
+            let (text, remarks) = imported("bridge-outage", &format!("{topics}{option}\n"));
+            let comment = text.lines().find_map(|line| line.strip_prefix("# connected_only = "));
+            assert_eq!(
+                (comment, remarks.matches("decide:").count()),
+                (filters, decisions),
+                "{option}: {remarks}"
+            );
+            assert!(text.contains("\nresend_retained = true\n"), "{text}");
+            assert_eq!(remarks.matches("QoS 2 becomes QoS 1, so duplicates").count(), 1, "{remarks}");
+        }
+    }
+
+    #[test]
+    fn a_bridge_that_only_receives_resends_nothing_and_names_its_other_qos() {
+        let (text, remarks) = imported("bridge-inbound", "topic cmd/# in\n");
+        assert!(!text.contains("resend_retained") && !text.contains("connected_only"), "{text}");
+        assert!(remarks.contains("topic cmd/# in: Mosquitto subscribes with QoS 0"), "{remarks}");
+
+        let (_, remarks) = imported("bridge-inbound", "topic cmd/# in 1\nbridge_protocol_version mqttv50\n");
+        assert!(remarks.contains("Mosquitto may keep no session at the remote broker"), "{remarks}");
     }
 
     #[test]

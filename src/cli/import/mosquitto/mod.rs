@@ -1,6 +1,7 @@
 //! `import mosquitto`: a mosquitto.conf, with the files that it includes, as a gateway.toml. Password, ACL
 //! and certificate files are used where they are.
 
+mod bridge_topics;
 mod bridges;
 mod conf;
 mod limits;
@@ -41,7 +42,7 @@ fn convert(command: &MosquittoImport, folder: &Path, source: &dyn ConfigSource) 
     );
     listeners::convert(&conf, &mut draft);
     limits::convert(&conf, &mut draft);
-    bridges::convert(&conf, String::from_utf8_lossy(&host).trim(), folder, &mut draft);
+    bridges::convert(&conf, String::from_utf8_lossy(&host).trim(), folder, source, &mut draft);
     conf.unmapped().iter().for_each(|line| draft.not_mapped(line.show()));
     Ok(draft)
 }
