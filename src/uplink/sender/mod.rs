@@ -116,6 +116,7 @@ struct Unsynced {
 
 /// Takes messages from an uplink's spool, sends them, and keeps each until the far end has answered.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(super) struct Sender {
     pub tally: Tally,
     pub throttle: Option<Throttle>,
