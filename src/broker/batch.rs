@@ -14,6 +14,8 @@ use super::queue::table::Queues;
 use super::routing::exchange::{Exchanges, Target};
 use super::routing::{BindingEnds, Routing};
 use super::session::records::{SessionRecord, put_will};
+use super::session::replay_records::REPLAY_MEMOS;
+use super::session::state::Sessions;
 use super::session::wills::Wills;
 use super::terms::queue::QueueIndex;
 
@@ -21,6 +23,7 @@ use super::terms::queue::QueueIndex;
 pub(crate) struct BrokerView<'a> {
     pub queues: &'a Queues,
     pub routing: &'a Routing,
+    pub sessions: &'a Sessions,
     pub wills: &'a Wills,
     pub backlog: &'a Backlog,
     pub losses: &'a Losses,
@@ -56,6 +59,9 @@ impl LedgerView for BrokerView<'_> {
             RecordKey::Loss(number) => self.losses.record(number),
             RecordKey::Series => {
                 (self.series_transaction > 0).then(|| self.series_transaction.to_le_bytes().to_vec())
+            }
+            RecordKey::Memo(number) if REPLAY_MEMOS.contains(&number) => {
+                self.sessions.replay_record(self.queues, number)
             }
             RecordKey::Memo(number) => self.memos.contents.get(&number).map(|content| content.to_vec()),
             RecordKey::Queue(id) => {

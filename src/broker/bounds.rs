@@ -8,7 +8,6 @@ use gatewayd_base::time::Now;
 use super::Broker;
 use super::ledger::held::Held;
 use super::named::queues::named_bounds;
-use super::queue::Queue;
 use super::terms::policy::Policy;
 use super::terms::queue::{Overflow, QueueKind};
 
@@ -37,16 +36,15 @@ impl Broker {
                 // Its bounds come with the plan of the collection.
                 QueueKind::Collection => continue,
             };
-            let Some(queue) = self.queues.live_mut(index) else { continue };
             let queue_policy = self.policy.queue_policy_of(&queue.name);
-            if let Some(named) = queue.role.named_mut() {
-                named.set_policy(queue_policy);
-            }
-            let changed = queue.bounds != bounds;
-            queue.bounds = bounds;
-            if changed && bounds.overflow == Overflow::DropOldest {
-                self.with_queue(now, index, Queue::keep_bounds);
-            }
+            self.with_queue(now, index, |queue, context| {
+                queue.change_policy(context, queue_policy);
+                let changed = queue.bounds != bounds;
+                queue.bounds = bounds;
+                if changed && bounds.overflow == Overflow::DropOldest {
+                    queue.keep_bounds(context);
+                }
+            });
         }
         self.backlog.rejecting_bytes.take();
         self.route_dead_letters(now);

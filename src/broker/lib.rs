@@ -347,17 +347,20 @@ impl Broker {
     }
 
     fn with_ledger<T>(&mut self, call: impl FnOnce(&mut Ledger, &BrokerView<'_>) -> T) -> T {
-        let Self { queues, routing, wills, backlog, losses, memos, ledger, .. } = self;
+        let Self { queues, routing, sessions, wills, backlog, losses, memos, ledger, .. } = self;
         let series_transaction = self.series_transaction;
-        call(ledger, &BrokerView { queues, routing, wills, backlog, losses, memos, series_transaction })
+        call(
+            ledger,
+            &BrokerView { queues, routing, sessions, wills, backlog, losses, memos, series_transaction },
+        )
     }
 
     /// The content of a record now.
     fn record(&self, key: RecordKey) -> Option<Vec<u8>> {
-        let Self { queues, routing, wills, backlog, losses, memos, .. } = self;
+        let Self { queues, routing, sessions, wills, backlog, losses, memos, .. } = self;
         let series_transaction = self.series_transaction;
         LedgerView::record(
-            &BrokerView { queues, routing, wills, backlog, losses, memos, series_transaction },
+            &BrokerView { queues, routing, sessions, wills, backlog, losses, memos, series_transaction },
             key,
         )
     }

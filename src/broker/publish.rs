@@ -211,7 +211,13 @@ impl Broker {
                     elision = Elision::Unlikely;
                     dropped += 1;
                 }
-                None => queues -= 1,
+                None => {
+                    queues -= 1;
+                    // This is no refusal, since a repeat would fail again. But the answer waits for the receipt.
+                    if table.live(by.queue).is_some_and(|queue| queue.lose_if_too_long(&mut context, held)) {
+                        elision = Elision::Unlikely;
+                    }
+                }
             }
         }
         self.routing.matches = matches;

@@ -66,6 +66,7 @@ pub use notice::{Notice, Severity};
 pub use operator::followers::followed_json;
 pub use operator::moves::{MoveRequest, PendingMove};
 pub use operator::peek::{PendingPeek, end_peek};
+pub use operator::purge_awaits_rows;
 pub use outputs::{GatewayOutput, Outputs};
 pub use policy::{GatewayPolicy, broker_policy};
 pub use problem::ProblemKind;

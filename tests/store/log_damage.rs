@@ -200,6 +200,42 @@ fn a_damaged_record_before_an_unfinished_one_is_reported() {
     }
 }
 
+#[test]
+fn a_flipped_bit_in_each_of_the_last_two_records_is_reported() {
+    let disk = SimDisk::new(1);
+    let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+    let [_, older_at, newest_at] = [1, 2, 3].map(|byte| append_rows(&mut store, 1, byte));
+    let mut random = Random::new(6);
+    // Each byte of the newest record's header, and some of its payload.
+    for at in 0..48 {
+        let disk = disk.copy(at);
+        disk.flip(JOURNAL, older_at + random.below(80), 1 << random.below(8));
+        disk.flip(JOURNAL, newest_at + at, 1 << random.below(8));
+        let (store, found) = Store::open(disk.disk(), small()).unwrap();
+        let is_reported = found.damage.iter().any(|text| text.contains("batches 2 to 2 are damaged"));
+        assert!(is_reported && found.last_batch > BatchNumber(3), "byte {at}: {found:?}");
+        store.close(None).unwrap();
+        assert_eq!(Store::open(disk.disk(), small()).unwrap().1.damage, [""; 0]);
+    }
+}
+
+#[test]
+fn a_flipped_number_in_a_page_of_an_earlier_lap_does_not_turn_a_torn_record_into_a_loss() {
+    let disk = SimDisk::new(1);
+    let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+    while append_rows(&mut store, 1, 1) < 2 * PAGE as u64 + store.usage().journal_used {}
+    let torn_at = append_rows(&mut store, 1, 2);
+    for stale_at in (torn_at..disk.len(JOURNAL)).step_by(PAGE).skip(1).take(12) {
+        for bit in 0..7 {
+            let disk = disk.copy(2);
+            disk.flip(JOURNAL, torn_at + 600, 0xff);
+            disk.flip(JOURNAL, stale_at + 8, 1 << bit);
+            let (_, found) = Store::open(disk.disk(), small()).unwrap();
+            assert!(found.damage.is_empty() && found.unfinished.is_some(), "{found:?}");
+        }
+    }
+}
+
 /// Appends a batch of rows that are filled with `byte`, and returns its offset in the journal.
 fn append_rows(store: &mut Store, rows: usize, byte: u8) -> u64 {
     let at = 2 * PAGE as u64 + store.usage().journal_used;

@@ -1,7 +1,7 @@
 //! Damage to `series.redb`: it costs what it has hit, every missing reading lies in a gap, and none is wrong or back.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
@@ -11,7 +11,7 @@ use gatewayd_series::{
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::ScrubSlice;
-use gatewayd_test_support::disk::{Damage, PAGE, Random, SimDisk};
+use gatewayd_test_support::disk::{Damage, ERASE_BLOCK, PAGE, Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::live_pages::redb_pages;
 
@@ -65,6 +65,8 @@ struct History {
     disk: SimDisk,
     content: Content,
     transaction: u64,
+    /// The file at some moments of its past.
+    earlier: Vec<Vec<u8>>,
 }
 
 impl History {
@@ -73,6 +75,7 @@ impl History {
         disk.keep_stale_pages();
         let (mut store, _) = SeriesStore::open(disk.disk(), options()).unwrap();
         let mut random = Random::new(1);
+        let mut earlier = Vec::new();
         let mut write = |store: &mut SeriesStore, series: u64, seconds: std::ops::Range<i64>| {
             for time in seconds.map(|second| NOW + second * 1000) {
                 for topic in 0..series {
@@ -85,6 +88,7 @@ impl History {
                 }
             }
             flush(store, Some(NOW));
+            earlier.extend(disk.content(FILE));
         };
         write(&mut store, SERIES + 1, 0..45);
         write(&mut store, SERIES, 45..90);
@@ -93,7 +97,7 @@ impl History {
         store.delete("readings", &|origin| &*origin.topic == "room20", i64::MIN..i64::MAX).unwrap();
         store.delete("readings", &|origin| &*origin.topic < "room05", NOW + 30_000..NOW + 60_000).unwrap();
         write(&mut store, SERIES, 91..92);
-        Self { disk: disk.fork(1), content: content(&store), transaction: store.last_transaction() }
+        Self { disk: disk.fork(1), content: content(&store), transaction: store.last_transaction(), earlier }
     }
 
     fn open(&self, disk: &SimDisk) -> Result<SeriesStore, StoreError> {
@@ -139,7 +143,7 @@ impl History {
         }
         scrub(&mut store).unwrap();
         let lost = self.check(&store);
-        assert!(lost == 0 || !store.take_losses().is_empty());
+        check_count(&mut store, lost);
         assert_eq!(stream(&mut store, StreamStart::First).len(), content(&store).0.len());
 
         // Wrong records of the free pages would now let new pages overwrite live ones.
@@ -163,6 +167,56 @@ impl History {
             disk.damage(FILE, offset, kind);
         }
         disk
+    }
+}
+
+/// The losses count all readings that are missing, or say that there may be more.
+fn check_count(store: &mut SeriesStore, missing: usize) {
+    let losses = store.take_losses();
+    let counted: u64 = losses.iter().map(|lost| lost.gap.readings).sum();
+    let sentences: String = losses.iter().map(|lost| lost.sentence_without_names()).collect();
+    let is_lower_bound = sentences.contains("lacks at least") || sentences.contains("may lack");
+    assert!(counted >= missing as u64 || is_lower_bound, "{missing} are missing: {sentences}");
+    assert!(
+        counted >= missing as u64 || losses.iter().any(|lost| lost.receipt_name().contains("lower bound"))
+    );
+}
+
+/// Topics, times and payloads. Unlike [`Content`] it takes a reading twice, which a whole stale erase block can cause.
+#[derive(Default)]
+struct Present(BTreeSet<((String, i64), Vec<u8>)>);
+
+impl Sink for Present {
+    fn item(&mut self, item: &Item<'_>) -> bool {
+        self.0.insert(((item.origin.topic.to_string(), item.time), item.payload.to_vec()));
+        true
+    }
+
+    fn bucket(&mut self, _: &Bucket<'_>) -> bool {
+        true
+    }
+}
+
+#[test]
+fn the_count_for_an_erase_block_that_has_fallen_back_is_right_or_a_lower_bound() {
+    let history = History::new();
+    let newest = history.disk.content(FILE).unwrap();
+    let block_bytes = usize::try_from(ERASE_BLOCK).unwrap();
+    for earlier in history.earlier.iter().take(effort(2, 4)) {
+        let blocks = (0..newest.len()).step_by(block_bytes).zip(earlier.chunks(block_bytes));
+        for (at, block) in blocks.filter(|(at, block)| !newest[*at..].starts_with(block)) {
+            let mut mixed = newest.clone();
+            mixed[at..].iter_mut().zip(block).for_each(|(byte, old)| *byte = *old);
+            let disk = history.disk.fork(1);
+            disk.plant(FILE, &mixed);
+
+            let mut store = history.open(&disk).unwrap();
+            scrub(&mut store).unwrap();
+            let mut found = Present::default();
+            run(&everything(), &mut &store, &mut found).unwrap();
+            let missing = history.content.0.clone().into_iter().filter(|reading| !found.0.contains(reading));
+            check_count(&mut store, missing.count());
+        }
     }
 }
 
@@ -222,6 +276,7 @@ fn a_power_cut_at_any_step_of_a_repair_changes_neither_loss_nor_receipt() {
         scrub(&mut store).unwrap();
         let [lost] = &store.take_losses()[..] else { panic!("cut {cut}") };
         assert_eq!(lost.gap.readings, history.check(&store) as u64, "cut {cut}");
+        assert_eq!(lost.receipt_name(), "readings", "the count is exact");
         losses.push(lost.sentences.concat());
     }
     losses.dedup();

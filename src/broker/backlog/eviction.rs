@@ -70,6 +70,7 @@ impl BacklogContext<'_> {
         let moving = until.map_or_else(Vec::new, |until| self.plan(until, budget));
         let stuck = Stuck {
             bytes: self.context.ledger.persisted_bytes(),
+            copy_bytes: self.context.ledger.copies.persisted_bytes(),
             was_crowded: self.context.usage().is_crowded(),
         };
         self.context.backlog.stuck = (pressed && moving.is_empty()).then_some(stuck);
@@ -108,8 +109,15 @@ impl BacklogContext<'_> {
         let usage = self.context.usage();
         let bytes = usage.ledger.persisted_bytes();
         let step = (stuck.bytes / 8).min(usage.policy.flash_quota_bytes.min(usage.policy.memory_max) / 64);
-        let has_changed = bytes > stuck.bytes + step || !stuck.was_crowded && usage.is_crowded();
-        self.context.backlog.stuck = (!has_changed).then(|| Stuck { bytes: bytes.min(stuck.bytes), ..stuck });
+        let copy_bytes = usage.ledger.copies.persisted_bytes();
+        let has_changed = bytes > stuck.bytes + step
+            || copy_bytes > stuck.copy_bytes + usage.policy.memory_max / 64
+            || !stuck.was_crowded && usage.is_crowded();
+        self.context.backlog.stuck = (!has_changed).then(|| Stuck {
+            bytes: bytes.min(stuck.bytes),
+            copy_bytes: copy_bytes.min(stuck.copy_bytes),
+            ..stuck
+        });
     }
 
     /// Frees the memory of all messages that can be read again, and are not needed soon.

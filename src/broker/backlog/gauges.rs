@@ -3,7 +3,11 @@
 use gatewayd_base::time::{Mono, earliest};
 
 use crate::context::usage::{Usage, ceiling};
+use crate::ledger::copies::COPY_BYTES;
+use crate::queue::entry::ENTRY_BYTES;
 use crate::queue::table::Queues;
+
+const _: () = assert!(ENTRY_BYTES <= COPY_BYTES);
 
 /// Live bytes of the window from which rows start to move, however large the window is: they take memory too.
 const HOT_BYTES_MAX: u64 = 1 << 20;
@@ -107,9 +111,11 @@ impl Gauges<'_> {
         self.usage.backlog.stuck.is_none() && is_due()
     }
 
-    /// True when memory is short, and the rows of the window take a part of it that is worth a change.
+    /// True when memory is short, and the rows of the window with their entries take a part of it that is worth a change.
     const fn would_free_memory(&self) -> bool {
-        self.usage.is_memory_short() && self.usage.ledger.live_bytes() > self.usage.policy.memory_max / 16
+        let ledger = self.usage.ledger;
+        self.usage.is_memory_short()
+            && ledger.live_bytes() + ledger.copies.persisted_bytes() > self.usage.policy.memory_max / 16
     }
 
     /// One sentence for each resource that is short, for `status`.

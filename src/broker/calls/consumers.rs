@@ -300,6 +300,10 @@ pub trait BacklogWaits {
     /// True when [`Broker::get_as`] needs a read of the backlog. That is requested, and the caller asks again later.
     fn poll_awaits_rows(&mut self, now: Now, index: QueueIndex, user: Option<&str>) -> bool;
 
+    /// True when a purge or a deletion would take messages that are due to be dead letters or dropped, and are being
+    /// read for that. The caller asks again later.
+    fn purge_awaits_rows(&mut self, now: Now, index: QueueIndex) -> bool;
+
     /// True when the queue has so many unsettled deliveries that a polling client gets no more.
     fn holds_too_much(&self, index: QueueIndex) -> bool;
 
@@ -314,6 +318,10 @@ pub trait BacklogWaits {
 impl BacklogWaits for Broker {
     fn poll_awaits_rows(&mut self, now: Now, index: QueueIndex, user: Option<&str>) -> bool {
         matches!(self.find_for_poll(now, index, self.poller(index, user)), Lookup::Unread(_))
+    }
+
+    fn purge_awaits_rows(&mut self, now: Now, index: QueueIndex) -> bool {
+        self.named_context(now).purge_awaits_rows(index)
     }
 
     fn holds_too_much(&self, index: QueueIndex) -> bool {

@@ -1,6 +1,6 @@
 //! Work that a queue leaves for later: for the end of the call, for a time, or for a batch to reach flash.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use gatewayd_base::ids::{BatchNumber, RowKey};
 use gatewayd_base::message::{Assurance, Message};
@@ -26,6 +26,8 @@ pub(crate) struct Agenda {
     pub to_resume: BTreeSet<QueueIndex>,
     /// Queues that wait for the store to make room in the window.
     pub awaiting_room: BTreeSet<QueueIndex>,
+    /// Queues whose purge waits for messages that are due to leave.
+    pub purge_waits: BTreeMap<QueueIndex, PurgeWait>,
     /// Queues that have kept a delivery back because too much is in flight.
     pub throttled: BTreeSet<QueueIndex>,
     /// Number of the newest delivery from a named queue.
@@ -83,6 +85,16 @@ impl Agenda {
         self.timers.first().filter(|(at, _)| *at <= now)?;
         self.timers.pop_first().map(|(_, index)| index)
     }
+}
+
+/// The progress of a queue since a purge began to wait for it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PurgeWait {
+    /// The fewest waiting messages so far, and when it had them.
+    pub ready_min: usize,
+    pub shrank_at: Mono,
+    /// A client that has left asks no more.
+    pub asked_at: Mono,
 }
 
 /// A session's PUBLISH or PUBREL that may leave once `batch` is on flash.

@@ -62,6 +62,8 @@ pub(crate) struct Unread {
 pub(crate) struct Stuck {
     /// The least that its rows have taken since then.
     pub bytes: u64,
+    /// The same for the memory of their entries.
+    pub copy_bytes: u64,
     /// The plan has considered the rows in flight too.
     pub was_crowded: bool,
 }

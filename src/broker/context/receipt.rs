@@ -91,6 +91,11 @@ impl Losses {
         self.add_to_receipt(RETAINED_RECEIPT, LossReason::QueueBound, LostRun::of(message, RowKey(0)))
     }
 
+    /// As [`Losses::add_unretained`], for a message whose topic is too long for a named queue.
+    pub fn add_too_long(&mut self, queue: &str, message: &Message) -> Vec<RecordKey> {
+        self.add_to_receipt(queue, LossReason::Unrouted, LostRun::of(message, RowKey(0)))
+    }
+
     /// The expired message that was counted last for this queue is one that an operator must acknowledge.
     pub fn count_unasked_expiry(&mut self, queue: &str) {
         let number = self.numbers.get(&(Box::from(queue), LossReason::Expired));

@@ -91,7 +91,9 @@ impl Usage<'_> {
     /// True when many rows could move to the backlog once they are on flash.
     pub fn has_many_unwritten_rows(self) -> bool {
         let bytes_min = self.policy.flash_quota_bytes.min(self.policy.memory_max) / WORTHWHILE_SHARE;
-        self.backlog.is_usable() && self.ledger.unpersisted_bytes() > bytes_min
+        let has_many_copies =
+            self.ledger.copies.unpersisted_bytes() > self.policy.memory_max / WORTHWHILE_SHARE;
+        self.backlog.is_usable() && (self.ledger.unpersisted_bytes() > bytes_min || has_many_copies)
     }
 
     /// True when rows of so many bytes would pass the window's quota now, and the store is about to make room.

@@ -6,6 +6,7 @@
 
 pub(crate) mod budget;
 mod chunks;
+pub(crate) mod copies;
 mod elision;
 mod encoding;
 pub(crate) mod excerpt;
@@ -15,6 +16,7 @@ pub(crate) mod held;
 mod key_set;
 mod outage;
 pub(crate) mod ration;
+mod rewrite;
 pub(crate) mod rows;
 mod start;
 pub(crate) mod summary;
@@ -29,7 +31,6 @@ use gatewayd_base::hash_map;
 use gatewayd_base::hash_map::Map;
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
 use gatewayd_base::limits;
-use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, earliest};
 use gatewayd_store::batch::{Batch, BatchBuilder, Persisted, RowSpan};
 use gatewayd_store::stored_bytes;
@@ -37,6 +38,7 @@ use gatewayd_store::stored_bytes;
 use super::mutation::{Mutation, is_injected};
 use super::terms::queue::QueueIndex;
 use budget::FlashBudget;
+use copies::Copies;
 use gate::Gate;
 use group_commit::GroupCommit;
 use held::{Held, Stage, Taker, TakerSet};
@@ -135,6 +137,7 @@ pub(crate) struct Ledger {
     pending_bytes: usize,
     pending_rows: usize,
     awaited: Awaited,
+    pub copies: Copies,
     outage: Outage,
     /// What the pending messages will take of the quota, which may be twice their bytes.
     pending_stored_bytes: u64,
@@ -214,6 +217,7 @@ impl Ledger {
             pending_bytes: 0,
             pending_rows: 0,
             awaited: Awaited::default(),
+            copies: Copies::default(),
             outage: Outage::default(),
             pending_stored_bytes: 0,
             in_flight_stored_bytes: 0,
@@ -284,6 +288,7 @@ impl Ledger {
             self.needs_flash_again(held);
         }
         held.owed.set(held.owed.get() + 1);
+        self.copies.add_pending();
         held.takers.borrow_mut().push(Taker { queue, flags });
     }
 
@@ -309,6 +314,7 @@ impl Ledger {
             return first.is_some();
         }
         held.owed.set(held.owed.get() + 1);
+        self.copies.add_written(1);
         self.joined.push((queue, Rc::clone(held), flags));
         self.request_commit(now, Urgency::Lazy(LAZY_OTHER));
         true
@@ -570,6 +576,7 @@ impl Ledger {
         batch.min_live_key = (checkpoint && !self.spread).then(|| self.oldest_live_key());
         let (before, stored_before) = (self.pending_bytes, self.pending_stored_bytes);
         self.count_pending();
+        self.copies.close_batch(&self.pending);
         self.in_flight_stored_bytes = stored_before.saturating_sub(self.pending_stored_bytes);
         self.in_flight_bytes = before.saturating_sub(self.pending_bytes);
         self.urgent = self.spread;
@@ -591,43 +598,11 @@ impl Ledger {
         self.in_flight = None;
         self.in_flight_bytes = 0;
         self.in_flight_stored_bytes = 0;
+        self.copies.note_persisted();
         self.set_overhead(persisted.overhead_bytes);
         self.group_commit.note_persisted(now.mono);
         self.budget.commit(now.mono, persisted.bytes_written);
         self.advance_outage();
-    }
-
-    /// Starts over after the store lost a file; numbers go on after batch `last`. No further batch counts as
-    /// persisted until the whole rewrite is on flash. Its last batch deletes the rows that were `salvaged`
-    /// and not replaced.
-    pub fn begin_anew(&mut self, last: BatchNumber, salvaged: Vec<RowSpan>) {
-        let anew = Self::new(last, 0, self.budget.clone());
-        let old = std::mem::replace(self, anew);
-        self.persisted = old.persisted;
-        // A salvage may have brought removed records back.
-        self.removal = self.open;
-        self.last_id = old.last_id;
-        self.has_deferred_joins = old.has_deferred_joins;
-        self.commits = old.commits;
-        self.elided = old.elided;
-        self.group_commit = old.group_commit;
-        self.outage = old.outage;
-        self.spread = true;
-        self.dead = salvaged;
-        self.commits_since_checkpoint = CHECKPOINT_COMMITS;
-    }
-
-    /// The messages that are added first after [`Ledger::begin_anew`] had these rows. Each row is deleted in
-    /// the batch that writes its message again, so that a full file has room for both.
-    pub fn replace_rows(&mut self, spans: Vec<RowSpan>, quota_bytes: u64) {
-        // Within a transaction both copies take room.
-        let share = usize::try_from(quota_bytes / 16).unwrap_or(usize::MAX);
-        self.spread_bytes_max = share.clamp(8 * limits::ROW_BYTES_MAX, limits::BATCH_BYTES_SOFT);
-        let replaced: BTreeSet<_> = spans.iter().map(|span| span.key).collect_tree();
-        let salvaged: BTreeSet<_> = self.dead.iter().map(|span| span.key).collect_tree();
-        self.dead.retain(|span| !replaced.contains(&span.key));
-        let there = |span: RowSpan| if salvaged.contains(&span.key) { span } else { RowSpan::default() };
-        self.replaced = spans.into_iter().map(there).collect();
     }
 
     /// Sets the flash budget.
@@ -653,6 +628,7 @@ impl Ledger {
         let owed = held.owed.get();
         debug_assert!(owed > 0, "a taker settles once");
         held.owed.set(owed.saturating_sub(1));
+        self.copies.remove(held);
         if !held.is_settled() {
             return false;
         }

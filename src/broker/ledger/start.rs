@@ -13,6 +13,7 @@ impl Ledger {
     pub fn recovered_message(&mut self, held: &Held) {
         self.live_bytes += stored_bytes(rows::held_bytes(held));
         self.live.insert(held.key());
+        self.copies.add_written(held.owed.get().into());
     }
 
     /// Enters the taker set that a live message refers to.

@@ -80,6 +80,23 @@ impl Queue {
         Some(Offered::TakenDurably { likely: connected && fast && self.ready_len() == 0 })
     }
 
+    /// Writes a receipt for a routed message that [`Queue::offer_named`] has left out for the length of its topic.
+    /// False for any other message.
+    #[cold]
+    pub fn lose_if_too_long(&self, context: &mut QueueContext<'_>, held: &Rc<Held>) -> bool {
+        // A spool takes any topic, and that of a dead letter is cut.
+        let is_dead = held.message.annotations.as_ref().is_some_and(|notes| !notes.deaths.is_empty());
+        if held.message.address.len() <= limits::SHARED_ADDRESS_BYTES_MAX || is_dead || self.spool().is_some()
+        {
+            return false;
+        }
+        for record in context.losses.add_too_long(&self.name, &held.message) {
+            context.ledger.touch_soon(context.now.mono, record);
+        }
+        context.ledger.dropped(held);
+        true
+    }
+
     /// Puts a message behind all that came before it. A queue that delays goes by the time at which it is due.
     #[inline]
     pub fn push_named(&mut self, mut entry: Entry) {

@@ -4,6 +4,7 @@ mod charges;
 mod delivery;
 mod ending;
 mod exchanges;
+mod purge;
 pub(crate) mod queues;
 mod quorum;
 mod readers;

@@ -1,14 +1,12 @@
-//! Creates, purges and ends named queues, and puts back those that a start finds.
+//! Creates and ends named queues, and puts back those that a start finds.
 
 use gatewayd_base::ids::{BatchNumber, ConnectionId, QueueId};
 use gatewayd_base::invariant::Sure;
 
 use super::NamedContext;
 use super::charges::queue_bytes;
-use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
 use crate::ledger::gate::Gate;
-use crate::mutation::{Mutation, is_injected};
 use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::SPOOL_PREFIX;
 use crate::queue::{DURABLE, Ending, Queue, Role};
@@ -160,40 +158,6 @@ impl NamedContext<'_> {
                 }
             }
         }
-    }
-
-    pub fn purge_queue(&mut self, index: QueueIndex) -> (usize, Gate) {
-        let mut count = 0;
-        let mut gate = Gate::Open;
-        let Self { queues, context, .. } = self;
-        let Some(queue) = queues.get_mut(index) else { return (count, gate) };
-        for entry in queue.take_waiting(|_| true) {
-            count += 1;
-            context.counters.searched += 2;
-            context.counters.discarded += 1;
-            context.trace(TraceStep::Dropped, &queue.name, &entry.held, "purged");
-            if entry.is_durable(queue.durable) && !is_injected(Mutation::ForgetPurge) {
-                queue.abandon(context, &entry);
-                gate = Gate::Batch(context.ledger.open_batch());
-            }
-        }
-        let is_durable = queue.durable;
-        let cold = queue.discard_all_unread(context);
-        queue.write_floor(context);
-        queue.report_drained(context);
-        if cold > 0 {
-            count += usize::try_from(cold).unwrap_or(usize::MAX);
-            self.context.counters.discarded += cold;
-            gate = Gate::Batch(self.context.ledger.open_batch());
-        }
-        if gate.batch().is_some() {
-            self.context.ledger.request_commit(self.context.now.mono, Urgency::Now);
-        } else if is_durable {
-            // An earlier purge or acknowledgement may have emptied the queue, and may not be on flash yet.
-            let in_flight = self.context.ledger.in_flight();
-            gate = self.commit().batch().or(in_flight).map_or(Gate::Open, Gate::Batch);
-        }
-        (count, gate)
     }
 
     pub fn end_connection(&mut self, connection: ConnectionId) {

@@ -1,13 +1,17 @@
-//! Brings the expiry of a queue's messages forward by the time that they have waited in earlier runs.
+//! Brings the expiry of a queue's messages forward by the time that they have waited in earlier runs, and keeps
+//! it as it is at a reload.
 
+use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::time::Mono;
 use gatewayd_base::time::timeline::Arrival;
 
-use super::entry::Entry;
+use super::entry::{Entry, expiry};
 use super::spool::SPOOL_PREFIX;
-use super::{Queue, Role};
+use super::{DURABLE, Queue, Role};
 use crate::context::QueueContext;
 use crate::context::ages::{Ages, Lifetime, arrival_of};
+use crate::ledger::held::{Held, Stage};
+use crate::terms::policy::QueuePolicy;
 use crate::terms::queue::NEVER;
 
 /// What a queue adds to the lifetimes of its messages.
@@ -50,11 +54,53 @@ impl Queue {
             Role::Session(_) => Lifetimes::Limited { queue_ms: None, is_spool: false },
             Role::Named(named) if named.kind.is_delay() => Lifetimes::Delays,
             Role::Named(named) if self.log().is_none() && self.refill().is_none() => {
-                Lifetimes::Limited { queue_ms: named.time_to_live_ms(), is_spool: self.is_of_spool() }
+                // Only the messages of earlier runs have an age, and they came before any reload.
+                let queue_ms = named.time_to_live_of_batch_ms(BatchNumber(0));
+                Lifetimes::Limited { queue_ms, is_spool: self.is_of_spool() }
             }
             // Only retention removes a message from a stream, and a reading was stored when it came.
             Role::Named(_) | Role::Collection(_) => Lifetimes::Endless,
         }
+    }
+
+    /// When a message that has a row expires, if it entered the queue at `entered_at`.
+    pub fn expiry_of_row(&self, entered_at: Mono, held: &Held) -> Mono {
+        match self.named() {
+            Some(named) if !named.former_times_to_live_ms.is_empty() => {
+                let queue_ms = named.time_to_live_of_batch_ms(held.key().batch());
+                expiry(entered_at, queue_ms.into_iter().chain(held.message.time_to_live_ms).min())
+            }
+            _ => self.expiry_of(entered_at, &held.message),
+        }
+    }
+
+    /// Takes the policy of a reload. The messages that it has keep their time to live.
+    pub fn change_policy(&mut self, context: &mut QueueContext<'_>, policy: Option<Box<QueuePolicy>>) {
+        let Some(named) = self.role.named_mut() else { return };
+        let before_ms = named.time_to_live_ms();
+        named.set_policy(policy);
+        let after_ms = named.time_to_live_ms();
+        if self.messages == 0 {
+            named.former_times_to_live_ms = Vec::new();
+        }
+        if before_ms == after_ms || self.messages == 0 || !self.durable {
+            return;
+        }
+        named.former_times_to_live_ms.push((context.ledger.open_batch(), before_ms));
+
+        // A batch has one time to live. The messages of the open one are not confirmed yet, so they take the new one.
+        let is_unwritten =
+            |entry: &&mut Entry| entry.is_durable(DURABLE) && entry.held.stage.get() == Stage::Pending;
+        for entry in self.entries_mut().filter(is_unwritten) {
+            let own_ms = entry.held.message.time_to_live_ms;
+            let lasts_ms = |queue_ms: Option<u64>| queue_ms.into_iter().chain(own_ms).min();
+            let entered_at = lasts_ms(before_ms).map_or(context.now.mono, |ms| {
+                Mono(entry.expires_at.0.saturating_sub(ms.saturating_mul(1000)))
+            });
+            entry.expires_at = expiry(entered_at, lasts_ms(after_ms));
+            context.agenda.has_expiring_messages |= entry.expires_at != NEVER;
+        }
+        self.set_front_timer(context);
     }
 
     pub fn is_of_spool(&self) -> bool {

@@ -79,6 +79,24 @@ impl Queue {
             && self.bounds.overflow == Overflow::DropOldest
     }
 
+    /// The waiting messages that are due to be dropped, and must be read for that. Under a limit on bytes their number
+    /// is an estimate.
+    pub fn owed_drops(&self) -> Excess {
+        // Streams and collections have their own ways to keep their bounds.
+        if !self.owes_drops() || self.log().is_some() || self.collection().is_some() {
+            return Excess::default();
+        }
+        let is_trimming = self.named().is_some_and(|named| named.is_trimming);
+        let declared = if is_trimming { self.declared_excess(0, 0) } else { Excess::default() };
+        let own = self.excess();
+
+        let ready = self.ready_len() as u64;
+        let mean_bytes = (self.ready_bytes() / ready.max(1)).max(1);
+        let bytes = own.bytes.max(declared.bytes).min(self.ready_bytes());
+        let messages = own.messages.max(declared.messages).max(bytes.div_ceil(mean_bytes)).min(ready);
+        Excess { messages, bytes: bytes.max(messages * mean_bytes) }
+    }
+
     fn drop_excess(&mut self, context: &mut QueueContext<'_>) {
         // A requeued message for which a consumer has credit is as good as delivered.
         if self.named().is_some_and(Named::has_free_consumer)

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use gatewayd_base::ids::RowKey;
+use gatewayd_base::ids::{BatchNumber, RowKey};
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{DeathReason, Message};
 use gatewayd_base::time::Mono;
@@ -196,6 +196,9 @@ pub(crate) struct Named {
     pub kind: NamedKind,
     pub options: QueueOptions,
     pub policy: Option<Box<QueuePolicy>>,
+    /// The times to live that reloads have replaced, oldest first. Each still holds for the rows of the batches below
+    /// its number, which have no entry to remember their expiry while they are in the backlog.
+    pub former_times_to_live_ms: Vec<(BatchNumber, Option<u64>)>,
     /// The client that has the queue for itself: a connection, or the uplink for a spool.
     pub owner: Option<Client>,
     pub consumers: Vec<Consumer>,
@@ -226,6 +229,7 @@ impl Named {
             kind,
             options,
             policy: None,
+            former_times_to_live_ms: Vec::new(),
             owner: None,
             consumers: Vec::new(),
             round_robin_at: 0,
@@ -258,6 +262,12 @@ impl Named {
     pub fn time_to_live_ms(&self) -> Option<u64> {
         let of_policy = self.policy.as_ref().and_then(|policy| policy.time_to_live_ms);
         self.settings().time_to_live_ms.into_iter().chain(of_policy).min()
+    }
+
+    /// [`Named::time_to_live_ms`] as it was for the messages of a batch.
+    pub fn time_to_live_of_batch_ms(&self, batch: BatchNumber) -> Option<u64> {
+        let former = self.former_times_to_live_ms.iter().find(|(end, _)| batch < *end);
+        former.map_or_else(|| self.time_to_live_ms(), |(_, ms)| *ms)
     }
 
     /// Where its dead messages go: by its arguments, or else by its policy.

@@ -4,6 +4,7 @@
 //! Nothing here fails: a row that cannot be read is counted and left out.
 
 pub(crate) mod chunks;
+mod replays;
 pub(crate) mod rewrite;
 mod series;
 mod settlements;
@@ -148,6 +149,7 @@ impl Recovered {
             broker.ledger.recovered_delta(*span, *bytes);
         }
         let wills = self.recover_records(&mut broker, now);
+        replays::recover(&mut broker, now);
         broker.recover_timeline(now, (boot, last), self.system_clock);
         self.recover_messages(&mut broker, now);
         summary.unreadable += self.cold.recover(&mut broker, now);

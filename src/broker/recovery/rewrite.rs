@@ -15,6 +15,7 @@ use crate::ledger::rows::{self, RecordKey};
 use crate::queue::Queue;
 use crate::queue::entry::{Entry, Flight};
 use crate::session::records::SessionRecord;
+use crate::session::replay_records::replay_memo;
 use crate::terms::queue::QueueKind;
 
 /// A message's claim to be written again.
@@ -66,6 +67,7 @@ impl Broker {
         records.extend(self.wills.by_number.keys().map(|number| RecordKey::Will(*number)));
         records.extend(self.losses.numbers().map(RecordKey::Loss));
         records.extend(self.memos.contents.keys().copied().map(RecordKey::Memo));
+        records.extend(self.queues.sessions.values().copied().map(replay_memo));
         records.extend([RecordKey::Backlog, RecordKey::Series]);
         for record in records {
             self.ledger.touch(now.mono, record, Urgency::Now);

@@ -17,6 +17,7 @@ use crate::terms::subscription::{is_system, shared_filter};
 impl SessionContext<'_> {
     /// Ends a session that has no connection.
     pub fn end(&mut self, index: QueueIndex, ending: Ending, urgency: Urgency) {
+        self.touch_replays(index);
         let Some(queue) = self.queues.live_mut(index) else { return };
 
         let name = queue.name.clone();

@@ -7,6 +7,7 @@ mod lifecycle;
 pub(crate) mod publisher_window;
 pub(crate) mod records;
 mod replay;
+pub(crate) mod replay_records;
 pub(crate) mod retained;
 mod share_choice;
 mod share_moves;

@@ -29,6 +29,7 @@ impl SessionContext<'_> {
     /// Begins the replay for a subscription that was just made.
     pub fn replay_retained(&mut self, index: QueueIndex, filter: &str) {
         let Some(id) = self.queues.live(index).map(|queue| queue.id) else { return };
+        self.touch_replays(index);
         self.forget_paused_replay(index, filter);
         let replay = PendingReplay { index, id, filter: filter.into(), from: "".into() };
         let queues = &self.queues;
@@ -41,10 +42,13 @@ impl SessionContext<'_> {
         } else {
             self.replay_slice(replay);
         }
+        self.touch_replays(index);
     }
 
     /// Takes the next slice of the first replay in line.
     pub fn continue_replay(&mut self) {
+        let Some(index) = self.sessions.replays.front().map(|replay| replay.index) else { return };
+        self.touch_replays(index);
         if let Some(replay) = self.sessions.replays.pop_front() {
             self.replay_slice(replay);
         }

@@ -47,6 +47,7 @@ impl SessionContext<'_> {
     }
 
     pub fn unsubscribe(&mut self, index: QueueIndex, filter: &str) -> (Gate, bool) {
+        self.touch_replays(index);
         let removed =
             self.queues.live_session(index).and_then(|session| session.subscriptions.remove(filter));
         if removed.is_none() {

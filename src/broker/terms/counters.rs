@@ -69,7 +69,7 @@ pub enum LossReason {
     DeliveryLimit,
     /// It was larger than its client takes.
     PacketTooLarge,
-    /// It was delayed or dead, and no queue wanted it where it went then.
+    /// It was delayed or dead, and no queue wanted it where it went then. Or its topic is too long for a named queue.
     Unrouted,
 }
 

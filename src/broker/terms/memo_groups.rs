@@ -42,6 +42,7 @@ impl MemoGroup {
     }
 
     /// The numbers of the memos of one service in [`Self::Services`]. The highest byte of an index names the service.
+    /// The broker itself has 255, for unfinished replays of retained values.
     #[must_use]
     pub const fn of_service(service: u8) -> RangeInclusive<u64> {
         let first = (service as u32) << 24;

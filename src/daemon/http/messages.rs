@@ -113,8 +113,15 @@ impl Drop for OpenPeek<'_> {
     }
 }
 
+/// The pause before a purge that waits for the backlog asks again.
+const PURGE_PAUSE: std::time::Duration = std::time::Duration::from_millis(20);
+
 pub(super) async fn purge(core: &Core, call: &Call) -> Result<Response, ApiError> {
-    let purged = core.with_gateway(|gateway, now| gateway.purge(now, call.name(), call.parameter("kind")));
+    let (name, kind) = (call.name(), call.parameter("kind"));
+    while core.with_gateway(|gateway, now| gateway::purge_awaits_rows(gateway, now, name, kind)) {
+        tokio::time::sleep(PURGE_PAUSE).await;
+    }
+    let purged = core.with_gateway(|gateway, now| gateway.purge(now, name, kind));
     let (purged, ticket) = purged.ok_or_else(no_queue)?;
     let is_kept = core.wait_kept(ticket).await;
     if !is_kept {

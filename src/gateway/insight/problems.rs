@@ -251,7 +251,7 @@ const fn remedy(reason: LossReason) -> &'static str {
         LossReason::DeliveryLimit => "give the queue a dead-letter exchange",
         LossReason::PacketTooLarge => "raise the client's Maximum Packet Size",
         LossReason::Unrouted => {
-            "bind a queue to the dead-letter or delayed exchange, keep its routing keys within 255 bytes, or break an uplink's loop"
+            "keep the topics for AMQP queues within 255 bytes, bind a queue to the dead-letter or delayed exchange, or break an uplink's loop"
         }
         LossReason::Expired => "bring the uplink's remote server back, or raise its age_max",
     }

@@ -11,11 +11,18 @@ use gatewayd_auth::Acl;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{literal_beginning, matches_text};
-use gatewayd_broker::QueueKind;
+use gatewayd_broker::{BacklogWaits, QueueKind};
 
 use crate::insight::kind_of;
 use crate::insight::topics::{Walk, checked};
 use crate::{Gateway, Inspector, Listing, Ticket};
+
+/// True when [`Gateway::purge`] should wait for dead letters that are being read from the backlog. The caller asks
+/// again later.
+pub fn purge_awaits_rows(gateway: &mut Gateway, now: Now, name: &str, kind: Option<&str>) -> bool {
+    let index = gateway.broker.find_queue(name, kind_of(kind));
+    index.is_some_and(|index| gateway.broker.purge_awaits_rows(now, index))
+}
 
 impl Gateway {
     /// Drops the waiting messages of a queue or session; those in flight stay. Returns their number, and a

@@ -20,7 +20,7 @@ use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{BacklogWaits, Broker, Delivery, FlashFaults};
 
 use super::channel::Channel;
-use super::codec::method::{basic, channel, connection, tx};
+use super::codec::method::{basic, channel, connection, queue, tx};
 use super::codec::{
     self, Arguments as _, Decoded, FRAME_OVERHEAD_BYTES, Frame, FrameType, Method, MethodId, PROTOCOL_HEADER,
     ProtocolHeader, ReplyCode, encode_heartbeat,
@@ -415,6 +415,13 @@ impl Connection {
     /// backlog.
     fn reason_to_wait(&self, context: &mut Context<'_>, number: u16, method: &Method<'_>) -> Option<Next> {
         match method {
+            Method::Queue(
+                queue::Method::Purge(queue::Purge { queue: name, .. })
+                | queue::Method::Delete(queue::Delete { queue: name, .. }),
+            ) if !context.broker.is_congested() => {
+                let index = self.channels.get(&number)?.queue_for_use(&self.transport, context, name).ok()?;
+                context.broker.purge_awaits_rows(context.now, index).then_some(Next::AwaitRows)
+            }
             Method::Basic(basic::Method::Publish(_))
             | Method::Exchange(_)
             | Method::Queue(_)

@@ -385,6 +385,8 @@ impl Recount {
         }
         if self.is_extent_certain {
             spans[0].readings = before.readings.saturating_sub(found.readings);
+            // The readings of an older version are among those that were found.
+            spans.iter_mut().for_each(|span| span.is_counted = !is_uncertain);
         }
         spans
     }

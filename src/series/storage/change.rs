@@ -377,8 +377,12 @@ impl Change<'_> {
         self.outcome.counters.chunks_damaged += 1;
         self.state_mut(id).newest = None;
         let readings = chunk::peek(bytes).map_or(0, |summary| summary.readings as u64);
-        Gap { readings, ..Gap::of_starts((start_of(key), start_of(key)), &self.extent(id)) }
-            .add_to(self.gaps_mut(id));
+        Gap {
+            readings,
+            is_counted: readings > 0,
+            ..Gap::of_starts((start_of(key), start_of(key)), &self.extent(id))
+        }
+        .add_to(self.gaps_mut(id));
         let extent = self.extent_mut(id);
         extent.readings = extent.readings.saturating_sub(readings);
         extent.chunks = extent.chunks.saturating_sub(1);

@@ -1,7 +1,8 @@
 //! Gaps: the spans in which a series may lack readings because of damage.
 //!
 //! A gap may be wider than the loss, but never narrower. It ends when retention or a deletion would have removed its
-//! readings. The record of a series has, for each gap, the fields of [`Gap`] in their order (LEB128 each).
+//! readings. The record of a series has, for each gap, the numbers of [`Gap`] in their order (LEB128 each).
+//! If any gap is counted, one more number follows, with a bit for each of those.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -40,11 +41,20 @@ pub struct Gap {
     pub readings: u64,
     /// The transaction that recorded it. A row log that knows this one has the receipt.
     pub(crate) transaction: u64,
+    /// All its readings are counted, here or in another gap of the same loss. Otherwise `readings` is a lower bound.
+    pub(crate) is_counted: bool,
 }
 
 impl Gap {
     pub(crate) fn new((first_ms, last_ms): (i64, i64), offsets: (u64, u64)) -> Self {
-        Self { first_ms, last_ms: last_ms.max(first_ms), offsets, readings: 0, transaction: NEW }
+        Self {
+            first_ms,
+            last_ms: last_ms.max(first_ms),
+            offsets,
+            readings: 0,
+            transaction: NEW,
+            is_counted: false,
+        }
     }
 
     /// The gap for the chunks of a series that begin from `first` through `last`.
@@ -73,6 +83,7 @@ impl Gap {
             offsets: (self.offsets.0.min(other.offsets.0), self.offsets.1.max(other.offsets.1)),
             readings: self.readings.saturating_add(other.readings),
             transaction: if is_new { NEW } else { self.transaction.max(other.transaction) },
+            is_counted: self.is_counted && other.is_counted,
         }
     }
 
@@ -112,24 +123,30 @@ impl Gap {
 
 pub(crate) fn record(gaps: &[Gap]) -> Vec<u8> {
     let mut out = Vec::new();
-    for Gap { first_ms, last_ms, offsets, readings, transaction } in gaps.iter().copied() {
+    for Gap { first_ms, last_ms, offsets, readings, transaction, .. } in gaps.iter().copied() {
         for number in
             [first_ms.cast_unsigned(), last_ms.cast_unsigned(), offsets.0, offsets.1, readings, transaction]
         {
             put_integer(&mut out, number);
         }
     }
+    let counted = gaps.iter().rev().fold(0, |bits, gap| bits << 1 | u64::from(gap.is_counted));
+    if counted != 0 {
+        put_integer(&mut out, counted);
+    }
     out
 }
 
 pub(crate) fn read_record(record: &[u8]) -> Vec<Gap> {
     let mut reader = Reader::new(record);
-    let mut next = || reader.integer();
-    let read = || {
-        let gap = Gap::new((next()?.cast_signed(), next()?.cast_signed()), (next()?, next()?));
-        Some(Gap { readings: next()?, transaction: next()?, ..gap })
+    let numbers: Vec<u64> = std::iter::from_fn(|| reader.integer()).take(6 * GAPS_MAX + 1).collect();
+    let (gaps, rest) = numbers.as_chunks();
+    let counted = rest.first().copied().unwrap_or(0);
+    let read = |(at, &[first, last, from, to, readings, transaction]): (usize, &[u64; 6])| {
+        let gap = Gap::new((first.cast_signed(), last.cast_signed()), (from, to));
+        Gap { readings, transaction, is_counted: counted >> at & 1 == 1, ..gap }
     };
-    std::iter::from_fn(read).take(GAPS_MAX).collect()
+    gaps.iter().enumerate().map(read).collect()
 }
 
 /// What damage has cost one collection: the content of its receipts.
@@ -147,6 +164,14 @@ impl ReadingsLost {
     #[must_use]
     pub fn sentence_without_names(&self) -> String {
         sentence(&self.collection, "at least one series", &self.gap)
+    }
+
+    /// The name on the receipt that counts the readings. It tells a lower bound from an exact count wherever the
+    /// receipt is shown.
+    #[must_use]
+    pub fn receipt_name(&self) -> String {
+        let mark = if self.gap.is_counted { "" } else { " (lower bound)" };
+        format!("{}{mark}", self.collection)
     }
 
     /// Sums up the gaps of series by collection.
@@ -172,10 +197,11 @@ impl ReadingsLost {
 }
 
 fn sentence(collection: &str, who: &str, gap: &Gap) -> String {
+    let bound = if gap.is_counted { "" } else { "at least " };
     let what = match gap.readings {
         0 => "may lack readings".to_owned(),
-        1 => "lacks 1 reading".to_owned(),
-        readings => format!("lacks {readings} readings"),
+        1 => format!("lacks {bound}1 reading"),
+        readings => format!("lacks {bound}{readings} readings"),
     };
     format!("series.redb: {who} in {collection} {what} {}", gap.show_span())
 }
@@ -193,10 +219,12 @@ mod tests {
     fn any_number_of_gaps_stays_covered_and_counted() {
         let mut gaps = Vec::new();
         for n in 0..100 {
-            Gap { readings: 2, ..Gap::new((n * n, n * n + 1), (0, 0)) }.add_to(&mut gaps);
+            Gap { readings: 2, is_counted: n != 97, ..Gap::new((n * n, n * n + 1), (0, 0)) }
+                .add_to(&mut gaps);
         }
         assert_eq!((gaps.len(), gaps.iter().map(|gap| gap.readings).sum()), (GAPS_MAX, 200));
         assert!((0..100).all(|n| gaps.iter().any(|gap| gap.first_ms <= n * n && n * n < gap.last_ms)));
+        assert_eq!(gaps.iter().filter(|gap| !gap.is_counted).count(), 1);
         assert_eq!(read_record(&record(&gaps)), gaps);
     }
 

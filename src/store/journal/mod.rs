@@ -67,6 +67,8 @@ pub(super) struct Scan {
     heads: BTreeMap<u64, RecordPage>,
     complete: BTreeMap<BatchNumber, u64>,
     flaws: BTreeMap<u64, Flaw>,
+    /// The batches that pages name which do not verify.
+    claims: BTreeMap<u64, BatchNumber>,
 }
 
 /// What a page holds that is neither a record page nor marked as unused.
@@ -329,6 +331,17 @@ impl Scan {
         self.heads.values().map(|head| head.number).max()
     }
 
+    /// The newest batch that a damaged page names, if the record after batch `last` is damaged too. That one begins at
+    /// page `first`. A torn page names the batch that was cut off, or one of an earlier lap.
+    pub(super) fn newest_claimed(&self, first: u64, last: BatchNumber) -> Option<BatchNumber> {
+        if !self.is_flawed(first) && self.heads.get(&first).is_none_or(|head| head.number <= last) {
+            return None;
+        }
+        // Each record takes a page at least, so a higher number is itself damaged.
+        let fits = |(page, number): &(&u64, &BatchNumber)| number.0 <= last.next().0 + (**page - first);
+        self.claims.range(first..).filter(fits).map(|(_, number)| *number).max()
+    }
+
     /// True when there is a whole record of this batch.
     pub(super) fn is_complete(&self, number: BatchNumber) -> bool {
         self.complete.contains_key(&number)
@@ -373,6 +386,9 @@ impl Scan {
             Some(_) => Flaw::Foreign,
         };
         self.flaws.insert(index, flaw);
+        if flaw != Flaw::Unmarked {
+            self.claims.extend(page.and_then(RecordPage::claimed_number).map(|number| (index, number)));
+        }
     }
 
     fn find_complete(&mut self) {

@@ -109,6 +109,20 @@ impl RecordPage {
         (header.index < header.pages).then_some((header, payload))
     }
 
+    /// The batch that a page names although it does not verify. A single flipped bit in that number is put right.
+    pub(crate) fn claimed_number(page: &[u8]) -> Option<BatchNumber> {
+        // A record page has its version and its length here. An unused page with a flipped bit names no batch.
+        u32_at(page, 4).filter(|fields| *fields != 0)?;
+        let claimed = u64_at(page, 8)?;
+        let mut copy = page.to_vec();
+        let verifies_with = |number: &u64| {
+            copy.iter_mut().skip(8).zip(number.to_le_bytes()).for_each(|(byte, new)| *byte = new);
+            Self::read(&copy).is_some()
+        };
+        let corrected = (0..u64::BITS).map(|bit| claimed ^ 1u64.rotate_left(bit)).find(verifies_with);
+        Some(BatchNumber(corrected.unwrap_or(claimed)))
+    }
+
     /// True when both pages belong to the same write of the same record.
     pub(crate) fn same_record(&self, other: &Self) -> bool {
         (self.number, self.pages, self.payload_len, self.payload_crc)

@@ -413,7 +413,8 @@ impl Opening<'_> {
             last = number;
         }
         // A batch is written only when the one before it is on flash, so even a part of it proves a gap.
-        if let Some(begun) = scan.newest().filter(|begun| *begun > last.next()) {
+        let newest = scan.newest().max(scan.newest_claimed(journal.position(), last));
+        if let Some(begun) = newest.filter(|begun| *begun > last.next()) {
             gaps.push((last.next(), begun));
             self.salvage_pages(&journal, &scan, last, begun, &mut overlay)?;
             last = BatchNumber(begun.0 - 1);

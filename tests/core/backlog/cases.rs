@@ -4,12 +4,13 @@
 //! Reading the backlog takes time, so a queue with rows there differs from one in memory in these ways:
 //!
 //! * It exceeds its bounds until its oldest messages have been read for removal, and a flood can outrun those reads.
-//!   A purge or a deletion meanwhile removes the excess too, which then makes no dead letters.
+//!   A purge or a deletion waits for those reads, but only while the queue gets shorter.
 //! * A rejected message must be read before it can become a dead letter. After a power cut during that read, it is
 //!   delivered again. A clean stop waits up to 5 s for such reads.
 //! * While memory is short, transient dead letters overtake those that have waited 200 ms for a read.
 //! * The messages that a share hands to another member arrive after that member's own, not in publishing order.
 
+mod parity;
 mod stubs;
 
 use std::ops::Range;

@@ -221,7 +221,7 @@ impl Queue {
 
 /// When a message of a chunk expires. Only time that has surely passed in this run counts; `ages.rs` adds the rest.
 pub(crate) fn expiry_at(chunk: &Chunk, queue: &Queue, held: &Held) -> Mono {
-    let latest = queue.expiry_of(chunk.known_since.mono, &held.message);
+    let latest = queue.expiry_of_row(chunk.known_since.mono, held);
     // The time that it waited before it moved counts also under a clock that is not trusted.
     let offset_us = if latest == NEVER { None } else { chunk.arrival_offset_us };
     let by_arrival =
@@ -231,5 +231,5 @@ pub(crate) fn expiry_at(chunk: &Chunk, queue: &Queue, held: &Held) -> Mono {
 
 /// When a message expires by the wall clock that stamped it, right or wrong.
 pub(crate) fn wall_expiry_us(queue: &Queue, held: &Held) -> i128 {
-    i128::from(entered_at(&held.message).0) * 1000 + i128::from(queue.expiry_of(Mono::ZERO, &held.message).0)
+    i128::from(entered_at(&held.message).0) * 1000 + i128::from(queue.expiry_of_row(Mono::ZERO, held).0)
 }

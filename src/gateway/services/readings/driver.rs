@@ -69,7 +69,7 @@ impl Gateway {
     /// Damage has cost stored readings. The row log notes the transaction with the receipts, so a start after a power
     /// cut knows whether they are still owed.
     pub(crate) fn report_lost_readings(&mut self, now: Now, losses: &[ReadingsLost], transaction: u64) {
-        for lost @ ReadingsLost { collection, gap, sentences } in losses {
+        for lost @ ReadingsLost { gap, sentences, .. } in losses {
             // Every viewer sees the receipts, so under access rules only the log and the answers name the series.
             if self.acl.is_some() {
                 self.broker.report_damage(now, &lost.sentence_without_names());
@@ -78,7 +78,8 @@ impl Gateway {
             }
             if gap.readings > 0 {
                 let times = [gap.first_ms, gap.last_ms].map(|time| Wall(time.max(0).cast_unsigned()));
-                self.broker.report_removal(now, collection, LossReason::Damage, (gap.readings, 0), times);
+                let name = lost.receipt_name();
+                self.broker.report_removal(now, &name, LossReason::Damage, (gap.readings, 0), times);
             }
         }
         self.broker.note_series_transaction(now, transaction);

@@ -401,6 +401,7 @@ impl SeriesStore {
             Some(census) if census.readings <= self.log.readings() => return Ok(()),
             Some(census) => Gap {
                 readings: census.readings - self.log.readings(),
+                is_counted: true,
                 ..Gap::new(census.times, (0, u64::MAX))
             },
             None => {

@@ -7,15 +7,15 @@ use std::time::Duration;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::message::Assurance;
 use gatewayd_broker::{
-    Credit, Delivery, Envelope, Event, ExchangeIndex, QueueSettings, Replay, Service, SessionTerms,
-    Settlement, SubscribeOptions, Subscriber,
+    Credit, Delivery, Envelope, Event, ExchangeIndex, QueuePolicy, QueueSettings, Replay, Service,
+    SessionTerms, Settlement, SubscribeOptions, Subscriber,
 };
 use gatewayd_test_support::disk::SimDisk;
 
 use super::checks::Model;
 use super::daemon::Daemon;
 use super::failure::{Outcome, ensure, fail};
-use super::item::{EPOCH_MS, Item};
+use super::item::{EPOCH_MS, Item, time_to_live_ms};
 use super::operation::{Operation, Terms};
 use super::reference::{Input, POLLER, Seen};
 use super::scenario::{BALLAST, DEAD, DEAD_EXCHANGE, Role, Scenario};
@@ -153,6 +153,7 @@ impl<'a> Driver<'a> {
             Operation::Purge { queue } => self.purge(queue),
             Operation::ReadDeadLetters(reads) => self.read_dead_letters(reads),
             Operation::PushOut => self.push_out()?,
+            Operation::Reload { queue, lasts_epochs } => self.reload(queue, lasts_epochs),
         }
         self.step(STEP)
     }
@@ -417,6 +418,21 @@ impl<'a> Driver<'a> {
             self.purge(BALLAST);
         }
         Ok(())
+    }
+
+    /// The new time to live is for the messages that come from now on.
+    fn reload(&mut self, queue: usize, lasts_epochs: Option<u64>) {
+        let declared = &self.scenario.queues[queue];
+        let subject = &mut self.model.subjects[queue];
+        subject.plan.lasts_epochs = declared.lasts_epochs.into_iter().chain(lasts_epochs).min();
+        if let Some(reference) = &mut subject.reference {
+            reference.plan.lasts_epochs = subject.plan.lasts_epochs;
+        }
+
+        let World { broker, policy, now, .. } = &mut self.world;
+        let of_queue = QueuePolicy { time_to_live_ms: lasts_epochs.map(time_to_live_ms), dead_letter: None };
+        policy.queue_policies.insert(0, (declared.name.as_str().into(), of_queue));
+        broker.set_policy(*now, policy.clone());
     }
 
     fn restart(&mut self, down_epochs: u64, early: Option<usize>) -> Outcome {

@@ -28,6 +28,11 @@ fn queues_with_a_backlog_agree_with_the_model() {
     run(effort(30, 200), |_| {});
 }
 
+#[test]
+fn queues_whose_time_to_live_changes_agree_with_the_model() {
+    run(effort(10, 60), Scenario::reload_often);
+}
+
 /// If a seed fails here too, the fault is in a queue rule or in the model, and not in the backlog.
 #[test]
 fn queues_in_memory_agree_with_the_model() {

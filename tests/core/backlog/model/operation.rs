@@ -103,6 +103,11 @@ pub enum Operation {
     /// Starts or stops the consumer of dead letters. Without it they pile up.
     ReadDeadLetters(bool),
     PushOut,
+    /// Changes the time to live that the operator's policy gives to a named queue.
+    Reload {
+        queue: usize,
+        lasts_epochs: Option<u64>,
+    },
     Pass {
         epochs: u64,
     },
@@ -122,6 +127,9 @@ impl Operation {
         let client = random.below(plan.clients() as u64) as usize;
         let is_restricted = is_named && site.has_read_rules && random.one_in(2);
 
+        if site.has_reloads && is_named && random.one_in(6) {
+            return Self::Reload { queue, lasts_epochs: maybe(random, 2, &LIFETIMES) };
+        }
         match Verb::draw(random, site) {
             Verb::Publish => Self::draw_publish(random, site, plan.topic),
             Verb::Trickle => Self::Publish { like: Item::plain(BYSTANDER, 8), count: 1, burst: 1 },

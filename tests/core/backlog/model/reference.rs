@@ -63,7 +63,7 @@ struct Dead {
 type Place = (usize, usize);
 
 pub struct Reference {
-    plan: Plan,
+    pub plan: Plan,
     /// The waiting messages of each priority, oldest first.
     levels: Vec<VecDeque<Entry>>,
     ready_bytes: u64,

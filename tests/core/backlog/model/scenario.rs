@@ -49,6 +49,7 @@ pub struct Site {
     pub has_expiry: bool,
     pub has_read_rules: bool,
     pub has_restarts: bool,
+    pub has_reloads: bool,
     pub has_session_dead_letters: bool,
 }
 
@@ -95,6 +96,7 @@ impl Scenario {
             has_expiry: !random.one_in(3),
             has_read_rules: random.one_in(3),
             has_restarts: !random.one_in(3),
+            has_reloads: false,
             has_session_dead_letters: random.one_in(2),
         };
 
@@ -110,6 +112,12 @@ impl Scenario {
         self.site.gateway_bytes_max = 72 << 20;
         self.site.backlog_bytes_max = None;
         self.site.memory_max = 1 << 30;
+    }
+
+    /// Puts reloads in the place of restarts, which would apply a changed time to live to the waiting messages.
+    pub const fn reload_often(&mut self) {
+        self.site.has_reloads = true;
+        self.site.has_restarts = false;
     }
 
     pub fn store_options(&self) -> StoreOptions {
