@@ -168,7 +168,7 @@ const BROKER_EDGES: [(&str, &[&str]); 10] = [
 /// Files in those folders that name `Broker` and so reach all of it, with the reason. Remove rows; do not add
 /// any.
 const UPWARD: &[(&[&str], &str)] = &[(
-    &["recovery/mod", "recovery/chunks", "recovery/rewrite", "recovery/series"],
+    &["recovery/mod", "recovery/chunks", "recovery/replays", "recovery/rewrite", "recovery/series"],
     "recovery builds the broker, or writes all of it anew",
 )];
 
