@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_gateway::ProblemKind;
+use gatewayd_series::{Query, StreamStart};
 use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::Fault;
 use gatewayd_test_support::driver::{Setup, World};
@@ -306,4 +307,29 @@ fn an_uplink_does_not_promise_a_replay_of_readings_that_were_never_stored() {
     world.fail(Fault::Io);
     overflow(&mut world);
     assert!(advice(&world).contains("sends only those that were stored"), "{}", advice(&world));
+}
+
+#[test]
+fn a_reader_is_told_of_dropped_readings_once_and_where_they_are_missing() {
+    let mut world = world("[ingest.readings]");
+    world.send("pub", "PUBLISH topic=sensors/a qos=1 id=1 payload=1");
+    world.fail(Fault::Io);
+    world.send("pub", "PUBLISH topic=sensors/a qos=1 id=2 payload=2");
+    overflow(&mut world);
+    world.heal();
+    world.pass(Duration::from_secs(120));
+
+    let query = Query { collection: "readings".into(), ..Query::default() };
+    let (mut start, mut read, mut marks) = (StreamStart::First, 0, Vec::new());
+    loop {
+        let page = world.workers.series_mut().read_stream(&query, start).unwrap();
+        marks.extend(page.skipped.then_some(read));
+        read += page.readings.len() as u64;
+        start = StreamStart::Offset(page.next);
+        if page.caught_up {
+            break;
+        }
+    }
+    assert_eq!(marks, [2]);
+    assert_eq!(read + lost(&world, "readings"), 302);
 }
