@@ -368,6 +368,19 @@ fn a_short_span_of_a_regular_meter_reads_little_of_its_history() {
 }
 
 #[test]
+fn a_day_of_a_daily_count_with_loads_reads_no_more_of_a_longer_history() {
+    let day = || (0..288).map(|at| at + at / 40 * 100);
+    let readings = [30, 60].map(|days| {
+        let store = store_of(&Vec::from_iter((0..days).flat_map(|_| day())));
+        let since = Some(NOW + (days - 1) * 288_000);
+        let (lines, report) = ask(&store, &Query { since, ..aggregates("increase") });
+        assert_eq!(lines, ["987"]);
+        report.readings
+    });
+    assert!(readings[1] < readings[0] * 3 / 2, "{readings:?}");
+}
+
+#[test]
 fn meters_that_share_a_series_count_as_they_do_alone() {
     Seeds::new(0..effort(2, 60)).run(|seed| {
         let mut random = Random::new(seed);

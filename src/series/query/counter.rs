@@ -245,9 +245,9 @@ impl Counter {
         // A jump may win back a fall of long ago.
         let lacks_history =
             is_jump && (self.total < NEGLIGIBLE * rise || self.rises.may_depend_on_older_loads());
-        if is_jump {
-            self.needs_long_history = true;
-            self.rises.note_jump();
+        self.needs_long_history |= is_jump;
+        if is_jump && !is_known_load {
+            self.rises.note_new_jump();
         }
 
         // Several high values are no spike if they are a sum that is whole again, or a day's count before the next.

@@ -88,8 +88,8 @@ pub(super) struct RecentRises {
     loads: Vec<(usize, f64)>,
     /// The last jump that may have been a meter change, likewise.
     unusual: (usize, f64),
-    /// [`Self::count`] at the last jump, and whether all loads had ever been forgotten before one.
-    last_jump: usize,
+    /// [`Self::count`] at the last jump that was no known load, and whether one had ever come long after another.
+    last_new_jump: usize,
     has_forgotten_loads: bool,
 }
 
@@ -108,16 +108,17 @@ impl RecentRises {
         self.loads.push((self.count, rise));
     }
 
-    /// Notes a rise beyond the pace, whatever becomes of it.
-    pub const fn note_jump(&mut self) {
+    /// Notes a rise beyond the pace and the known loads, whatever becomes of it.
+    pub const fn note_new_jump(&mut self) {
         self.has_forgotten_loads = !self.may_depend_on_older_loads();
-        self.last_jump = self.count;
+        self.last_new_jump = self.count;
     }
 
-    /// Whether a jump is a load depends on the loads before it, and those on theirs. Only a stretch without jumps that
-    /// outlasts the memory of a load ends this chain. From there on, queries that begin at different times agree.
+    /// Whether a jump is a load depends on the loads before it, and those on theirs. This chain ends with a stretch that
+    /// outlasts the memory of a load, and in which older loads would explain no further jump. From there on, queries that
+    /// begin at different times agree.
     pub const fn may_depend_on_older_loads(&self) -> bool {
-        !self.has_forgotten_loads && self.count - self.last_jump < FAR_VALUES
+        !self.has_forgotten_loads && self.count - self.last_new_jump < FAR_VALUES
     }
 
     /// Remembers a jump that may be a meter change.
