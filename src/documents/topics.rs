@@ -119,7 +119,9 @@ documents! {
         pub groups: Vec<UnstoredGroup>,
         /// Routes with these filters, as TOML for a new drop-in file; empty if there is nothing to add.
         pub config: String,
-        /// The first ten unstored topics that no filter takes, because their payloads are binary, as pictures are.
+        /// How many further topics no filter takes, because their payloads are large and binary, as pictures are.
+        pub binary_count: u64,
+        /// The first ten of those.
         pub binary_topics: Vec<String>,
     }
 

@@ -71,11 +71,14 @@ pub(super) const TOPIC: Verb = group(
 
 /// The text is a configuration file, with the topics in comments.
 fn unstored_text(answer: &[u8]) -> serde_json::Result<String> {
-    let gatewayd_documents::UnstoredTopics { topics, groups, config, binary_topics } =
+    let gatewayd_documents::UnstoredTopics { topics, groups, config, binary_count, binary_topics } =
         serde_json::from_slice(answer)?;
     let binary = binary_topics.iter().map(|topic| replace_controls(topic, ' '));
     let mut lines: Vec<_> =
         binary.map(|topic| format!("# left out, since its payload is binary: {topic}")).collect();
+    if let more @ 1.. = binary_count.saturating_sub(binary_topics.len() as u64) {
+        lines.push(format!("# and {more} more with binary payloads"));
+    }
     if topics == 0 {
         lines.push("# no unstored readings have arrived since the start\n".to_owned());
         return Ok(lines.join("\n"));

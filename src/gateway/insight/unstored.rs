@@ -22,6 +22,7 @@ const BINARY_TOPICS_MAX: usize = 1024;
 const BINARY_TOPICS_NAMED: usize = 10;
 /// The beginning of a payload that shows whether it is text.
 const SAMPLE_BYTES: usize = 192;
+const FILE_BYTES_MIN: usize = 1024;
 /// The name of the built-in route and of its collection.
 const BUILT_IN: &str = "readings";
 
@@ -96,8 +97,12 @@ impl Survey {
     }
 
     fn note_unwanted(&mut self, view: TopicView<'_>) {
-        let payload = view.last.map(|last| &last.payload[..]).or_else(|| Some(&view.retained?.body));
-        let is_binary = payload.is_some_and(|payload| is_binary(view.topic, payload));
+        let is_binary = match (view.last, view.retained) {
+            (Some(last), _) => is_binary(view.topic, &last.payload, last.payload_bytes),
+            (None, retained) => {
+                retained.is_some_and(|kept| is_binary(view.topic, &kept.body, kept.body.len()))
+            }
+        };
         if is_binary && self.binary_topics.len() < BINARY_TOPICS_MAX {
             self.binary_topics.push(view.topic.to_owned());
         }
@@ -113,7 +118,8 @@ impl Survey {
         {
             return;
         }
-        if is_binary(topic, &last.payload) {
+        if is_binary(topic, &last.payload, last.payload_bytes) {
+            self.found.binary_count += 1;
             if self.found.binary_topics.len() < BINARY_TOPICS_NAMED {
                 self.found.binary_topics.push(topic.to_owned());
             }
@@ -178,14 +184,12 @@ impl Survey {
     }
 }
 
-/// Whether a payload, of which this may be only the beginning, is no text. Of the formats that are not, a topic's name
-/// only shows Sparkplug's.
-fn is_binary(topic: &str, payload: &[u8]) -> bool {
-    let payload = &payload[..payload.len().min(SAMPLE_BYTES)];
-    // Firmware may send the zero that ends a string in C, or a degree sign in Latin-1. Neither makes it a picture.
-    let text = payload.strip_suffix(&[0]).unwrap_or(payload);
-    text.iter().any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace())
-        && topic.split('/').next() != Some(SPARKPLUG)
+/// Whether a payload is a file, such as a picture, raw or in Base64. A small one may be a reading in a binary format.
+fn is_binary(topic: &str, beginning: &[u8], payload_bytes: usize) -> bool {
+    let sample = &beginning[..beginning.len().min(SAMPLE_BYTES)];
+    let is_raw = || sample.iter().any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace());
+    let is_base64 = || sample.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/\r\n".contains(byte));
+    payload_bytes >= FILE_BYTES_MIN && topic.split('/').next() != Some(SPARKPLUG) && (is_raw() || is_base64())
 }
 
 /// The first level and the depth. The widest suggestion takes all topics of one shape.
