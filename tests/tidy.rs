@@ -24,9 +24,10 @@ struct Layers {
 
 const PROTOCOLS: Layers = Layers {
     folder: "src/protocols/",
-    shared: &["batches", "endpoint"],
+    shared: &["batches", "client_error", "endpoint"],
     rows: &[
         ("batches", &[]),
+        ("client_error", &[]),
         ("endpoint", &[]),
         ("mqtt", &[]),
         ("redis", &[]),

@@ -23,8 +23,10 @@ use gatewayd_broker::BacklogWaits;
 use gatewayd_gateway::{Started, Stopping};
 use gatewayd_host::clock::Clock;
 
-/// How long a stop keeps connections open to acknowledge the messages that it has received.
+/// How long a stop keeps connections open to acknowledge the messages that wait for flash.
 const ACKNOWLEDGEMENTS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stop then waits for publishers with QoS 2 to send their PUBREL.
+const EXCHANGES_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a clean stop waits for the last readings to be stored.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stop waits for dead letters. The messages of those that are left stay in their queues.
@@ -79,8 +81,16 @@ impl Tasks {
 
         // What has been received is stored in any case. Without its acknowledgements, the publishers would send it
         // again after the restart.
-        drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, self.acknowledge_received()).await);
+        drop(timeout(ACKNOWLEDGEMENTS_TIMEOUT, write_open_batch(core)).await);
         self.rounds.run_one();
+        if timeout(EXCHANGES_TIMEOUT, self.complete_exchanges()).await.is_err() {
+            let gateway = core.gateway();
+            let client = gateway.connection_infos().next().map(|(_, info)| info.client);
+            tracing::warn!(
+                client,
+                "a client has not completed its publish with QoS 2, and may send it again"
+            );
+        }
 
         core.gateway_mut().shut_down(core.now());
         self.rounds.run_one();
@@ -103,16 +113,16 @@ impl Tasks {
         self.sockets.finish_closing().await;
     }
 
-    /// Writes and acknowledges what has been received. With QoS 2 that takes a further packet from the publisher.
-    async fn acknowledge_received(&self) {
-        let core = &self.core;
-        write_open_batch(core).await;
-
-        let mut completing = core.gateway_mut().begin_stop();
-        completing.iter().for_each(|id| self.sockets.resume_reading(*id));
-        while !completing.is_empty() {
+    /// Ends each connection as soon as it has no exchange of QoS 2 under way.
+    async fn complete_exchanges(&self) {
+        loop {
+            let completing = self.core.gateway_mut().end_finished(self.core.now());
+            if completing.is_empty() {
+                return;
+            }
+            completing.into_iter().for_each(|id| self.sockets.resume_reading(id));
+            self.rounds.run_one();
             sleep(POLL_INTERVAL).await;
-            completing.retain(|id| core.gateway_mut().is_completing(*id));
         }
     }
 }

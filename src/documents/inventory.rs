@@ -65,7 +65,7 @@ documents! {
 
     /// An error that a client has made, once or often.
     pub struct ClientError {
-        /// MQTT client identifier, or AMQP connection name.
+        /// MQTT client identifier, or AMQP connection name, of the client that has made it last.
         pub client_identifier: String,
         /// User that it was logged in as.
         pub user_name: Option<String>,
@@ -73,8 +73,8 @@ documents! {
         pub protocol: String,
         /// Its address, without the port.
         pub address: String,
-        /// What the gateway did: `connection_closed`, `channel_closed`, `session_ended`, `link_detached`,
-        /// `message_rejected` or `request_refused`.
+        /// What the gateway did: `connection_closed`, `channel_closed`, `not_declared`, `session_ended`,
+        /// `link_detached`, `message_rejected` or `request_refused`.
         pub kind: String,
         /// The code and the text that the client was sent.
         pub reason: String,

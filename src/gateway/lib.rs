@@ -48,7 +48,7 @@ pub use direct_publish::{AcceptedPublish, DirectPublish, PublishRefused, accept_
 pub use health::CollectionHealth;
 use insight::Insight;
 pub use insight::View;
-pub use insight::client_errors::ClientErrorLog;
+pub use insight::client_errors::{ClientErrorLog, ErrorLines};
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
     fill, full_in_s,
@@ -174,7 +174,7 @@ pub struct Gateway {
     input_bytes: usize,
     /// Bytes that were offered to the sockets since [`Gateway::limit_output`] last measured.
     unmeasured_output_bytes: u64,
-    /// See [`Stopping::begin_stop`].
+    /// See [`Stopping::end_finished`].
     is_stopping: bool,
     #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
     lent_tallies: compat::LentTallies,
@@ -405,7 +405,7 @@ impl Gateway {
 
     /// The gateway stops: every connection ends, and what it leaves is in the next batch.
     pub fn shut_down(&mut self, now: Now) {
-        self.with_services(now, Services::shut_down);
+        self.begin_stop(now);
         for id in self.connections.ids() {
             self.end_for(now, id, Cause::Shutdown);
         }

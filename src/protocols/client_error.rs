@@ -6,6 +6,8 @@ pub enum ErrorKind {
     ConnectionClosed,
     /// A channel of AMQP 0-9-1.
     ChannelClosed,
+    /// The same after a passive declaration, with which many clients only ask whether something exists.
+    NotDeclared,
     /// A session of AMQP 1.0.
     SessionEnded,
     /// A link of AMQP 1.0, which may have been refused as soon as it was attached.
@@ -22,6 +24,7 @@ impl ErrorKind {
         match self {
             Self::ConnectionClosed => "connection_closed",
             Self::ChannelClosed => "channel_closed",
+            Self::NotDeclared => "not_declared",
             Self::SessionEnded => "session_ended",
             Self::LinkDetached => "link_detached",
             Self::MessageRejected => "message_rejected",

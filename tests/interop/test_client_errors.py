@@ -64,4 +64,25 @@ def test_a_flood_of_different_errors_leaves_those_of_others_and_the_log_alone(ga
 
     listed = errors(gateway)
     same([len(listed), listed[-1]["client_identifier"]], [65, "plc"])
-    same(gateway.log().count("client error"), 50)
+    gateway.logged("too many different errors")
+    same(gateway.log().count("WARN client error"), 50)
+
+
+def test_random_names_and_delivery_tags_make_no_new_entries(gateway):
+    gateway.start()
+    for number in range(1, 6):
+        amqp10.refused("not-found", amqp10.connect().create_receiver, "/amq/queue/missing")
+        amqp091.refused(406, "unknown delivery tag", lambda channel: (channel.basic_ack(number), channel.queue_declare("there")))
+    same([(error["kind"], error["count"]) for error in errors(gateway)], [("channel_closed", 5), ("link_detached", 5)])
+
+
+def test_passive_declarations_leave_the_list_and_the_log_to_real_errors(gateway):
+    gateway.start()
+    amqp091.refused(404, "no queue 'first'", lambda channel: channel.basic_get("first"))
+    connection = amqp091.connect()
+    for number in range(100):
+        amqp091.refused(404, "no queue", lambda channel: channel.queue_declare(f"q{number}", passive=True), on=connection.channel())
+    amqp091.refused(404, "no exchange 'missing'", publish_to_missing)
+
+    same([error["kind"] for error in errors(gateway)], ["channel_closed", *["not_declared"] * 62, "channel_closed"])
+    gateway.logged("client error", "no exchange 'missing'")

@@ -26,15 +26,15 @@ use crate::terms::subscription::is_system;
 
 /// The packet identifiers of QoS 2 that a session's client has used and not released.
 pub trait PublisherWindows {
-    /// Whether the client still has to send a PUBREL.
-    fn awaits_release(&self, session: QueueIndex) -> bool;
+    /// Whether the client still has to send the PUBREL for this identifier.
+    fn awaits_release(&self, session: QueueIndex, identifier: u16) -> bool;
 }
 
 impl PublisherWindows for Broker {
-    fn awaits_release(&self, session: QueueIndex) -> bool {
+    fn awaits_release(&self, session: QueueIndex, identifier: u16) -> bool {
         self.queue(session)
             .and_then(Queue::session)
-            .is_some_and(|session| !session.publisher_window.is_empty())
+            .is_some_and(|session| session.publisher_window.contains(&identifier))
     }
 }
 

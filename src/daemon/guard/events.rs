@@ -7,7 +7,7 @@ use crate::core::Core;
 use gatewayd_auth::Report;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_documents::ClientError;
-use gatewayd_gateway::{ClientErrorLog, CloseReason, ConnectionInfo};
+use gatewayd_gateway::{ClientErrorLog, CloseReason, ConnectionInfo, ErrorLines};
 
 /// Records that a client has logged in.
 pub(crate) fn joined(core: &Core, id: ConnectionId) {
@@ -43,10 +43,15 @@ pub(crate) fn ended(core: &Core, id: ConnectionId, end: &CloseReason) {
 /// Logs what clients have got wrong. The gateway counts the repeats, and limits the number of lines.
 #[inline]
 pub(crate) fn log_client_errors(core: &Core) {
-    let errors = core.gateway_mut().take_errors_to_log();
+    let ErrorLines { errors, is_limit_reached } = core.gateway_mut().take_errors_to_log();
     for ClientError { client_identifier: client, user_name: user, address, kind, reason, count, .. } in errors
     {
         tracing::warn!(client, user, address, kind, reason, count, "client error");
+    }
+    if is_limit_reached {
+        tracing::warn!(
+            "clients make too many different errors to log each; `gatewayd client errors` lists them"
+        );
     }
 }
 

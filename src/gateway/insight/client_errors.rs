@@ -1,7 +1,7 @@
 //! What clients have got wrong since the start, for the list, the log and a metric. It is kept in memory only.
 //!
-//! A faulty worker mostly connects again and repeats its error, from a new port each time. So an entry stands for one
-//! error of one client at one address, and counts the repeats.
+//! A faulty worker mostly connects again and repeats its error, from a new port each time, and often under a new
+//! random name. So an entry stands for one error of one user at one address, and counts the repeats.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,11 +11,10 @@ use gatewayd_base::text::shortened;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_documents::{self as documents, Page, Selection};
 use gatewayd_protocols::client_error::{ClientError, ErrorKind};
-use gatewayd_protocols::mqtt;
 
 use super::View;
+use crate::Gateway;
 use crate::connections::Endpoint;
-use crate::{CloseReason, Gateway};
 
 /// The entries of the list, and those of one user at one address, whose errors must not push out all others.
 const ENTRIES_MAX: usize = 256;
@@ -28,10 +27,13 @@ const REASON_CHARS_MAX: usize = 400;
 const LOG_AGAIN_AFTER: Duration = Duration::from_mins(10);
 /// The most lines for different errors within that time.
 const LOG_LINES_MAX: usize = 50;
+/// Passive declarations are mostly harmless, and leave the other lines to real errors.
+const LOG_LINES_FOR_PASSIVE: usize = 5;
 
 #[derive(Debug)]
 struct Entry {
     error: documents::ClientError,
+    kind: ErrorKind,
     logged_at: Option<Mono>,
 }
 
@@ -42,7 +44,7 @@ pub(crate) struct ErrorList {
     entries: VecDeque<Entry>,
     /// By protocol and kind.
     counts: BTreeMap<(&'static str, &'static str), u64>,
-    to_log: Vec<documents::ClientError>,
+    to_log: ErrorLines,
     /// When the newest lines were logged.
     lines_at: VecDeque<Mono>,
 }
@@ -60,79 +62,92 @@ impl ErrorList {
             address: address_of(&endpoint.peer).to_owned(),
             kind: error.kind.name().to_owned(),
             reason: shortened(&error.reason, REASON_CHARS_MAX).to_owned(),
-            count: 0,
+            count: 1,
             first_at_ms: now.wall.0,
             last_at_ms: now.wall.0,
         };
-        let mut entry = self.take_same(&new).unwrap_or_else(|| {
+        let mut entry = if let Some(Entry { error: old, kind, logged_at }) = self.take_same(&new) {
+            let error = documents::ClientError { count: old.count + 1, first_at_ms: old.first_at_ms, ..new };
+            Entry { error, kind, logged_at }
+        } else {
             self.make_room_for(&new);
-            Entry { error: new, logged_at: None }
-        });
-        entry.error.count += 1;
-        entry.error.last_at_ms = now.wall.0;
+            Entry { error: new, kind: error.kind, logged_at: None }
+        };
 
-        if entry.logged_at.is_none_or(|at| now.mono.since(at) >= LOG_AGAIN_AFTER) && self.take_line(now.mono)
-        {
+        let is_due = entry.logged_at.is_none_or(|at| now.mono.since(at) >= LOG_AGAIN_AFTER);
+        if is_due && self.take_line(now.mono, entry.kind) {
             entry.logged_at = Some(now.mono);
-            self.to_log.push(entry.error.clone());
+            self.to_log.errors.push(entry.error.clone());
         }
         self.entries.push_back(entry);
     }
 
-    /// MQTT and Redis have no smaller unit to close than the connection.
-    pub fn note_end(&mut self, now: Now, endpoint: &Endpoint, end: &CloseReason) {
-        let reason = match end {
-            CloseReason::Mqtt(mqtt::connection::End::Protocol(error)) => error.to_string(),
-            CloseReason::Redis(end) if end.is_fault() => end.to_string(),
-            _ => return,
-        };
-        self.note(now, endpoint, &ClientError { kind: ErrorKind::ConnectionClosed, reason });
-    }
-
     fn take_same(&mut self, new: &documents::ClientError) -> Option<Entry> {
         let at = self.entries.iter().rposition(|Entry { error, .. }| {
-            (&error.reason, &error.kind, &error.client_identifier)
-                == (&new.reason, &new.kind, &new.client_identifier)
+            error.kind == new.kind
                 && is_of_same_user(error, new)
+                && without_numbers(&error.reason).eq(without_numbers(&new.reason))
         })?;
         self.entries.remove(at)
     }
 
     fn make_room_for(&mut self, new: &documents::ClientError) {
         let is_own = |entry: &Entry| is_of_same_user(&entry.error, new);
-        if self.entries.iter().filter(|entry| is_own(entry)).count() >= ENTRIES_OF_ONE_MAX
-            && let Some(oldest) = self.entries.iter().position(is_own)
-        {
-            self.entries.remove(oldest);
-        } else if self.entries.len() >= ENTRIES_MAX {
-            self.entries.pop_front();
+        let has_its_share = self.entries.iter().filter(|entry| is_own(entry)).count() >= ENTRIES_OF_ONE_MAX;
+        if !has_its_share && self.entries.len() < ENTRIES_MAX {
+            return;
+        }
+
+        // The oldest passive declaration goes first.
+        let candidates = self.entries.iter().enumerate().filter(|(_, entry)| !has_its_share || is_own(entry));
+        if let Some((at, _)) = candidates.min_by_key(|(_, entry)| entry.kind != ErrorKind::NotDeclared) {
+            self.entries.remove(at);
         }
     }
 
     /// False while the log has had its lines. An error that goes on gets one later.
-    fn take_line(&mut self, now: Mono) -> bool {
+    fn take_line(&mut self, now: Mono, kind: ErrorKind) -> bool {
         while self.lines_at.pop_front_if(|at| now.since(*at) >= LOG_AGAIN_AFTER).is_some() {}
-        let has_room = self.lines_at.len() < LOG_LINES_MAX && self.to_log.len() < LOG_LINES_MAX;
+        let lines_max = if kind == ErrorKind::NotDeclared { LOG_LINES_FOR_PASSIVE } else { LOG_LINES_MAX };
+        let has_room = self.lines_at.len().max(self.to_log.errors.len()) < lines_max;
         if has_room {
             self.lines_at.push_back(now);
+            self.to_log.is_limit_reached |= self.lines_at.len() == LOG_LINES_MAX;
         }
         has_room
     }
+}
+
+/// A reason without the numbers that change with each repeat, such as a delivery tag. Those in a quoted name stay.
+fn without_numbers(reason: &str) -> impl Iterator<Item = u8> {
+    let mut is_quoted = false;
+    reason.bytes().filter(move |byte| {
+        is_quoted ^= *byte == b'\'';
+        is_quoted || !byte.is_ascii_digit()
+    })
 }
 
 fn is_of_same_user(one: &documents::ClientError, other: &documents::ClientError) -> bool {
     one.address == other.address && one.user_name == other.user_name
 }
 
+/// What is due for the log.
+#[derive(Debug, Default)]
+pub struct ErrorLines {
+    pub errors: Vec<documents::ClientError>,
+    /// After these, further errors get no line for a while.
+    pub is_limit_reached: bool,
+}
+
 /// The call of a driver that has a log.
 pub trait ClientErrorLog {
     /// The errors that are due for a line since the last call.
-    fn take_errors_to_log(&mut self) -> Vec<documents::ClientError>;
+    fn take_errors_to_log(&mut self) -> ErrorLines;
 }
 
 impl ClientErrorLog for Gateway {
     #[inline]
-    fn take_errors_to_log(&mut self) -> Vec<documents::ClientError> {
+    fn take_errors_to_log(&mut self) -> ErrorLines {
         std::mem::take(&mut self.insight.client_errors.to_log)
     }
 }

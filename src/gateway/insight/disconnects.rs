@@ -147,7 +147,9 @@ impl Insight {
             let is_persistent =
                 interface == Interface::Mqtt && broker.has_persistent_session(client.client_identifier);
             self.disconnects.note(now, endpoint, end, is_persistent);
-            self.client_errors.note_end(now, endpoint, end);
+            if let Some(error) = end.client_error() {
+                self.client_errors.note(now, endpoint, &error);
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use gatewayd_codec::mqtt::{ConnectReturnCode, ReasonCode};
+use gatewayd_protocols::client_error::{ClientError, ErrorKind};
 use gatewayd_protocols::endpoint::Cause;
 use gatewayd_protocols::{amqp, mqtt, redis};
 
@@ -39,6 +40,16 @@ impl CloseReason {
             ) | Self::Amqp(amqp::End::LoginRefused)
                 | Self::Redis(redis::End::LoginRefused)
         )
+    }
+
+    /// The client's error, if that has ended the connection. AMQP reports its own, since it may take long to end.
+    pub(crate) fn client_error(&self) -> Option<ClientError> {
+        let reason = match self {
+            Self::Mqtt(mqtt::connection::End::Protocol(error)) => error.to_string(),
+            Self::Redis(end) if end.is_fault() => end.to_string(),
+            _ => return None,
+        };
+        Some(ClientError { kind: ErrorKind::ConnectionClosed, reason })
     }
 
     /// True when the peer closed the socket, so that nothing can be sent to it any more.

@@ -1,5 +1,8 @@
 //! Why a channel or a connection is closed: a reply code, a text that clients match on, the method at fault.
 
+use gatewayd_codec::amqp091::Arguments as _;
+
+use super::codec::method::{exchange, queue};
 use super::codec::{MethodId, ProtocolError, ReplyCode};
 use crate::amqp::rights::Refused;
 use crate::client_error::{ClientError, ErrorKind};
@@ -51,6 +54,10 @@ impl Fault {
 
     /// The fault as the operator is told it.
     pub(super) fn report(&self, kind: ErrorKind) -> ClientError {
+        // Only a passive declaration can find nothing.
+        let is_declaration = [queue::Declare::ID, exchange::Declare::ID].contains(&self.method);
+        let kind =
+            if is_declaration && self.code == ReplyCode::NotFound { ErrorKind::NotDeclared } else { kind };
         ClientError { kind, reason: format!("{} {}", self.code.number(), self.text()) }
     }
 }

@@ -256,7 +256,10 @@ impl Session {
             self.release(transport, context, handle, *link);
         }
         transport.send(self.window.channel, &Detach { handle, closed: true, error: Some(fault.error()) });
-        transport.errors.push(fault.report(ErrorKind::LinkDetached));
+        // That somebody has deleted its queue is no error of this client.
+        if fault.condition != condition::RESOURCE_DELETED {
+            transport.errors.push(fault.report(ErrorKind::LinkDetached));
+        }
     }
 
     fn release(&mut self, transport: &mut Transport, context: &mut Context<'_>, handle: u32, link: Link) {

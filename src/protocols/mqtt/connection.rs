@@ -180,6 +180,9 @@ pub struct Connection {
     pub(super) queue: Option<QueueIndex>,
     pub(super) will: Option<WillNumber>,
     pub(super) keep_alive_s: u16,
+    /// The messages with QoS 2 that have come on this connection, and whose PUBREL has not. The session may hold further
+    /// identifiers, which a device that has lost its state never releases.
+    pub(super) unreleased: u16,
     pub(super) owed: OwedReplies,
 }
 
@@ -200,6 +203,7 @@ impl Connection {
             queue: None,
             will: None,
             keep_alive_s: 0,
+            unreleased: 0,
             owed: OwedReplies::default(),
         }
     }

@@ -2,7 +2,6 @@
 //! made to send its message a second time, and a message that it does send again is not a new one.
 
 use gatewayd_base::hash_map::fingerprint;
-use gatewayd_broker::{Broker, PublisherWindows};
 
 use super::codec::{Publish, QualityOfService};
 use super::connection::Connection;
@@ -15,8 +14,8 @@ pub trait Exchanges {
     /// then acknowledge a message that is not on flash.
     fn is_repeat(&mut self, publish: &Publish<'_>) -> bool;
 
-    /// Whether a message with QoS 2 was taken, and its PUBCOMP has not left.
-    fn awaits_completion(&self, broker: &Broker) -> bool;
+    /// Whether a message with QoS 2 was taken on this connection, and its PUBCOMP has not left.
+    fn awaits_completion(&self) -> bool;
 }
 
 impl Exchanges for Connection {
@@ -28,8 +27,8 @@ impl Exchanges for Connection {
                 .is_some_and(|(identifier, fingerprint)| self.owed.has_puback(identifier, fingerprint))
     }
 
-    fn awaits_completion(&self, broker: &Broker) -> bool {
-        self.queue.is_some_and(|session| broker.awaits_release(session)) || self.owed.has_pubcomp()
+    fn awaits_completion(&self) -> bool {
+        self.unreleased > 0 || self.owed.has_pubcomp()
     }
 }
 

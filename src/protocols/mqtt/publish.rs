@@ -5,7 +5,7 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
 use gatewayd_base::units::show_bytes;
-use gatewayd_broker::{Envelope, Gate, Published, QueueIndex, Routed, Source};
+use gatewayd_broker::{Envelope, Gate, Published, PublisherWindows, QueueIndex, Routed, Source};
 
 use super::codec::{
     self, Acknowledgement, Fault, PacketIdentifier, PropertyId, ProtocolError, QualityOfService, ReasonCode,
@@ -87,6 +87,7 @@ impl Connection {
         let source = Source::bound_by(Interface::Mqtt, &rights).losing_refusals(is_refusal_a_loss);
         let once =
             if publish.qos == QualityOfService::ExactlyOnce { publish.packet_identifier } else { None };
+        let is_new_exchange = once.is_some_and(|once| !context.broker.awaits_release(queue, once.number()));
         let Published { is_allowed, routed } = match once.map(PacketIdentifier::number) {
             None => context.broker.publish_from(context.now, source, message, envelope),
             Some(number) if context.broker.may_publish_once(queue, number) => context
@@ -113,6 +114,9 @@ impl Connection {
             return Next::End(End::Common(Cause::OutOfMemory));
         }
         let reply = if once.is_some() {
+            self.unreleased = self
+                .unreleased
+                .saturating_add((is_new_exchange && is_allowed && !reason.is_failure()).into());
             Reply::PubRec(identifier, reason)
         } else {
             Reply::PubAck(identifier, reason, fingerprint_of(publish))
@@ -227,6 +231,7 @@ impl Connection {
     pub(super) fn handle_pubrel(&mut self, context: &mut Context<'_>, identifier: PacketIdentifier) {
         if let Some(queue) = self.queue {
             let (gate, known) = context.broker.release_publish(context.now, queue, identifier.number());
+            self.unreleased = self.unreleased.saturating_sub(known.into());
             self.owe(context.broker, gate, Reply::PubComp(identifier, found(known)));
         }
     }

@@ -161,10 +161,10 @@ fn a_stop_completes_the_exchanges_of_qos_2_that_it_has_answered_and_begins_no_mo
     sensor.read_exact(&mut connack_and_pubrec).unwrap();
     assert_eq!(connack_and_pubrec[4..], [0x50, 2, 0, 1]);
 
-    // The PUBREL comes behind the next message.
+    // Other clients are not kept waiting for it. Its PUBREL comes behind its next message.
+    let mut other = Client::new(&board.daemon);
     board.begin_stop();
-    board.wait_until("the listeners close", |board| TcpStream::connect(board.daemon.http()).is_err());
-    std::thread::sleep(Duration::from_millis(200));
+    assert!(!other.is_closed_unacknowledged());
     packets.clear();
     packet::encode_publish(&mut packets, &publish(2));
     packet::encode_pubrel(&mut packets, 1);
