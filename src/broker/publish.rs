@@ -85,7 +85,7 @@ impl Broker {
         self.traffic.received[interface] += 1;
         let is_transient = message.assurance == Assurance::AtMostOnce;
         let held = Held::new(message, &self.memory);
-        if interface.is_own() {
+        if interface.is_own() || source.is_unconfirmed {
             held.acknowledgement.set(Acknowledgement::Optional);
         }
         held.note_never_acknowledged(is_transient && !interface.confirms_transient_messages());

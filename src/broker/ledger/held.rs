@@ -63,7 +63,7 @@ pub(crate) enum Stage {
 pub(crate) enum Acknowledgement {
     /// None is ever sent, as for MQTT's QoS 0, so the publisher cannot be held back.
     Never,
-    /// The publisher can be held back, but needs no write: the message is transient, or the gateway's own.
+    /// The publisher can be held back, but needs no write: the message is transient, unconfirmed, or the gateway's own.
     Optional,
     /// The publisher stops while none comes.
     Awaited,

@@ -12,20 +12,28 @@ pub struct Source<'a> {
     pub(crate) rights: Option<&'a Rights<'a>>,
     /// Whether the publisher takes a message for kept although a queue has refused it.
     pub(crate) is_refusal_a_loss: bool,
+    /// Whether the publisher has asked for no answer, not even to a persistent message.
+    pub(crate) is_unconfirmed: bool,
 }
 
 impl<'a> Source<'a> {
     /// A publisher whose messages are routed only if `rights` allow their topics.
     #[must_use]
     pub const fn bound_by(interface: Interface, rights: &'a Rights<'a>) -> Self {
-        Self { interface, client: rights.client, rights: Some(rights), is_refusal_a_loss: false }
+        Self {
+            interface,
+            client: rights.client,
+            rights: Some(rights),
+            is_refusal_a_loss: false,
+            is_unconfirmed: false,
+        }
     }
 
     /// A publisher that was asked for its rights earlier, because its protocol refuses before the body comes,
     /// or refuses several messages as one.
     #[must_use]
     pub const fn allowed(interface: Interface, client: Identity<'a>) -> Self {
-        Self { interface, client, rights: None, is_refusal_a_loss: false }
+        Self { interface, client, rights: None, is_refusal_a_loss: false, is_unconfirmed: false }
     }
 
     /// A part of the gateway, which no access rule binds.
@@ -38,6 +46,12 @@ impl<'a> Source<'a> {
     #[must_use]
     pub const fn losing_refusals(self, is_refusal_a_loss: bool) -> Self {
         Self { is_refusal_a_loss, ..self }
+    }
+
+    /// With `true`, nobody waits for the message to reach flash, so it holds no publisher back during an outage.
+    #[must_use]
+    pub const fn unconfirmed(self, is_unconfirmed: bool) -> Self {
+        Self { is_unconfirmed, ..self }
     }
 
     #[inline]

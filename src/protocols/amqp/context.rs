@@ -53,11 +53,16 @@ impl Context<'_> {
 
     /// Routes a message of a client whose right to publish it has been checked.
     #[inline]
-    pub(crate) fn publish(&mut self, peer: &mut Peer, message: Message, envelope: Envelope<'_>) -> Routed {
+    pub(crate) fn publish(
+        &mut self,
+        peer: &mut Peer,
+        message: Message,
+        envelope: Envelope<'_>,
+        is_answered: bool,
+    ) -> Routed {
         peer.count_published();
-        self.broker
-            .publish_from(self.now, Source::allowed(Interface::Amqp, peer.identity()), message, envelope)
-            .routed
+        let source = Source::allowed(Interface::Amqp, peer.identity()).unconfirmed(!is_answered);
+        self.broker.publish_from(self.now, source, message, envelope).routed
     }
 
     /// Has the peer's endpoint called when the gate may have opened.

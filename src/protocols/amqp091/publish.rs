@@ -231,7 +231,7 @@ impl Channel {
             transaction.published.push_back(pending);
             return Ok(());
         }
-        let routed = self.route(transport, context, pending);
+        let routed = self.route(transport, context, pending, self.confirm.is_some());
         self.confirm(transport, context, routed);
         Ok(())
     }
@@ -289,6 +289,7 @@ impl Channel {
         transport: &mut Transport,
         context: &mut Context<'_>,
         pending: Pending,
+        is_answered: bool,
     ) -> Routed {
         let Pending { exchange, message, also, mandatory, reserved } = pending;
         drop(reserved);
@@ -299,6 +300,7 @@ impl Channel {
                 &mut transport.peer,
                 message,
                 Envelope { exchange, also: &also, waiter, session: None },
+                is_answered,
             )
         });
         if routed.queues == 0

@@ -98,7 +98,8 @@ impl Channel {
             if context.broker.work().wrapping_sub(began) + items * ITEM_WORK > STEP_WORK {
                 break false;
             } else if let Some(pending) = transaction.published.pop_front() {
-                let routed = self.route(transport, context, pending);
+                let is_answered = true;
+                let routed = self.route(transport, context, pending, is_answered);
                 needs_flash |= routed.gate.batch().is_some();
                 transaction.was_refused |= routed.refused;
                 items += 1;

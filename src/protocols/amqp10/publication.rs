@@ -134,8 +134,12 @@ impl Route {
             return Ok(receive_batch(peer, context, message, unsettled));
         }
         let waiter = (!is_settled).then_some(peer.id.into());
-        let routed =
-            context.publish(peer, message, Envelope { exchange, also: &also, waiter, ..Envelope::default() });
+        let routed = context.publish(
+            peer,
+            message,
+            Envelope { exchange, also: &also, waiter, ..Envelope::default() },
+            !is_settled,
+        );
         Ok(Some(outcome_of(context, routed)))
     }
 }

@@ -21,6 +21,7 @@ use gatewayd_store::Persisted;
 mod clocks;
 mod consumers;
 mod memory;
+mod outage;
 mod parity;
 mod prefetch;
 mod removals;
