@@ -475,7 +475,7 @@ impl Machine {
                 }
                 LinkEvent::Command(command) => {
                     if command.message.retain {
-                        self.resend.inbound_at = now;
+                        self.resend.received(context, &command.message);
                     }
                     self.receiver.take(context, *command);
                 }

@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use gatewayd_base::message::Message;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_broker::Settlement;
@@ -197,6 +198,13 @@ impl Objections {
 
     pub fn suspects_key(&self, key: &str) -> bool {
         self.hang_ups.contains_key(key)
+    }
+
+    /// True when this retained value is deferred, so that it will be sent again in any case.
+    pub fn defers(&self, value: &Message) -> bool {
+        let mut deferred = self.timed.iter().chain(&self.untimed).map(|parcel| &parcel.first().held.message);
+        deferred
+            .any(|message| message.retain && message.address == value.address && message.body == value.body)
     }
 
     /// True when a message should travel alone, since it would probably cost its batch an objection.

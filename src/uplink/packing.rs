@@ -216,8 +216,10 @@ impl Item {
             headers.extend(arrival.is_estimated.then_some((ESTIMATED_HEADER, HeaderValue::Flag(true))));
             // A repeat of the gateway before has a new serial number here.
             // So has each copy of a retained value, which another gateway must store only once.
-            let id_of_value =
-                || is_history.then(|| format!("{}/retained/{}", shared.gateway_id, arrival.at.0));
+            let id_of_value = || {
+                let topic = crc32fast::hash(message.address.as_bytes());
+                is_history.then(|| format!("{}/retained/{}-{topic:08x}", shared.gateway_id, arrival.at.0))
+            };
             let first_id = shared.protocols.forwarded_id(message).or_else(id_of_value).map(short_id);
             headers.extend(first_id.map(|id| (FIRST_ID_HEADER, HeaderValue::Text(id.into()))));
         }

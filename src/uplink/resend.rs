@@ -6,9 +6,11 @@
 //!
 //! Nothing about the walk is stored. Each start begins a new one, which also covers a power cut in the middle.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
+use gatewayd_base::hash_map::fingerprint;
 use gatewayd_base::message::Message;
 use gatewayd_base::message::rank::{is_resent, mark_resent};
 use gatewayd_base::time::Mono;
@@ -30,6 +32,8 @@ const PAGE_TOPICS_MAX: usize = 1000;
 /// MQTT does not mark the end of the retained values that follow a subscription. They count as complete after a pause
 /// of this length.
 const INBOUND_PAUSE: Duration = Duration::from_secs(2);
+/// The most values that are remembered as the remote broker's own. Further ones may be sent back to it.
+const INBOUND_VALUES_MAX: usize = 16_384;
 
 /// Where a walk goes on; `None` when it is over.
 type Cursor = Option<Bound<String>>;
@@ -49,7 +53,10 @@ pub(super) struct Resend {
     skipped: u64,
     connected_at: Mono,
     /// When the remote broker last sent a retained value.
-    pub inbound_at: Mono,
+    inbound_at: Mono,
+    /// The retained values that have come from the remote broker in its present session, as the fingerprints of each
+    /// local topic and of its [`version`]. The remote broker has these, or newer ones.
+    inbound: BTreeMap<u64, u64>,
     /// The next page waits until so many messages have left the spool.
     entered: u64,
     /// The copies that were spooled since the log was last told.
@@ -72,6 +79,7 @@ impl Resend {
         self.is_logging_in = false;
         if is_session_new || self.url_index != Some(url_index) {
             self.url_index = Some(url_index);
+            self.inbound.clear();
             self.spooled = Some(Bound::Unbounded);
             self.connected_only = Some(Bound::Unbounded);
         }
@@ -86,6 +94,20 @@ impl Resend {
         self.connected_at = context.now.mono;
         self.inbound_at = context.now.mono;
         self.entered = context.broker.spool_account(context.spool).entered;
+    }
+
+    /// Notes a retained value that has come from the remote broker, under its remote topic.
+    pub fn received(&mut self, context: &UplinkContext<'_>, value: &Message) {
+        self.inbound_at = context.now.mono;
+        if !context.config.forwarding.resend_retained {
+            return;
+        }
+        let local = context.config.topics.iter().find_map(|topic| topic.to_local(&value.address));
+        if let Some(topic) = local.map(|local| fingerprint(local.as_str()))
+            && (self.inbound.len() < INBOUND_VALUES_MAX || self.inbound.contains_key(&topic))
+        {
+            self.inbound.insert(topic, version(value));
+        }
     }
 
     const fn is_pending(&self) -> bool {
@@ -109,6 +131,8 @@ impl Resend {
         let is_wanted = |value: &Message| {
             context.config.forwarding.is_connected_only(&value.address) == is_connected_only
                 && is_owed(context, value, connected_for)
+                && self.inbound.get(&fingerprint(&*value.address)) != Some(&version(value))
+                && !objections.defers(value)
                 // A value that ends each connection would cause a new session, and so another copy, for ever.
                 && !objections.suspects_key(&find_key(&value.address, context.config, &[]))
         };
@@ -164,6 +188,11 @@ impl Machine {
     }
 }
 
+/// Tells a topic's value from those before and after it.
+fn version(value: &Message) -> u64 {
+    fingerprint((&value.body[..], value.received_at.0))
+}
+
 /// Copies the wanted values from `start` on, and returns where the next page begins.
 fn read_page(
     context: &UplinkContext<'_>,
@@ -205,7 +234,7 @@ fn copy_of(context: &UplinkContext<'_>, value: &Message) -> Option<Message> {
 }
 
 fn is_owed(context: &UplinkContext<'_>, value: &Message, connected_for: Duration) -> bool {
-    // A value that has come during this connection is from the remote broker, or was forwarded in the usual way.
+    // A value that has come during this connection was forwarded in the usual way.
     let age_ms = context.now.wall.0.checked_sub(value.received_at.0);
     let is_recent = value.received_trusted
         && context.now.wall_trusted

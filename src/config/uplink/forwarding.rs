@@ -72,6 +72,11 @@ pub(crate) fn check(config: &mut SiteConfig, findings: &mut Findings) {
 
         if resend_retained && bridge.filters().next().is_none() {
             refuse("resend_retained", "has no effect without an outbound entry in topics");
+        } else if resend_retained && !bridge.retain {
+            refuse(
+                "resend_retained",
+                "has no effect with retain = false, since the remote broker would not keep the values",
+            );
         } else if resend_retained && bridge.batch.messages > 1 {
             refuse(
                 "resend_retained",

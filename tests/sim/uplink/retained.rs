@@ -1,6 +1,6 @@
 //! Retained values that a bridge sends again, to a remote broker that has lost them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_auth::Acl;
 use gatewayd_base::random::Random;
@@ -89,7 +89,7 @@ fn a_value_keeps_its_time_and_an_open_alarm_is_sent_once() {
 
     let [reading, alarm] = &site.cloud.stored[..] else { panic!("{:?}", site.cloud.stored) };
     assert_eq!(reading.headers["x-received-at"], received_at);
-    assert_eq!(reading.headers["x-first-id"], format!("gw/retained/{received_at}"));
+    assert!(reading.headers["x-first-id"].starts_with(&format!("gw/retained/{received_at}-")));
     assert!(reading.headers.contains_key("x-replayed") && !alarm.headers.contains_key("x-replayed"));
 }
 
@@ -149,6 +149,52 @@ fn the_remote_brokers_own_value_is_neither_replaced_nor_sent_back() {
     client::encode_publish(&mut site.session().output, &newer).unwrap();
     site.pass(10);
     assert_eq!(Vec::from_iter(site.cloud.retained.keys()), ["sensors/1"]);
+}
+
+#[test]
+fn an_outage_sends_no_value_back_that_came_from_the_remote_broker() {
+    let table = MQTT311.replace("sensors/#", "sensors/# both");
+    let mut site = site_with_values(0, &format!("{table}{KEY}connected_only = ['sensors/#']"));
+    site.go_online();
+    site.pass(1);
+    let remote = mqtt::Publish {
+        topic: TopicName::parse("sensors/set").unwrap(),
+        qos: QualityOfService::AtMostOnce,
+        retain: true,
+        duplicate: false,
+        packet_identifier: None,
+        properties: None,
+        payload: b"old",
+    };
+    client::encode_publish(&mut site.session().output, &remote).unwrap();
+    site.pass(10);
+
+    site.cut_line();
+    retain(&mut site, "sensors/local", "1");
+    site.pass(20);
+    assert_eq!(Vec::from_iter(site.cloud.retained.keys()), ["sensors/local"]);
+}
+
+#[test]
+fn values_of_one_moment_have_different_identifiers() {
+    let mut site = site_with_values(50, &format!("{MQTT5}{KEY}"));
+    site.go_online();
+    site.pass(5);
+    let identifiers: BTreeSet<_> = site.cloud.stored.iter().map(|one| &one.headers["x-first-id"]).collect();
+    assert_eq!(identifiers.len(), 50);
+}
+
+#[test]
+fn a_value_that_the_remote_broker_refuses_waits_only_once() {
+    let mut site = site_with_values(20, &format!("{MQTT5}{KEY}"));
+    site.cloud.has_session = None;
+    site.cloud.answer = Box::new(|_| Answer::Refuse);
+    site.go_online();
+    for _ in 0..4 {
+        site.pass(20);
+        assert_eq!(site.status().waiting_messages, 20);
+        site.cut_line();
+    }
 }
 
 #[test]

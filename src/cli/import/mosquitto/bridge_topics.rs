@@ -31,7 +31,8 @@ pub(super) fn convert(conf: &Conf, options: &Options, name: &str, topics: &[Stri
     let lines: Vec<Line<'_>> = topics.iter().filter_map(|text| Line::parse(text)).collect();
     let outbound: Vec<&Line<'_>> = lines.iter().filter(|line| line.topic.outbound).collect();
     // Mosquitto sends the retained values of its outbound topics whenever it connects.
-    draft.plain("resend_retained", (!outbound.is_empty()).then_some(true));
+    let resends = !outbound.is_empty() && options.flag("bridge_outgoing_retain") != Some(false);
+    draft.plain("resend_retained", resends.then_some(true));
     explain_outbound(conf, options, name, &outbound, draft);
 
     let has_remote_session = options.flag("cleansession") != Some(true);
@@ -73,8 +74,9 @@ pub(super) fn convert(conf: &Conf, options: &Options, name: &str, topics: &[Stri
 fn explain_outbound(conf: &Conf, options: &Options, name: &str, outbound: &[&Line<'_>], draft: &mut Draft) {
     // Without a local session, Mosquitto keeps nothing for the bridge.
     let is_clean = options.flag("local_cleansession").or_else(|| options.flag("cleansession")) == Some(true);
-    let keeps_qos_0 =
-        has_value(&conf.global, "queue_qos0_messages", "true") || has_value(options, "start_type", "lazy");
+    let is_lazy = has_value(options, "start_type", "lazy");
+    let keeps_qos_0 = has_value(&conf.global, "queue_qos0_messages", "true") || is_lazy;
+    let also = if is_lazy { " and remove idle_close" } else { "" };
 
     let mut dropped = Vec::new();
     let mut drops_some = false;
@@ -86,7 +88,7 @@ fn explain_outbound(conf: &Conf, options: &Options, name: &str, outbound: &[&Lin
         let cause = if is_clean { "clean session" } else { "QoS 0" };
         draft.remarks.push(format!(
             "decide: bridge {name}: topic {}: Mosquitto drops these messages in an outage ({cause}), but this bridge spools \
-             them and delivers them up to 30 days late; for commands, uncomment connected_only",
+             them and delivers them up to 30 days late; for commands, uncomment connected_only{also}",
             line.text
         ));
         if !dropped.contains(&line.topic.local.filter) {
