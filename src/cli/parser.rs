@@ -78,8 +78,8 @@ const VALUE_NAMES: &[(&str, &[&str])] = &[
     ("GROUPS", &["by"]),
     ("N", &["newest"]),
     ("NAME", &["ack --by", "mute --by"]),
+    ("TARGET", &["move --to"]),
     ("TIME", &["since", "until"]),
-    ("UPLINK", &["move --to"]),
     ("USER", &["admin"]),
     ("WORDS", &["search"]),
 ];

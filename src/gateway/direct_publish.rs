@@ -3,14 +3,15 @@
 
 use std::fmt;
 
-use gatewayd_auth::{DELAY_EXCHANGE, Identity};
+use gatewayd_auth::{DELAY_EXCHANGE, Identity, Shown};
+use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Annotations, Assurance, Message, is_reserved};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::{
-    BindingArguments, Broker, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, QueueIndex, QueueKind,
-    Service, Source, Target, WillNumber,
+    BindingArguments, Broker, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, QueueIndex, Service,
+    Source, Target, WillNumber,
 };
 
 use super::{Gateway, Ticket};
@@ -150,19 +151,32 @@ impl Gateway {
             return Err(PublishRefused::QueueFull);
         }
 
-        // A session matches also when it gets no copy: it keeps nothing with QoS 0 for a client that is offline.
         let has_copy = copies(&self.broker) > copies_before;
-        let is_received = routed.queues > 0 && (has_copy || !self.reaches_only_sessions(publish.topic));
+        let is_received = routed.queues > 0 && self.is_received(now, publish.topic, has_copy);
         let ticket = self.answer_behind(now, routed.gate);
         Ok(AcceptedPublish { ticket, is_received: delay_ms.is_none().then_some(is_received) })
     }
 
-    fn reaches_only_sessions(&mut self, topic: &str) -> bool {
+    /// A session matches also when its client gets nothing: it keeps nothing with QoS 0 for a client that is offline,
+    /// and the access rules may withhold the message.
+    fn is_received(&mut self, now: Now, topic: &str, has_copy: bool) -> bool {
+        if has_copy && self.acl.is_none() {
+            return true;
+        }
         let takers = self.broker.takers(topic);
-        let is_session = |index: &QueueIndex| {
-            self.broker.status_of_queue(*index).is_some_and(|status| status.kind == QueueKind::Session)
+        let is_withheld = |connection: ConnectionId| {
+            self.acl.as_ref().zip(self.connection_info(connection)).is_some_and(|(acl, info)| {
+                !acl.may_see(
+                    Identity { username: info.user, client_identifier: info.client },
+                    Shown::Topic(topic),
+                )
+            })
         };
-        !takers.is_empty() && takers.iter().all(is_session)
+        let receives = |index: &QueueIndex| {
+            let session = self.broker.session_view(now, *index);
+            session.is_none_or(|session| has_copy && !session.connection.is_some_and(is_withheld))
+        };
+        takers.is_empty() || takers.iter().any(receives)
     }
 
     /// Publishes a will whose connection is gone, if the rules still let its client: they may have changed

@@ -45,6 +45,14 @@ def test_every_way_gives_every_caller_the_same_rights(gateway):
             same(root.topics(5), topics)
 
 
+def test_a_publish_that_the_rules_withhold_from_its_only_subscriber_is_not_received(gateway):
+    gateway.users("root", "ann").rules(root="topic #", ann="topic cmd/#, topic deny cmd/no").start()
+    device = enter("mqtt", user="ann")
+    assert device.subscribe("cmd/#")
+    answers = [json.load(Http("root").ask(f"POST publish?topic=cmd/{last}", body="1")) for last in ["yes", "no"]]
+    same([answer["received"] for answer in answers], [True, False])
+
+
 def test_a_denied_measurement_leaves_the_rest_of_its_database_open(gateway):
     gateway.users("root", "ann").rules(root="topic #", ann="topic influx/#, topic deny influx/d/pay").start()
     root = subscribers(["mqtt"], user="root")["mqtt"]

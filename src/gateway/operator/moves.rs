@@ -148,7 +148,9 @@ fn describe(obstacle: &MoveObstacle) -> String {
         }
         MoveObstacle::Missing(name) => format!("there is no queue {name}"),
         MoveObstacle::Session(name) => {
-            format!("{name} is an MQTT session, and messages move only between queues")
+            format!(
+                "{name} is an MQTT session, and messages move only between queues: name a queue with `to`"
+            )
         }
         MoveObstacle::Closed(name) => {
             format!("{name} is a stream, an exclusive queue or the queue of an uplink")
