@@ -188,7 +188,7 @@ async fn answer(
     }
     entry.is_admitted = true;
     let caller = Caller { hang_up: Arc::clone(hang_up), audit_notes: Rc::clone(&entry.notes), ..caller };
-    let answered = api::answer(state, &call, caller, request).await;
+    let answered = Box::pin(api::answer(state, &call, caller, request)).await;
     let response = answered.unwrap_or_else(|error| whole(error.into_response()));
     entry.status = Some(response.status().as_u16());
     if response.status() == StatusCode::FORBIDDEN {

@@ -300,7 +300,8 @@ fn an_uplink_does_not_promise_a_replay_of_readings_that_were_never_stored() {
     let mut world = world(
         "[ingest.readings]\n[uplink.down]\nurl = 'amqp://far.test'\nsource = ['sensors/#']\nmessages_max = 10",
     );
-    let advice = |world: &World| world.gateway.uplink_status(world.now).remove(0).advice.unwrap_or_default();
+    let advice =
+        |world: &World| world.gateway.view().uplink_status(world.now).remove(0).advice.unwrap_or_default();
     (0..20).for_each(|_| world.send("pub", "PUBLISH topic=sensors/a payload=1"));
     assert!(advice(&world).ends_with("sends dropped readings again"), "{}", advice(&world));
 

@@ -47,7 +47,7 @@ fn with_rate(rate: &str) -> Meter {
 }
 
 fn changed_at(hour: i64) -> Meter {
-    Meter { changes_ms: vec![hour * HOUR_MS..hour * HOUR_MS], ..Meter::default() }
+    Meter { changes_ms: std::iter::once(hour * HOUR_MS..hour * HOUR_MS).collect(), ..Meter::default() }
 }
 
 fn steps(values: &[f64]) -> Vec<f64> {
