@@ -38,9 +38,9 @@ const SHOWN_KEYS: &[(&str, &str)] = &[
     (
         "uplink",
         "batch_topic loss_topic exchange routing_key address content_type content_encoding session_id \
-         downlink.queue downlink.topic_prefix",
+         downlink.queue downlink.topic_prefix tls_name",
     ),
-    ("bridge", "batch_topic loss_topic state_topic client_id alpn"),
+    ("bridge", "batch_topic loss_topic state_topic client_id alpn tls_name"),
     (
         "caption",
         "tags units decimals field_names points point_groups states low high delay no_data calibrations replaces since \
