@@ -29,7 +29,7 @@ impl NamedContext<'_> {
         let now = context.now.mono;
         let earlier = context.agenda.purge_waits.remove(&index);
         let Some(queue) = queues.get_mut(index).filter(|queue| queue.has_waiting()) else { return false };
-        if queue.owed_drops().messages == 0 && !queue.owes_dead_letters(now) {
+        if queue.owed_drops().messages == 0 && !queue.has_expired_for_dead_letters(now) {
             return false;
         }
 

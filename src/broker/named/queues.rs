@@ -115,7 +115,10 @@ impl NamedContext<'_> {
         if if_empty && facts.ready > 0 {
             return Err(TopologyRefused::NotEmpty);
         }
-        let ready = facts.ready;
+
+        // What is over the queue's limit was not there to be deleted. A purge puts it on a receipt.
+        let is_over_limit = self.queues.get(index).is_some_and(|queue| queue.owed_drops().messages > 0);
+        let ready = if is_over_limit { self.purge_queue(index).0 } else { facts.ready };
         Ok((ready, self.end_queue(index)))
     }
 

@@ -155,9 +155,13 @@ impl Queue {
     /// True when messages of a named queue may have expired and are still to be dead-lettered. The queue itself does not
     /// expire before that.
     pub fn owes_dead_letters(&self, now: Mono) -> bool {
+        self.has_expired_for_dead_letters(now) && self.named().is_some_and(|named| named.dead.is_empty())
+    }
+
+    /// The same, also while earlier dead letters wait for room in their target.
+    pub fn has_expired_for_dead_letters(&self, now: Mono) -> bool {
         let (next, due) = self.waiting.front_expiry(now);
-        (next <= now || due.is_some())
-            && self.named().is_some_and(|named| named.dead_letter().is_some() && named.dead.is_empty())
+        (next <= now || due.is_some()) && self.named().is_some_and(|named| named.dead_letter().is_some())
     }
 
     fn finish_death(&mut self, context: &mut QueueContext<'_>, entry: &Entry, reason: DeathReason) {

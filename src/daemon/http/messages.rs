@@ -116,11 +116,16 @@ impl Drop for OpenPeek<'_> {
 /// The pause before a purge that waits for the backlog asks again.
 const PURGE_PAUSE: std::time::Duration = std::time::Duration::from_millis(20);
 
-pub(super) async fn purge(core: &Core, call: &Call) -> Result<Response, ApiError> {
-    let (name, kind) = (call.name(), call.parameter("kind"));
+/// Waits while messages that are due to leave a queue as dead letters are still in it.
+pub(super) async fn wait_for_dead_letters(core: &Core, name: &str, kind: Option<&str>) {
     while core.with_gateway(|gateway, now| gateway::purge_awaits_rows(gateway, now, name, kind)) {
         tokio::time::sleep(PURGE_PAUSE).await;
     }
+}
+
+pub(super) async fn purge(core: &Core, call: &Call) -> Result<Response, ApiError> {
+    let (name, kind) = (call.name(), call.parameter("kind"));
+    wait_for_dead_letters(core, name, kind).await;
     let purged = core.with_gateway(|gateway, now| gateway.purge(now, name, kind));
     let (purged, ticket) = purged.ok_or_else(no_queue)?;
     let is_kept = core.wait_kept(ticket).await;

@@ -115,6 +115,7 @@ pub(super) async fn declare(core: &Core, call: &Call, caller: &Caller) -> Result
 }
 
 pub(super) async fn delete(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    super::messages::wait_for_dead_letters(core, call.name(), Some("queue")).await;
     let deleted = core.with_services(|services, context| {
         services.workers.remove_queue(context, caller.user.as_deref(), call.name())
     });

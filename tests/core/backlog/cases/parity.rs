@@ -151,6 +151,15 @@ fn a_purge_that_overtakes_dead_letters_leaves_a_receipt_for_them() {
 }
 
 #[test]
+fn a_deletion_that_overtakes_dead_letters_leaves_a_receipt_for_them() {
+    let (mut case, queue, _) = overfull();
+    let (if_unused, if_empty) = (false, false);
+    let (deleted, _) = case.world.broker.delete_queue(case.world.now, queue, if_unused, if_empty).unwrap();
+    case.rest().unwrap();
+    assert_eq!((deleted, case.lost("q")), (500, 300));
+}
+
+#[test]
 fn a_purge_waits_for_the_dead_letters_that_are_due() {
     let (mut case, queue, dead) = overfull();
     assert!(case.run_until(MINUTE, |world| !world.broker.purge_awaits_rows(world.now, queue)).unwrap());
