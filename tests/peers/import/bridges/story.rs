@@ -123,7 +123,7 @@ impl Story {
             protocol: pick(random, &["mqttv311", "mqttv50"]),
             clean_session: random.below(4) == 0,
             local_clean_session: pick(random, &[None, None, None, Some(true), Some(false)]),
-            follows_advice: seed % 2 == 0,
+            follows_advice: seed.is_multiple_of(2),
             lines,
             chapters: chapters.into(),
         }
