@@ -98,7 +98,10 @@ impl Message {
         let topic = format!("{}t{}/{from:?}{}", line.prefixes[from as usize], line.number, random.below(2));
         let payload =
             if retain && !is_down && random.below(5) == 0 { String::new() } else { format!("m{serial}") };
-        Self { from, line, topic, payload, qos: pick(random, &[0, 1, 1, 2]), retain }
+        // Between two Mosquittos, a message with QoS 2 counts only at its PUBREL. The topic's next value may overtake it,
+        // and the older one then stays retained.
+        let qos_max = if retain && line.qos == Some(2) { 1 } else { 2 };
+        Self { from, line, topic, payload, qos: pick(random, &[0, 1, 1, 2]).min(qos_max), retain }
     }
 }
 
