@@ -49,7 +49,7 @@ def test_declarations_links_and_protocol_errors_are_listed(gateway):
 
     listed = errors(gateway)[::-1]
     same([error["kind"] for error in listed], ["channel_closed", "channel_closed", "link_detached", "connection_closed"])
-    for error, text in zip(listed, ["inequivalent arg 'durable'", "x-federation-upstream", "no queue 'missing'", ""]):
+    for error, text in zip(listed, ["inequivalent arg 'durable'", "x-federation-upstream", "no queue 'missing'", ""], strict=True):
         assert text in error["reason"], error
     same(listed[3]["client_identifier"], "plc")
 
@@ -60,7 +60,7 @@ def test_a_flood_of_different_errors_leaves_those_of_others_and_the_log_alone(ga
     until(lambda: errors(gateway), "the first error")
     connection = amqp091.connect()
     for number in range(400):
-        amqp091.refused(404, "no queue", lambda channel: channel.basic_get(f"q{number}"), on=connection.channel())
+        amqp091.refused(404, "no queue", lambda channel, name: channel.basic_get(name), f"q{number}", on=connection.channel())
 
     listed = errors(gateway)
     same([len(listed), listed[-1]["client_identifier"]], [65, "plc"])
@@ -72,7 +72,7 @@ def test_random_names_and_delivery_tags_make_no_new_entries(gateway):
     gateway.start()
     for number in range(1, 6):
         amqp10.refused("not-found", amqp10.connect().create_receiver, "/amq/queue/missing")
-        amqp091.refused(406, "unknown delivery tag", lambda channel: (channel.basic_ack(number), channel.queue_declare("there")))
+        amqp091.refused(406, "unknown delivery tag", lambda channel, tag: (channel.basic_ack(tag), channel.queue_declare("there")), number)
     same([(error["kind"], error["count"]) for error in errors(gateway)], [("channel_closed", 5), ("link_detached", 5)])
 
 
@@ -81,7 +81,7 @@ def test_passive_declarations_leave_the_list_and_the_log_to_real_errors(gateway)
     amqp091.refused(404, "no queue 'first'", lambda channel: channel.basic_get("first"))
     connection = amqp091.connect()
     for number in range(100):
-        amqp091.refused(404, "no queue", lambda channel: channel.queue_declare(f"q{number}", passive=True), on=connection.channel())
+        amqp091.refused(404, "no queue", lambda channel, name: channel.queue_declare(name, passive=True), f"q{number}", on=connection.channel())
     amqp091.refused(404, "no exchange 'missing'", publish_to_missing)
 
     same([error["kind"] for error in errors(gateway)], ["channel_closed", *["not_declared"] * 62, "channel_closed"])

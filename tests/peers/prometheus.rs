@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::daemon::{Daemon, free_address};
 use crate::mosquitto::{self, subscribe};
 use crate::support::http::{get, publish};
+use crate::support::mqtt::Client;
 
 fn names(text: &str) -> BTreeSet<&str> {
     text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect()
@@ -62,6 +63,9 @@ fn every_family_of_metrics_is_served_and_no_other() {
         r#"{"id":"north","run":"1","sequence":1,"interval_s":300}"#,
     );
     mosquitto::publish(&daemon, &["-t", "b", "-m", "x"]);
+    let mut faulty = Client::new(&daemon);
+    faulty.send("no/+/wildcard", "x", 1, false);
+    assert!(faulty.is_closed_unacknowledged());
     let text = get(&daemon, "/metrics?per=queue").body;
     let all: BTreeSet<&str> = FAMILIES.iter().map(|family| family.0).collect();
     assert_eq!(names(&text), all);
