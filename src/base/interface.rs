@@ -19,11 +19,13 @@ pub enum Interface {
     Poll,
     /// The results of commands to set-points, and their messages to devices.
     Setpoint,
+    /// The readings of drivers.
+    Driver,
 }
 
 impl Interface {
     /// In the order of their numbers.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Mqtt,
         Self::Amqp,
         Self::Http,
@@ -34,6 +36,7 @@ impl Interface {
         Self::Health,
         Self::Poll,
         Self::Setpoint,
+        Self::Driver,
     ];
 
     /// The name in metrics, lists and traces.
@@ -50,6 +53,7 @@ impl Interface {
             Self::Health => "health",
             Self::Poll => "poll",
             Self::Setpoint => "setpoint",
+            Self::Driver => "driver",
         }
     }
 
@@ -62,7 +66,10 @@ impl Interface {
     /// Whether it is a part of the gateway that publishes by itself.
     #[must_use]
     pub const fn is_own(self) -> bool {
-        matches!(self, Self::Rule | Self::Presence | Self::Health | Self::Poll | Self::Setpoint)
+        matches!(
+            self,
+            Self::Rule | Self::Presence | Self::Health | Self::Poll | Self::Setpoint | Self::Driver
+        )
     }
 
     /// Whether messages leave by it too.
@@ -70,7 +77,7 @@ impl Interface {
     pub const fn takes_messages(self) -> bool {
         match self {
             Self::Mqtt | Self::Amqp | Self::Http | Self::Redis | Self::Uplink => true,
-            Self::Rule | Self::Presence | Self::Health | Self::Poll | Self::Setpoint => false,
+            Self::Rule | Self::Presence | Self::Health | Self::Poll | Self::Setpoint | Self::Driver => false,
         }
     }
 
@@ -86,7 +93,8 @@ impl Interface {
             | Self::Uplink
             | Self::Health
             | Self::Poll
-            | Self::Setpoint => false,
+            | Self::Setpoint
+            | Self::Driver => false,
         }
     }
 }

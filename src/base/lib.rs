@@ -13,6 +13,7 @@ pub mod limits;
 pub mod message;
 pub mod output;
 pub mod percent;
+pub mod polling;
 pub mod random;
 pub mod short_list;
 pub mod sort;

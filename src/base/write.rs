@@ -110,5 +110,7 @@ pub enum WriteEvent<V> {
     Ready {
         old: Option<V>,
     },
+    /// The value that the write has replaced, from a writer that learns it only then.
+    Previous(V),
     Ended(WriteEnd<V>),
 }

@@ -15,6 +15,7 @@ pub mod demo;
 mod discovery;
 mod dispatch;
 mod document;
+mod driver;
 mod export;
 mod import;
 mod job;

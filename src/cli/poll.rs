@@ -1,5 +1,6 @@
 //! The verb `poll`, and how its answers are shown.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::argument::word;
@@ -45,8 +46,7 @@ fn poll_lines(poll: &PollStatus) -> Vec<String> {
         "{name}: {state}, {well} of {} units ok on {bus} every {every}, {published} published, {skipped} skipped",
         units.len()
     )];
-    let failures = poll.failures.iter().filter(|(_, count)| **count > 0);
-    lines.extend(listing("failures", failures.map(|(kind, count)| format!("{kind} {count}"))));
+    lines.extend(failure_line(&poll.failures));
     let failing: Vec<_> = units.iter().filter_map(|unit| Some((unit, unit.error.as_ref()?))).collect();
     for (unit, error) in failing.iter().take(UNIT_LINES_MAX) {
         let host = unit.host.as_ref().map(|host| format!(" at {host}")).unwrap_or_default();
@@ -104,6 +104,12 @@ fn field_lines(field: &PollTestField) -> Vec<String> {
     lines.extend(listing("by address", neighbours));
     lines.extend(field.advice.iter().map(|advice| format!("try: {advice}")));
     lines
+}
+
+/// The kinds of failure that have occurred, with their counts.
+pub(super) fn failure_line(failures: &BTreeMap<String, u64>) -> Option<String> {
+    let occurred = failures.iter().filter(|(_, count)| **count > 0);
+    listing("failures", occurred.map(|(kind, count)| format!("{kind} {count}")))
 }
 
 /// `label: a, b`; `None` without items.

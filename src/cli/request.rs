@@ -138,7 +138,7 @@ impl ApiRequest {
     /// Whether an answer with this status is printed, although it tells of a test or a command that has failed.
     pub(crate) fn prints_failure(&self, status: u16, body: &str) -> bool {
         match self.call().map(|call| call.route.operation) {
-            Some(Operation::Poll(_)) => status == 424,
+            Some(Operation::Poll(_) | Operation::Driver(_)) => status == 424,
             Some(Operation::Setpoint(_)) => {
                 serde_json::from_str::<serde_json::Value>(body).is_ok_and(|body| body["result"].is_string())
             }

@@ -16,9 +16,9 @@ table! {
         /// Publishes each problem as an alarm, on a topic such as `"alarms/gateway/{problem}"`. It also expands
         /// `{id}` and labels.
         publish: Option<Template> = None, OrEmpty(TOPIC, "none");
-        /// How long an uplink, a bus or a poll must be in trouble before its alarm is raised.
+        /// How long an uplink, a bus, a poll or a driver must be in trouble before its alarm is raised.
         raise_after: Duration = MINUTE, Time(Duration::ZERO, DAY);
-        /// How long the uplink, bus or poll must work again before its alarm clears.
+        /// How long the uplink, bus, poll or driver must work again before its alarm clears.
         clear_after: Duration = 5 * MINUTE, Time(Duration::ZERO, DAY);
     }
 }

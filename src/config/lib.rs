@@ -12,6 +12,7 @@ mod binary;
 mod captions;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
+pub mod drivers;
 mod error;
 mod fields;
 mod findings;

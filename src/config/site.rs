@@ -13,6 +13,7 @@ use gatewayd_ingest::binary::Layout;
 use super::Config;
 use super::ages::Ages;
 use super::captions::{self, DeclaredCaption};
+use super::drivers::{self, Driver};
 use super::findings::Findings;
 use super::health::{self, Health};
 use super::lines::{self, UplinkLines};
@@ -93,7 +94,9 @@ later_sections! {
     /// A device profile lists the fields of one kind of device, for polls and ingest routes to use by name. It
     /// overrides a built-in profile of the same name.
     profiles as "profile": ByName<Profile>;
-    /// A measuring point that named users may write: a field of a poll, or a value of an MQTT device.
+    /// Connects to a separate program that reads devices, such as a PLC over OPC UA, and publishes its readings.
+    drivers as "driver": ByName<Driver>;
+    /// A measuring point that named users may write: a field of a poll or a driver, or a value of an MQTT device.
     setpoints as "setpoint": ByName<Setpoint>;
     /// The bodies of webhooks.
     webhooks as "uplink": ByName<Webhook>;
@@ -148,6 +151,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     health::check,
     modbus::check,
     profiles::check,
+    drivers::check,
     setpoints::check,
     uplink::check_webhooks,
     rules::check_on_call,
@@ -226,6 +230,11 @@ impl<T: Table> ByName<T> {
     /// As [`ByName::of`], for changing them.
     pub fn of_mut(&mut self, name: &str) -> &mut T {
         self.tables.entry(name.to_owned()).or_default()
+    }
+
+    /// The tables of [`ByName::iter`], for changing them.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.tables.values_mut()
     }
 
     /// The tables that a file sets. Where the section is shared, these are only those that differ from the defaults.

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `core` | the gateway, the clock and the handles of the threads, shared by all tasks |
 //! | `socket`, `guard`, `stores`, `uplink` | clients' sockets; access; the store threads; uplinks' sockets |
-//! | `modbus` | the sockets and serial ports of buses |
+//! | `modbus`, `drivers` | the sockets and serial ports of buses; the sockets of drivers |
 //! | `rounds` | the loop that carries out what the gateway wants done |
 //! | `reload`, `http`, `accept` | new settings; the HTTP API; the way from a listener to a protocol |
 //! | `health` | the problems of the disk and the files, and when all problems are reviewed |
@@ -17,6 +17,7 @@ mod accept;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod core;
+mod drivers;
 mod file_stamp;
 mod guard;
 mod health;

@@ -18,13 +18,14 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use super::core::Core;
+use super::drivers::DriverLinks;
 use super::guard::events;
 use super::guard::passwords::Passwords;
 use super::health::RoundReviews;
 use super::heap::Purges;
 use super::http::followers::Followers;
 use super::loss_log::LossLog;
-use super::modbus::BusDriver;
+use super::modbus::BusLinks;
 use super::process::AbortOnPanic;
 use super::setpoints::SetpointResults;
 use super::socket::clients::ClientSockets;
@@ -50,7 +51,8 @@ pub(super) struct Rounds {
     followers: Rc<Followers>,
     page_tasks: PageTasks,
     handover: Handover,
-    bus_driver: BusDriver,
+    bus_links: BusLinks,
+    driver_links: DriverLinks,
     setpoints: SetpointResults,
     loss_log: Rc<LossLog>,
     reviews: RoundReviews,
@@ -73,7 +75,8 @@ impl Rounds {
             followers,
             page_tasks,
             handover: Handover::default(),
-            bus_driver: BusDriver::default(),
+            bus_links: BusLinks::default(),
+            driver_links: DriverLinks::default(),
             setpoints: SetpointResults::default(),
             loss_log: Rc::default(),
             reviews: RoundReviews::default(),
@@ -84,8 +87,12 @@ impl Rounds {
         &self.core
     }
 
-    pub const fn bus_driver(&self) -> &BusDriver {
-        &self.bus_driver
+    pub const fn bus_links(&self) -> &BusLinks {
+        &self.bus_links
+    }
+
+    pub const fn driver_links(&self) -> &DriverLinks {
+        &self.driver_links
     }
 
     pub const fn setpoints(&self) -> &SetpointResults {
@@ -164,7 +171,8 @@ impl Rounds {
             core.gateway_mut().persisted(core.now(), persisted);
         }
         self.dialer.round();
-        self.bus_driver.round(core);
+        self.bus_links.round(core);
+        self.driver_links.round(core);
         while let Some(request) = self.next_backlog_request(now) {
             core.store().backlog(request);
         }

@@ -15,7 +15,7 @@ documents! {
         pub topic: String,
         /// The field that has the value.
         pub field: String,
-        /// `modbus` or `mqtt`.
+        /// `modbus`, `driver` or `mqtt`.
         pub protocol: String,
         /// The lowest permitted value; null if it has a list.
         pub min: Value,

@@ -80,6 +80,7 @@ pub use refusal::Refusal;
 use services::Setup;
 pub use services::captions::{CaptionService, NotKept, caption_as_toml, tile_id};
 pub use services::displays::{DisplayChoice, Displays};
+pub use services::drivers::DriverCalls;
 pub use services::readings::collections::{
     LogState, check_series_transaction, collection_rules, default_limits, reconcile_series,
     reconcile_series_age, series_options,
@@ -195,13 +196,27 @@ impl Gateway {
         policy: GatewayPolicy,
         users: Option<Users>,
         acl: Option<Acl>,
+        broker: Broker,
+        recovery: RecoverySummary,
+        seed: u64,
+        now: Now,
+    ) -> Self {
+        let mut gateway = Self::assemble(policy, users, broker, recovery, seed, now);
+        gateway.begin(now, acl);
+        gateway
+    }
+
+    /// A gateway that has delivered and published nothing yet. [`Gateway::begin`] must follow.
+    fn assemble(
+        policy: GatewayPolicy,
+        users: Option<Users>,
         mut broker: Broker,
         recovery: RecoverySummary,
         seed: u64,
         now: Now,
     ) -> Self {
         broker.read_messages_with(protocols::interop::READER);
-        let mut gateway = Self {
+        let gateway = Self {
             services: Services::new(&mut Setup { now, seed, policy: &policy, broker: &mut broker }),
             logins: Logins::new(LoginPolicy::default(), seed),
             redis: protocols::redis::Redis::default(),
@@ -234,10 +249,14 @@ impl Gateway {
             lent_tallies: compat::LentTallies::default(),
         };
         gateway.reserves.set_bounds(gateway.policy.memory_max, gateway.policy.message_bytes_max);
-        gateway.set_acl(now, acl);
-        // The wills of the last run can be published now that the collections and the rules are in place.
-        gateway.drain(now);
         gateway
+    }
+
+    fn begin(&mut self, now: Now, acl: Option<Acl>) {
+        self.broker.consume_readings(now, gatewayd_broker::Service::Collections);
+        self.set_acl(now, acl);
+        // The wills of the last run can be published now that the collections and the rules are in place.
+        self.drain(now);
     }
 
     // Inputs.
@@ -404,6 +423,7 @@ impl Gateway {
         self.with_services(now, |services, context| {
             services.handle_timeout(context);
             services.advance_setpoints(context);
+            services.update_driver_units();
         });
         self.publish_system_topics(now);
         self.drain(now);

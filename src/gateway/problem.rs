@@ -84,6 +84,14 @@ problem_kinds! {
     FieldsFailing: "fields_failing", "poll", Warning;
     PollSkipping: "poll_skipping", "poll", Warning;
 
+    DriverDown: "driver_down", "driver", Warning;
+    DriverSilent: "driver_silent", "driver", Warning;
+    DriverProblem: "driver_problem", "driver", Warning;
+    DriverBadLines: "driver_bad_lines", "driver", Warning;
+    DriverFlooding: "driver_flooding", "driver", Warning;
+    DriverFieldsFailing: "driver_fields_failing", "driver", Warning;
+    DriverSkipping: "driver_skipping", "driver", Warning;
+
     SetpointUnknown: "setpoint_unknown", "setpoint", Warning;
     SetpointDiffers: "setpoint_differs", "setpoint", Warning;
     SetpointLimit: "setpoint_limit", "setpoint", Warning;

@@ -10,6 +10,7 @@ mod certificates;
 mod client_errors;
 mod collections;
 mod deadlines;
+mod drivers;
 mod memory;
 mod rules;
 mod serial;
@@ -175,6 +176,7 @@ pub fn findings_with(
     access::check(config, acl.as_ref(), &service, &mut found);
     if let Ok(saved) = SiteConfig::load(file, files) {
         serial::check(&saved, &service, &mut found);
+        drivers::check(&saved, &service, &mut found);
     }
     settings(&service, file, &mut found);
     match &status {

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::path::{Component, Path, PathBuf};
 
 use gatewayd_base::sort::CompactSort;
+use gatewayd_config::drivers::Driver;
 use gatewayd_config::uplink::Uplink;
 use gatewayd_config::{Secret, SiteConfig};
 
@@ -17,7 +18,7 @@ pub fn named_by(config: &SiteConfig) -> (Vec<PathBuf>, Vec<String>) {
         paths.extend([&table.cert, &table.key]);
         paths.extend([&table.ca, &table.client_ca, &table.crl].into_iter().flatten());
     }
-    let secrets: Vec<_> = config.all_uplinks().flat_map(|uplink| secrets_of_uplink(config, uplink)).collect();
+    let secrets = all_secrets(config);
     let mut others = Vec::new();
     for secret in &secrets {
         match secret {
@@ -31,6 +32,16 @@ pub fn named_by(config: &SiteConfig) -> (Vec<PathBuf>, Vec<String>) {
     others.compact_sort();
     others.dedup();
     (paths, others)
+}
+
+/// Where the secrets of all uplinks and drivers are kept.
+pub fn all_secrets(config: &SiteConfig) -> Vec<Secret> {
+    let of_uplinks = config.all_uplinks().flat_map(|uplink| secrets_of_uplink(config, uplink));
+    of_uplinks.chain(config.drivers.iter().flat_map(|(_, driver)| secrets_of_driver(driver))).collect()
+}
+
+pub(crate) fn secrets_of_driver(driver: &Driver) -> Vec<Secret> {
+    driver.secrets().into_iter().filter_map(|credential| credential.place.clone()).collect()
 }
 
 /// Where an uplink's secrets are kept.

@@ -19,7 +19,9 @@ use self::synced::SyncedFiles;
 use crate::tls::{Certificates, ClientCertificates};
 use gatewayd_auth::{Acl, LineError, Users};
 use gatewayd_config::uplink::Uplink;
-use gatewayd_config::{Config, ConfigSource, Files, KeyLocations, OnCorrupt, Secret, SiteConfig, files};
+use gatewayd_config::{
+    Config, ConfigSource, Files, KeyLocations, OnCorrupt, Secret, SiteConfig, files, key_path,
+};
 use gatewayd_store::{self as store, StoreOptions};
 
 /// A configuration and what its files hold.
@@ -125,6 +127,7 @@ impl LoadedSettings {
         let failures = [users.as_ref().err(), acl.as_ref().err(), certificates.as_ref().err()];
         let mut errors: Vec<String> = failures.into_iter().flatten().flatten().cloned().collect();
         errors.extend(check_uplink_files(&config, &places, source));
+        errors.extend(check_driver_files(&config, &places, source));
         let undeclared = gatewayd_gateway::check_topology(&config).into_iter();
         errors.extend(undeclared.map(|refused| format!("{}: {}", places.show(&refused.key), refused.why)));
         match (users, acl, certificates) {
@@ -207,20 +210,35 @@ fn check_uplink_files(config: &SiteConfig, places: &KeyLocations, source: &dyn C
     errors
 }
 
-/// The uplink with the URLs that its files hold. Only the daemon has credentials and variables, so those stay unread.
+/// What is wrong with the secret files of enabled drivers.
+fn check_driver_files(config: &SiteConfig, places: &KeyLocations, source: &dyn ConfigSource) -> Vec<String> {
+    let mut errors = Vec::new();
+    for (name, driver) in config.drivers.iter().filter(|(_, driver)| driver.enabled) {
+        if let Err(why) = driver.clone().read_secrets(&|secret| read_file(secret, source)) {
+            errors.push(format!("{}: {why}", places.show(&key_path(&["driver", name, "settings"]))));
+        }
+    }
+    errors
+}
+
+/// Only the daemon has credentials and variables, so those stay unread.
+fn read_file(secret: &Secret, source: &dyn ConfigSource) -> Result<Option<Vec<u8>>, String> {
+    let Secret::File(path) = secret else { return Ok(None) };
+    secret.resolve(&|_| source.read(path)).map(Some).map_err(|error| format!("cannot {error}"))
+}
+
+/// The uplink with the URLs that its files hold.
 fn with_urls_of_files(
     config: &SiteConfig,
     uplink: &Uplink,
     source: &dyn ConfigSource,
 ) -> Result<Uplink, (&'static str, String)> {
-    let read_file = |secret: &Secret| match secret {
-        Secret::File(path) => {
-            secret.resolve(&|_| source.read(path)).map(Some).map_err(|error| format!("cannot {error}"))
-        }
-        Secret::Credential(_) | Secret::Env(_) => Ok(None),
-    };
     let mut uplink = uplink.clone();
-    config.webhooks.of(&uplink.name).clone().read_secrets(&mut uplink, &read_file)?;
+    config
+        .webhooks
+        .of(&uplink.name)
+        .clone()
+        .read_secrets(&mut uplink, &|secret| read_file(secret, source))?;
     Ok(uplink)
 }
 

@@ -48,7 +48,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_problem_start_time_seconds", Gauge, &["name", "about", "severity"], "When each problem began"),
     Family("gatewayd_clock_trusted", Gauge, &[], "1 while the clock is trusted"),
     Family("gatewayd_certificate_expiry_timestamp_seconds", Gauge, &["certificate"], "Server certificate expiry"),
-    Family("gatewayd_messages_received_total", Counter, &["protocol"], "Messages published, including those of rule, presence, uplink, health, poll and setpoint"),
+    Family("gatewayd_messages_received_total", Counter, &["protocol"], "Messages published, including those of rule, presence, uplink, health, poll, setpoint and driver"),
     Family("gatewayd_messages_sent_total", Counter, &["protocol"], "Deliveries, including repeats and those to an uplink"),
     Family("gatewayd_messages_dropped_total", Counter, &["class", "reason"], "Copies dropped"),
     Family("gatewayd_losses_unacknowledged_messages", Gauge, &[], "Losses awaiting `losses ack`"),
@@ -136,6 +136,11 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_poll_duration_seconds", Gauge, &["poll"], "Duration of the last poll cycle"),
     Family("gatewayd_poll_silent_units", Gauge, &["poll"], "Modbus devices that have not answered for three poll cycles"),
     Family("gatewayd_poll_failures_total", Counter, &["poll", "kind"], "Failed requests, and fields without a value"),
+    Family("gatewayd_driver_up", Gauge, &["driver"], "0 while a driver is disconnected or silent, or reports a problem"),
+    Family("gatewayd_driver_messages_total", Counter, &["driver"], "Messages that a driver has published"),
+    Family("gatewayd_driver_skipped_total", Counter, &["driver"], "Cycles of a driver that were skipped"),
+    Family("gatewayd_driver_duration_seconds", Gauge, &["driver"], "Duration of a driver's last read"),
+    Family("gatewayd_driver_failures_total", Counter, &["driver", "kind"], "Lost connections, bad lines and other failures of a driver"),
     Family("gatewayd_setpoint_commands_total", Counter, &["setpoint", "result"], "Commands to a set-point, by their result"),
     Family("gatewayd_sites", Gauge, &["state"], "Sites that report to this gateway"),
     Family("gatewayd_site_reports_total", Counter, &["result"], "Site reports: accepted, or why they were ignored"),
@@ -174,6 +179,7 @@ macro_rules! named {
     };
 }
 
+mod drivers;
 mod polls;
 mod rules;
 mod setpoints;
@@ -246,6 +252,7 @@ pub fn render(
     }
     rules::write(&mut scrape, &gatewayd_rules::rule_statuses(gateway.rules(), now));
     polls::write(&mut scrape, gateway, now);
+    drivers::write(&mut scrape, gateway, now);
     setpoints::write(&mut scrape, gateway);
     sites::write(&mut scrape, gateway, now);
     uplinks::write(&mut scrape, gateway, &view.uplink_status(now));

@@ -29,6 +29,7 @@ mod writing;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+pub use gatewayd_base::polling::{Context, LinkEvent, LinkId, Reading, TestId};
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_base::write::{WriteEvent, WriteId};
@@ -46,23 +47,7 @@ use trial::Trial;
 pub use warnings::warnings;
 pub use write::RegisterWrite;
 
-/// One connection to a bus, or one opening of its serial port. A number is never used again.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct LinkId(u64);
-
-/// Names a test until its result comes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct TestId(u64);
-
-/// What each call needs to know of the gateway.
-#[derive(Clone, Copy, Debug)]
-pub struct Context {
-    pub now: Mono,
-    /// Too much waits for the flash, so no further unit is read.
-    pub is_held_back: bool,
-}
-
-/// A request to the driver. Requests are carried out in order.
+/// A request to the shell. Requests are carried out in order.
 #[derive(Debug)]
 pub enum BusOutput {
     /// Connect, or open the port; answer with [`LinkEvent::Opened`] or [`LinkEvent::Ended`].
@@ -83,24 +68,6 @@ pub enum BusOutput {
         test: TestId,
         result: Box<PollTest>,
     },
-}
-
-/// What the driver reports of a link.
-#[derive(Clone, Copy, Debug)]
-pub enum LinkEvent<'a> {
-    Opened,
-    Received(&'a [u8]),
-    /// It could not be opened, or is gone, for this reason.
-    Ended(&'a str),
-}
-
-/// The values of one unit, for the caller to publish.
-#[derive(Debug)]
-pub struct Reading {
-    /// `poll.NAME`.
-    pub publisher: Rc<str>,
-    pub topic: Rc<str>,
-    pub body: Vec<u8>,
 }
 
 /// What `poll test` is to read.

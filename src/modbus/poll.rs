@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::polling::{CYCLES_UNTIL_PROBLEM, RecentCount, skip_to_next_cycle};
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_config::modbus as config;
@@ -16,8 +17,6 @@ use crate::requests::Requests;
 use crate::snapshot::Payload;
 use crate::visit::{Liveness, Visit};
 
-/// After so many turns in a row, a failure is no accident.
-const TURNS_UNTIL_PROBLEM: u8 = 3;
 /// The time between two requests to a silent unit doubles up to this.
 const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// A unit whose turn has read nothing is asked again after this time, and a silent one after the second.
@@ -25,8 +24,6 @@ const CATCH_UP_DELAY: Duration = Duration::from_secs(20);
 const CATCH_UP_DELAY_SILENT: Duration = Duration::from_secs(50);
 /// A catch-up so close to the next turn is left to that turn.
 const CATCH_UP_MARGIN: Duration = Duration::from_secs(10);
-/// Skipped turns are forgotten after this time without one, or after three turns if that is longer.
-const SKIP_MEMORY: Duration = Duration::from_secs(120);
 
 /// A device as one poll knows it.
 #[derive(Debug)]
@@ -50,13 +47,13 @@ pub(crate) struct Unit {
 
 impl Unit {
     pub const fn is_silent(&self) -> bool {
-        self.unanswered_turns >= TURNS_UNTIL_PROBLEM
+        self.unanswered_turns >= CYCLES_UNTIL_PROBLEM
     }
 
     pub const fn state(&self) -> UnitState {
         match self.unanswered_turns {
             0 => UnitState::Answering,
-            1..TURNS_UNTIL_PROBLEM => UnitState::Suspect,
+            1..CYCLES_UNTIL_PROBLEM => UnitState::Suspect,
             _ => UnitState::Silent,
         }
     }
@@ -71,7 +68,7 @@ impl Unit {
         let (slot, failure) = self.failure?;
         let is_lasting = failure.is_about_addresses()
             || failure == Failure::Unexpected
-            || self.incomplete_turns >= TURNS_UNTIL_PROBLEM;
+            || self.incomplete_turns >= CYCLES_UNTIL_PROBLEM;
         slot.filter(|_| is_lasting).map(|slot| (slot, failure))
     }
 }
@@ -82,7 +79,6 @@ pub(crate) struct RecentSkips {
     pub turns: u64,
     /// The last of them was skipped because the flash was behind.
     pub was_held_back: bool,
-    forget_at: Mono,
 }
 
 /// A poll on one endpoint of its bus. Those on the other endpoints share its settings and its plan.
@@ -103,7 +99,8 @@ pub(crate) struct Poll {
     probes: VecDeque<usize>,
     pub published: u64,
     pub skipped: u64,
-    recent_skips: RecentSkips,
+    recent_skips: RecentCount,
+    was_held_back: bool,
     /// By [`Failure::index`].
     pub failures: [u64; KINDS.len()],
     pub last_turn_took: Option<Duration>,
@@ -142,7 +139,8 @@ impl Poll {
             probes: VecDeque::new(),
             published: 0,
             skipped: 0,
-            recent_skips: RecentSkips::default(),
+            recent_skips: RecentCount::default(),
+            was_held_back: false,
             failures: [0; KINDS.len()],
             last_turn_took: None,
         }
@@ -158,17 +156,13 @@ impl Poll {
     /// Begins the turn that is due, or skips it because the last has not ended. Turns never queue.
     pub fn begin_turn(&mut self, now: Mono, is_held_back: bool, is_bus_down: bool) {
         let every = self.config.every;
-        let missed =
-            u32::try_from(now.since(self.next_turn).as_micros() / every.as_micros()).unwrap_or(u32::MAX);
-        let due = self.next_turn + every * missed;
-        self.next_turn = due + every;
-        let skipped = u64::from(missed) + u64::from(self.has_waiting_units());
+        let missed = skip_to_next_cycle(&mut self.next_turn, now, every);
+        let due = self.next_turn - every;
+        let skipped = missed + u64::from(self.has_waiting_units());
         self.skipped += skipped;
         if skipped > 0 && !is_bus_down {
-            let earlier = if now < self.recent_skips.forget_at { self.recent_skips.turns } else { 0 };
-            let forget_at = now + SKIP_MEMORY.max(3 * every);
-            self.recent_skips =
-                RecentSkips { turns: earlier + skipped, was_held_back: is_held_back, forget_at };
+            self.recent_skips.add(now, skipped, every);
+            self.was_held_back = is_held_back;
         }
         if self.has_waiting_units() {
             return;
@@ -210,8 +204,9 @@ impl Poll {
 
     /// The skipped turns, if they are enough for a problem.
     pub fn skips(&self, now: Mono) -> Option<RecentSkips> {
-        Some(self.recent_skips)
-            .filter(|skips| now < skips.forget_at && skips.turns >= TURNS_UNTIL_PROBLEM.into())
+        let turns = self.recent_skips.at(now);
+        (turns >= CYCLES_UNTIL_PROBLEM.into())
+            .then_some(RecentSkips { turns, was_held_back: self.was_held_back })
     }
 
     /// Has the silent unit with this address, or all of them, asked in the next turn.
@@ -287,7 +282,7 @@ impl Poll {
         if let Some((_, failure)) = failure.filter(|(_, failure)| *failure != Failure::BusDown) {
             unit.failure = Some((None, failure));
             unit.unanswered_turns = count_turn(unit.unanswered_turns);
-            let doublings = unit.unanswered_turns.saturating_sub(TURNS_UNTIL_PROBLEM);
+            let doublings = unit.unanswered_turns.saturating_sub(CYCLES_UNTIL_PROBLEM);
             let interval = self.config.every.saturating_mul(2_u32.saturating_pow(doublings.into()));
             unit.probe_at = self.turn_began + interval.min(PROBE_INTERVAL_MAX);
         }

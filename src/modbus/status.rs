@@ -1,7 +1,6 @@
 //! What an operator sees of a bus: the list of its polls, and its troubles with their cures.
 
-use std::time::Duration;
-
+use gatewayd_base::polling::{self, milliseconds};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Mono;
 use gatewayd_base::units::show_duration;
@@ -24,14 +23,7 @@ pub enum TroubleKind {
 }
 
 /// Something that keeps a poll from reading all its values.
-#[derive(Clone, Debug)]
-pub struct Trouble {
-    pub kind: TroubleKind,
-    /// The name of the bus or the poll.
-    pub about: String,
-    pub what: String,
-    pub advice: String,
-}
+pub type Trouble = polling::Trouble<TroubleKind>;
 
 /// A poll on each endpoint of its bus. It is never empty.
 type Instances<'a> = Vec<(&'a Bus, &'a Poll)>;
@@ -214,8 +206,4 @@ fn of_unit(now: Mono, poll: &Poll, Located { host, bus, unit }: Located<'_>) -> 
         answer_age_ms: unit.answered_at.map(|at| milliseconds(now.since(at))),
         error,
     }
-}
-
-pub(crate) fn milliseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

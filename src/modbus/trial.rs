@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::polling::milliseconds;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_codec::modbus::{Function, Request};
@@ -18,7 +19,6 @@ use crate::plan::{Plan, Slot};
 use crate::poll::Poll;
 use crate::requests::Requests;
 use crate::snapshot::failure_in;
-use crate::status::milliseconds;
 use crate::visit::{Liveness, Visit};
 use crate::{BusOutput, TestId, TestRefused, TestRequest};
 

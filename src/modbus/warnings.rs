@@ -1,11 +1,12 @@
 //! The warnings of `check-config` about buses and polls: a line that is too slow, two devices in one series, and
-//! readings that nothing keeps.
+//! readings that nothing keeps. The last of these covers drivers too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gatewayd_base::topic::matches_text;
 use gatewayd_config::modbus::{BusUrl, Endpoint, Poll};
+use gatewayd_config::setpoints::overlap;
 use gatewayd_config::{KeyLocations, SiteConfig, key_path};
 
 use crate::master::rest_between_requests;
@@ -95,14 +96,24 @@ fn unstored_topics(config: &SiteConfig, warn: Warn<'_>) {
         bindings.filter(|binding| binding.exchange == "amq.topic").map(|binding| filter_of(&binding.key));
     let filters: Vec<String> = routes.chain(uplinks).chain(bindings).collect();
 
+    let is_taken = |topic: &str| filters.iter().any(|filter| may_match(filter, topic));
+    let mut warn_of = |table: &[&str], topic: &str| {
+        let text = format!(
+            "no collection stores {topic}, and no queue or uplink takes it, so only subscribers get its readings: \
+             add it to the topics of an [ingest.NAME]"
+        );
+        warn(table, text);
+    };
+
     for (name, poll) in enabled_polls(config) {
-        let is_taken = |topic: &str| filters.iter().any(|filter| may_match(filter, topic));
         if let Some((_, topic)) = topics(config, name, poll).find(|(_, topic)| !is_taken(topic)) {
-            let text = format!(
-                "no collection stores {topic}, and no queue or uplink takes it, so only subscribers get its readings: \
-                 add it to the topics of an [ingest.NAME]"
-            );
-            warn(&["poll", name], text);
+            warn_of(&["poll", name], &topic);
+        }
+    }
+    for (name, driver) in config.drivers.iter().filter(|(_, driver)| driver.enabled) {
+        let own = driver.filter(name, config);
+        if !filters.iter().any(|filter| overlap(filter, &own)) {
+            warn_of(&["driver", name], &driver.topic(name, config, ANY_ID));
         }
     }
 }

@@ -14,7 +14,7 @@ const TUNED_SECTIONS: [&str; 9] =
     ["mqtt", "gateway", "auth", "limits", "storage", "collection", "uplink", "bridge", "log"];
 
 /// Keys and whole sections that are not drawn here, by their reason.
-const NOT_TUNED: [(&str, &[&str]); 11] = [
+const NOT_TUNED: [(&str, &[&str]); 12] = [
     (
         "the story's settings choose it, because the books depend on it",
         &[
@@ -47,6 +47,7 @@ const NOT_TUNED: [(&str, &[&str]); 11] = [
         &["listener", "tls", "auth.password_file", "auth.acl_file", "storage.path", "storage.reserve_free"],
     ),
     ("a story's traffic sets it, and tests/sim/modbus draws the rest", &["bus", "poll"]),
+    ("it takes a program on a socket, which tests/sim/drivers has", &["driver"]),
     ("it takes commands and devices, which tests/sim/modbus/setpoints has", &["setpoint"]),
     ("it withholds alarms, which tests/sim/uplink/escalation has an oracle for", &["escalate_after"]),
     ("it takes several gateways, which tests/sim/uplink/fleet.rs has", &["sites", "report"]),

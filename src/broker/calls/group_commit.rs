@@ -45,7 +45,7 @@ impl Broker {
         let group_commit = &mut self.ledger.group_commit;
         let may_wait = source.is_some_and(|source| match (waiter, source.interface) {
             (Some(Client::Connection(id)), _) => group_commit.try_wait(now, Some(PublisherKey(id.0))),
-            (_, Interface::Poll) => group_commit.try_wait(now, None),
+            (_, Interface::Poll | Interface::Driver) => group_commit.try_wait(now, None),
             // These follow from other traffic, so they do not show that further publishers will come.
             (_, Interface::Rule | Interface::Presence) => group_commit.try_follow(now),
             (_, Interface::Health | Interface::Setpoint) => false,

@@ -47,7 +47,7 @@ pub(crate) fn check(config: &mut SiteConfig, findings: &mut Findings) {
                 "is missing: it wants who may send commands, or [] for the control socket alone",
             );
         }
-        if let Err((key, why)) = check_one(completed.of_mut(name), &devices) {
+        if let Err((key, why)) = check_one(completed.of_mut(name), config, &devices) {
             findings.refuse(&format!("{table}.{key}"), why);
         }
     }
@@ -67,7 +67,11 @@ fn polled_devices(config: &SiteConfig) -> Vec<PolledDevice<'_>> {
     devices
 }
 
-fn check_one(setpoint: &mut Setpoint, devices: &[PolledDevice<'_>]) -> Result<(), Mistake> {
+fn check_one(
+    setpoint: &mut Setpoint,
+    config: &SiteConfig,
+    devices: &[PolledDevice<'_>],
+) -> Result<(), Mistake> {
     let topic = &setpoint.topic;
     let is_ambiguous = topic.text.split('/').any(|level| matches!(level, "+" | "#"));
     refuse_if(
@@ -82,11 +86,20 @@ fn check_one(setpoint: &mut Setpoint, devices: &[PolledDevice<'_>]) -> Result<()
     )?;
 
     let polled: Vec<_> = devices.iter().filter(|device| overlap(&device.topic, &topic.plain)).collect();
+    let is_register = polled.iter().any(|device| device.poll.fields.contains_key(&setpoint.field));
+    let mut drivers = Vec::new();
+    for (name, driver) in config.drivers.iter() {
+        drivers.extend(overlap(&driver.filter(name, config), &topic.plain).then_some(name));
+    }
+
     match &setpoint.send {
         Some(send) => {
-            let is_register = polled.iter().any(|device| device.poll.fields.contains_key(&setpoint.field));
+            refuse_if(setpoint.driver.is_some(), "driver", "does not go with send")?;
             refuse_if(is_register, "send", "is for MQTT devices, and a poll reads this field: leave it out")?;
             check_message(setpoint, send)?;
+        }
+        None if setpoint.driver.is_some() || !is_register && !drivers.is_empty() => {
+            check_driver(setpoint, &drivers)?
         }
         None => check_registers(setpoint, &polled)?,
     }
@@ -140,6 +153,23 @@ fn check_registers(setpoint: &mut Setpoint, polled: &[&PolledDevice<'_>]) -> Res
         }
     }
     Ok(())
+}
+
+/// `drivers` are those that may publish on the set-point's topic.
+fn check_driver(setpoint: &mut Setpoint, drivers: &[&str]) -> Result<(), Mistake> {
+    refuse_if(setpoint.function.is_some(), "function", "is only for Modbus")?;
+    refuse_if(setpoint.always, "always", "is only for Modbus: a driver is sent every command")?;
+
+    match (&setpoint.driver, drivers) {
+        (Some(name), _) => {
+            refuse_if(!drivers.contains(&name.as_str()), "driver", "names no driver that publishes on topic")
+        }
+        (None, [only]) => {
+            setpoint.driver = Some((*only).to_owned());
+            Ok(())
+        }
+        (None, _) => Err(("driver", format!("is missing: it wants one of {}", drivers.join(", ")))),
+    }
 }
 
 fn check_message(setpoint: &Setpoint, send: &DeviceMessage) -> Result<(), Mistake> {

@@ -13,7 +13,7 @@ use gatewayd_ingest::binary::{Number, Scalar};
 use gatewayd_ingest::route::Filter;
 use gatewayd_series::captions::{DEFAULT_FIELD, parse_field};
 
-use crate::form::{Count, Flag, Labels, List, Nested, OrEmpty, Private, Required, TEXT, Text, Time};
+use crate::form::{Count, Flag, Labels, List, NAME, Nested, OrEmpty, Private, Required, TEXT, Text, Time};
 use crate::ingest::FILTER;
 use crate::rules::{TOPIC, Template};
 use crate::table::table;
@@ -39,7 +39,7 @@ const REGISTER_WRITES_PER_DAY: u32 = 100;
 table! {
     /// `[setpoint.NAME]`.
     pub struct Setpoint {
-        /// The topic on which the device or its poll reports the value. Each named `+` adds a level to the set-point's
+        /// The topic on which the device, its poll or its driver reports the value. Each named `+` adds a level to the set-point's
         /// name: `"sensors/pump/+unit"`.
         topic: Filter = Filter::parse("#").expect("it is valid"), Required(FILTER, "the topic on which the value is reported");
         /// The field that has the value.
@@ -65,8 +65,10 @@ table! {
         always: bool = false, Flag;
         /// The Modbus function: 5 or 15 for a coil, and 6 or 16 for registers.
         function: Option<u8> = None, OrEmpty(Count(5, 16), "5, 6, or 16 for several registers");
+        /// The driver that writes the value. It is needed only if several may publish on `topic`.
+        driver: Option<String> = None, OrEmpty(NAME, "the one that publishes on topic, if no poll reads the field");
         /// The message that sets the value of an MQTT device.
-        send: Option<DeviceMessage> = None, OrEmpty(Nested, "the poll's register or coil is written");
+        send: Option<DeviceMessage> = None, OrEmpty(Nested, "a poll or a driver writes the value");
     }
 }
 
@@ -171,7 +173,7 @@ impl DeviceMessage {
 }
 
 /// A topic in which each level with a placeholder has become a wildcard.
-fn as_filter(template: &str) -> String {
+pub(crate) fn as_filter(template: &str) -> String {
     let levels: Vec<_> =
         template.split('/').map(|level| if level.contains('{') { "+" } else { level }).collect();
     levels.join("/")

@@ -127,7 +127,7 @@ fn expand_url(url: &mut Url, values: &Values<'_>) {
     }
 }
 
-/// Expands the paths of certificates, and of the secrets of uplinks.
+/// Expands the paths of certificates, and of the secrets of uplinks and drivers.
 pub(crate) fn expand_paths(config: &mut SiteConfig, source: &dyn ConfigSource, findings: &mut Findings) {
     let gateway = config.gateway.clone();
     let values = match &gateway.id {
@@ -149,7 +149,7 @@ pub(crate) fn expand_paths(config: &mut SiteConfig, source: &dyn ConfigSource, f
         }
     };
 
-    let SiteConfig { base, webhooks, .. } = config;
+    let SiteConfig { base, webhooks, drivers, .. } = config;
     for files in base.tls.values_mut() {
         let optional = [&mut files.ca, &mut files.client_ca, &mut files.crl].into_iter().flatten();
         optional.chain([&mut files.cert, &mut files.key]).for_each(expand);
@@ -166,6 +166,9 @@ pub(crate) fn expand_paths(config: &mut SiteConfig, source: &dyn ConfigSource, f
             let members = webhooks.of_mut(&uplink.name).json.iter_mut().flat_map(Shape::secrets_mut);
             members.filter_map(|one| one.place.as_mut()).for_each(expand_secret);
         }
+    }
+    for settings in drivers.values_mut().filter_map(|driver| driver.settings.as_mut()) {
+        settings.secrets_mut().into_iter().filter_map(|one| one.place.as_mut()).for_each(expand_secret);
     }
     explain_unknown_id(base, source, findings);
 }

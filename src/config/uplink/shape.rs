@@ -1,5 +1,5 @@
 //! The value of `json`: a document whose texts have placeholders. A placeholder stands inside a parsed text, so
-//! no value can change the document's structure.
+//! no value can change the document's structure. A driver's `settings` are such a document without placeholders.
 
 use std::fmt;
 
@@ -7,13 +7,16 @@ use toml::de::DeValue;
 
 use super::{Credential, Password};
 use crate::form::{Description, Form, Text, all, inline, quoted};
-use crate::{Problem, SecretForm, Written};
+use crate::{Problem, Secret, SecretForm, Written};
 
 /// The case of a choice that takes every other value.
 pub const OTHER_CASE: &str = "*";
 
 const SECRET_KINDS: [&str; 3] = ["file", "credential", "env"];
 const LABEL_PREFIX: &str = "_label.";
+
+/// Fetches a secret. `None` stands for one that exists only while the service runs.
+pub type ReadSecret<'a> = dyn Fn(&Secret) -> Result<Option<Vec<u8>>, String> + 'a;
 
 /// The form of a single text with placeholders.
 pub(super) const TEMPLATE: Text<Shape> = Text(
@@ -79,6 +82,17 @@ impl fmt::Debug for Shape {
 
 impl Shape {
     /// The members that are kept outside the configuration.
+    pub(crate) fn secrets(&self) -> Vec<&Credential> {
+        match self {
+            Self::Secret(credential) => vec![credential],
+            Self::List(items) => items.iter().flat_map(Self::secrets).collect(),
+            Self::Table(members) | Self::Choice(_, _, members) => {
+                members.iter().flat_map(|(_, shape)| shape.secrets()).collect()
+            }
+            Self::Literal(_) | Self::Text(..) | Self::Value(..) => Vec::new(),
+        }
+    }
+
     pub(super) fn secrets_mut(&mut self) -> Vec<&mut Credential> {
         match self {
             Self::Secret(credential) => vec![credential],
@@ -87,6 +101,33 @@ impl Shape {
                 members.iter_mut().flat_map(|(_, shape)| shape.secrets_mut()).collect()
             }
             Self::Literal(_) | Self::Text(..) | Self::Value(..) => Vec::new(),
+        }
+    }
+
+    pub(crate) fn read_secrets(&mut self, read: &ReadSecret<'_>) -> Result<(), String> {
+        for member in self.secrets_mut() {
+            let Some(place) = &member.place else { continue };
+            let Some(bytes) = read(place)? else { continue };
+            if str::from_utf8(&bytes).is_err() {
+                return Err(format!("the {place} does not hold text in UTF-8"));
+            }
+            member.password = Password(bytes);
+        }
+        Ok(())
+    }
+
+    /// Lays the value of a later file over this one. Tables are merged, and all else is replaced.
+    fn merge(&mut self, later: Self) {
+        match (self, later) {
+            (Self::Table(members), Self::Table(later)) => {
+                for (name, value) in later {
+                    match members.iter_mut().find(|(known, _)| *known == name) {
+                        Some((_, earlier)) => earlier.merge(value),
+                        None => members.push((name, value)),
+                    }
+                }
+            }
+            (earlier, later) => *earlier = later,
         }
     }
 
@@ -208,7 +249,7 @@ pub(super) struct ShapeForm;
 impl Form<Shape> for ShapeForm {
     fn read(&self, written: &mut Written<'_>) -> Option<Shape> {
         if written.value().is_table() {
-            return read_shape(written);
+            return read_shape(written, Braces::Placeholders);
         }
         let wants = "a table such as { text = \"{text}\" }".to_owned();
         written.report(Problem::WrongType { wants, found: "another kind of value".to_owned() })
@@ -223,8 +264,42 @@ impl Form<Shape> for ShapeForm {
     }
 }
 
-fn read_shape(written: &mut Written<'_>) -> Option<Shape> {
+/// The form of a driver's `settings`. Its texts have no pieces, and no message repeats one.
+pub(crate) struct SettingsForm;
+
+impl Form<Shape> for SettingsForm {
+    fn read(&self, written: &mut Written<'_>) -> Option<Shape> {
+        if written.value().is_table() {
+            return read_members(written, Braces::Text).map(Shape::Table);
+        }
+        written.private().wrong_type("a table")
+    }
+
+    fn show(&self, shape: &Shape) -> Option<String> {
+        Some(shape.show())
+    }
+
+    fn describe(&self) -> Description {
+        Description::of("a table")
+    }
+
+    fn apply(&self, shape: &mut Shape, written: &mut Written<'_>) {
+        if let Some(later) = self.read(written) {
+            shape.merge(later);
+        }
+    }
+}
+
+/// What braces in a text mean.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Braces {
+    Placeholders,
+    Text,
+}
+
+fn read_shape(written: &mut Written<'_>, braces: Braces) -> Option<Shape> {
     let shape = match written.value() {
+        DeValue::String(text) if braces == Braces::Text => Ok(Shape::Text(text.to_string(), Vec::new())),
         DeValue::String(text) => Shape::of_text(text),
         DeValue::Boolean(flag) => Ok(Shape::Literal(flag.to_string())),
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
@@ -236,26 +311,27 @@ fn read_shape(written: &mut Written<'_>) -> Option<Shape> {
         },
         DeValue::Datetime(_) => Err("is a date, which JSON does not have; write it in quotes".to_owned()),
         DeValue::Array(items) => {
-            return all(items.iter().map(|item| read_shape(&mut written.item(item)))).map(Shape::List);
+            return all(items.iter().map(|item| read_shape(&mut written.item(item), braces)))
+                .map(Shape::List);
         }
-        DeValue::Table(_) => return read_table(written),
+        DeValue::Table(_) => return read_table(written, braces),
     };
     shape.map_or_else(|why| written.report(Problem::BadValue(why)), Some)
 }
 
-fn read_table(written: &mut Written<'_>) -> Option<Shape> {
+fn read_table(written: &mut Written<'_>, braces: Braces) -> Option<Shape> {
     let [(name, value)] = written.members().collect::<Vec<_>>()[..] else {
-        return read_members(written).map(Shape::Table);
+        return read_members(written, braces).map(Shape::Table);
     };
     let name: &str = name.get_ref();
     if SECRET_KINDS.contains(&name) {
         let place = Some(SecretForm.read(written)?);
         return Some(Shape::Secret(Credential { place, password: Password::default() }));
     }
-    if !name.starts_with('{') {
-        return read_members(written).map(Shape::Table);
+    if braces == Braces::Text || !name.starts_with('{') {
+        return read_members(written, braces).map(Shape::Table);
     }
-    let cases = read_members(&mut written.member(name, value))?;
+    let cases = read_members(&mut written.member(name, value), braces)?;
     let has_other_case = cases.iter().any(|(case, _)| case == OTHER_CASE);
     match pieces_of(name).as_deref() {
         Ok([Piece::Field(field, Style::Text)]) if has_other_case => {
@@ -268,8 +344,8 @@ fn read_table(written: &mut Written<'_>) -> Option<Shape> {
     }
 }
 
-fn read_members(written: &mut Written<'_>) -> Option<Vec<(String, Shape)>> {
+fn read_members(written: &mut Written<'_>, braces: Braces) -> Option<Vec<(String, Shape)>> {
     all(written.members().map(|(name, value)| {
-        Some((name.get_ref().to_string(), read_shape(&mut written.member(name.get_ref(), value))?))
+        Some((name.get_ref().to_string(), read_shape(&mut written.member(name.get_ref(), value), braces)?))
     }))
 }

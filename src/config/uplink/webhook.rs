@@ -8,16 +8,13 @@ use gatewayd_ingest::route::Zone;
 
 use super::checks::Report;
 use super::mail::{self, ADDRESS, Address, EHLO_NAME, MAILBOX, Mailbox};
-use super::shape::{Shape, ShapeForm, TEMPLATE};
-use super::{Body, Drain, Password, Transport, Uplink, Url};
+use super::shape::{ReadSecret, Shape, ShapeForm, TEMPLATE};
+use super::{Body, Drain, Transport, Uplink, Url};
+use crate::SiteConfig;
 use crate::findings::{Findings, join};
 use crate::form::{Flag, List, OrEmpty, Private, Time, Words};
 use crate::ingest::ZONE;
 use crate::table::table;
-use crate::{Secret, SiteConfig};
-
-/// Fetches a secret. `None` stands for one that exists only while the service runs.
-type ReadSecret<'a> = dyn Fn(&Secret) -> Result<Option<Vec<u8>>, String> + 'a;
 
 table! {
     /// The later keys of `[uplink.NAME]`.
@@ -81,13 +78,8 @@ impl Webhook {
                 .map_err(|why| ("url", format!("the URL in the {place}: {why}")))?;
             uplink.urls[at] = url;
         }
-        for member in self.json.iter_mut().flat_map(Shape::secrets_mut) {
-            let Some(place) = &member.place else { continue };
-            let Some(bytes) = read(place).map_err(|why| ("json", why))? else { continue };
-            if str::from_utf8(&bytes).is_err() {
-                return Err(("json", format!("the {place} does not hold text in UTF-8")));
-            }
-            member.password = Password(bytes);
+        if let Some(json) = &mut self.json {
+            json.read_secrets(read).map_err(|why| ("json", why))?;
         }
         Ok(())
     }
@@ -105,7 +97,7 @@ impl Webhook {
     }
 
     fn has_secrets(&self) -> bool {
-        self.json.clone().is_some_and(|mut shape| !shape.secrets_mut().is_empty())
+        self.json.as_ref().is_some_and(|shape| !shape.secrets().is_empty())
     }
 }
 

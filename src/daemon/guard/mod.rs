@@ -44,8 +44,8 @@ pub(super) struct Guard {
     /// The ACL for queries and followers, which run on other threads and outlive reloads.
     acl: watch::Sender<Option<Acl>>,
     logs_connections: Cell<bool>,
-    /// The connections and ports of Modbus buses, whose descriptors clients cannot have.
-    bus_links: Cell<usize>,
+    /// The connections and ports of Modbus buses and drivers, whose descriptors clients cannot have.
+    device_links: Cell<usize>,
 }
 
 impl Guard {
@@ -62,7 +62,7 @@ impl Guard {
             listeners: RefCell::default(),
             acl: watch::Sender::new(None),
             logs_connections: Cell::new(true),
-            bus_links: Cell::new(0),
+            device_links: Cell::new(0),
         })
     }
 
@@ -73,7 +73,8 @@ impl Guard {
         self.acl.send_replace(settings.acl.clone());
         self.tokens.revoke_outdated(settings.users.as_ref());
         self.logs_connections.set(config.log.connections);
-        self.bus_links.set(config.buses.iter().map(|(_, bus)| bus.urls.len()).sum());
+        let urls: usize = config.buses.iter().map(|(_, bus)| bus.urls.len()).sum();
+        self.device_links.set(urls + config.drivers.iter().count());
         for listener in config.enabled_listeners() {
             if settings.users.is_some() && listener.tls.is_none() && !listener.is_local() {
                 tracing::warn!(listener = %listener.name, "passwords cross the network without TLS: set tls on this listener");
@@ -106,7 +107,7 @@ impl Guard {
 
     /// Connections of MQTT and AMQP clients that the descriptors allow.
     pub fn clients_max(&self) -> usize {
-        self.descriptors.clients(self.listeners.borrow().len()).saturating_sub(self.bus_links.get())
+        self.descriptors.clients(self.listeners.borrow().len()).saturating_sub(self.device_links.get())
     }
 
     /// The topics that a user may read. Each check uses the ACL that is in force at that moment.

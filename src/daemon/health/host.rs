@@ -21,7 +21,7 @@ use gatewayd_config::{Config, Secret, SiteConfig, files};
 use gatewayd_documents::Problem;
 use gatewayd_gateway::ProblemKind;
 use gatewayd_host::doctor;
-use gatewayd_host::named_files::secrets_of_uplink;
+use gatewayd_host::named_files::all_secrets;
 use gatewayd_host::settings::{LoadedSettings, SecretDigests, SettingsSource, needs_restart};
 
 /// How long a request waits for the files to be read. A later result is there for the next request.
@@ -154,7 +154,7 @@ fn basis(source: &SettingsSource, config: &SiteConfig, now: Now) -> Basis {
     let main = source.path.as_deref().unwrap_or_else(|| Path::new(gatewayd_config::DEFAULT_PATH));
     let mut paths = files(Some(main), &source.files);
     paths.extend([&config.auth.password_file, &config.auth.acl_file].into_iter().flatten().cloned());
-    let secrets = config.all_uplinks().flat_map(|uplink| secrets_of_uplink(config, uplink));
+    let secrets = all_secrets(config).into_iter();
     paths
         .extend(secrets.filter_map(|secret| if let Secret::File(path) = secret { Some(path) } else { None }));
     for tls in config.tls.values() {

@@ -9,8 +9,8 @@ use super::error::ApiError;
 use super::response::{HttpResponse, ok, stream_after_first_piece, whole};
 use super::state::HttpState;
 use super::{
-    administration, admission, collections, influx, inventory, lists, login, messages, polls, rules, scope,
-    sites, uplinks, workers,
+    administration, admission, collections, drivers, influx, inventory, lists, login, messages, polls, rules,
+    scope, sites, uplinks, workers,
 };
 use crate::core::Core;
 use crate::stores::backup::{self, StartError};
@@ -85,6 +85,7 @@ pub(super) async fn answer(
         Operation::Trace => messages::trace(core, call, &caller).await?,
         Operation::Uplink(operation) => return uplinks::answer(state, operation, call, &caller).await,
         Operation::Site(operation) => sites::answer(state.core(), operation, call, &caller).await?,
+        Operation::Driver(operation) => drivers::answer(state, operation, call, &caller).await?,
         Operation::Poll(operation) => polls::answer(state, operation, call, &caller).await?,
         Operation::Setpoint(operation) => super::setpoints::answer(state, operation, call, &caller).await?,
         Operation::Inventory(operation) => inventory::answer(state, operation, call, &caller).await?,

@@ -11,6 +11,7 @@ mod captions;
 mod collections;
 pub(super) mod connections;
 mod displays;
+mod drivers;
 mod error;
 pub(super) mod followers;
 mod gaps;

@@ -38,7 +38,7 @@ async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<Respons
     };
     check_acl(state, caller, request)?;
 
-    let begun = state.rounds.bus_driver().test(state.core(), request);
+    let begun = state.rounds.bus_links().test(state.core(), request);
     let result = begun.map_err(|refused| match refused {
         TestRefused::NoSuchPoll if profile.is_some() => ApiError::not_found("no poll or bus of this name"),
         TestRefused::NoSuchHost => ApiError::bad_request(

@@ -4,8 +4,8 @@ use super::caller::Caller;
 use super::error::ApiError;
 use crate::core::Core;
 use gatewayd_auth::Role;
-use gatewayd_documents::{RuleStatus, Status, UplinkStatus, UplinkTest};
-use gatewayd_gateway::ProblemKind;
+use gatewayd_documents::{DriverStatus, RuleStatus, Status, UplinkStatus, UplinkTest};
+use gatewayd_gateway::{DriverCalls, ProblemKind};
 use gatewayd_http::routes::Call;
 use gatewayd_http::scope::Scope;
 use gatewayd_uplink::link::Step;
@@ -80,6 +80,17 @@ fn redact_rules(rules: &mut [RuleStatus]) {
     }
 }
 
+/// The status of the drivers as the caller may see it.
+pub(super) fn drivers(core: &Core, caller: &Caller) -> Vec<DriverStatus> {
+    let mut drivers = core.gateway().drivers().status(core.now().mono);
+    if caller.is_restricted(core) {
+        for error in drivers.iter_mut().filter_map(|driver| driver.error.as_mut()) {
+            WITHHELD.clone_into(error);
+        }
+    }
+    drivers
+}
+
 /// The status of an uplink as the caller may see it.
 pub(super) fn uplink(core: &Core, caller: &Caller, mut status: UplinkStatus) -> UplinkStatus {
     if may_quote_message(&status) && caller.is_restricted(core) {
@@ -121,6 +132,8 @@ const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
         ProblemKind::RuleWithoutReadings => Some("one of its topics has had no reading"),
         ProblemKind::RuleWithoutFields => Some("its readings lack a field that it needs"),
         ProblemKind::TileUnwatched => Some("its limits do not watch it"),
+        ProblemKind::DriverProblem => Some("it reports a problem"),
+        ProblemKind::DriverFieldsFailing => Some("its readings lack fields"),
         ProblemKind::SetpointUnknown => Some("the result of a write is unknown"),
         ProblemKind::SetpointDiffers => Some("a device has not taken its value"),
         ProblemKind::SetpointLimit => Some("a device has reached per_day_max"),

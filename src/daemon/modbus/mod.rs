@@ -16,13 +16,13 @@ use link::{Frame, Link};
 
 /// Carries out what the buses want done.
 #[derive(Default)]
-pub(super) struct BusDriver {
+pub(super) struct BusLinks {
     links: RefCell<BTreeMap<LinkId, Link>>,
     /// The requests that wait for the result of a test.
     testers: RefCell<BTreeMap<TestId, oneshot::Sender<PollTest>>>,
 }
 
-impl BusDriver {
+impl BusLinks {
     /// Does the buses' part of a round.
     #[inline]
     pub fn round(&self, core: &Rc<Core>) {

@@ -43,7 +43,7 @@ pub(super) struct Dialer {
 /// The uplinks of a configuration, with what their files and variables hold.
 #[derive(Clone, Default)]
 pub(super) struct PreparedUplinks {
-    /// The configuration with the passwords of its uplinks.
+    /// The configuration with the secrets of its uplinks and drivers.
     pub config: SiteConfig,
     /// How to connect, by the name of the uplink.
     transports: BTreeMap<String, DialSettings>,
@@ -57,6 +57,10 @@ impl PreparedUplinks {
         for uplink in base.all_uplinks_mut() {
             let missing_secret = read_secrets(uplink, webhooks.of_mut(&uplink.name), files).err();
             transports.insert(uplink.name.clone(), DialSettings::new(config, uplink, missing_secret));
+        }
+        for driver in with_secrets.drivers.values_mut() {
+            // A secret that stays unread keeps its driver down, with a problem that names it.
+            drop(driver.read_secrets(&|place| read_secret(place, files).map(Some)));
         }
         Self { config: with_secrets, transports }
     }
@@ -213,9 +217,7 @@ impl Dialer {
     }
 }
 
-/// Reads an uplink's secrets, each from its file, credential or variable. Only the daemon has its
-/// credentials and environment, so a missing secret keeps the uplink down but lets the gateway start.
-fn read_secrets(uplink: &mut Uplink, webhook: &mut Webhook, files: &dyn ConfigSource) -> Result<(), String> {
+fn read_secret(place: &Secret, files: &dyn ConfigSource) -> Result<Vec<u8>, String> {
     let variable =
         |name: &str| env::var_os(name).ok_or_else(|| io::Error::other(format!("${name} is not set")));
     let read = |secret: &Secret| match secret {
@@ -223,7 +225,13 @@ fn read_secrets(uplink: &mut Uplink, webhook: &mut Webhook, files: &dyn ConfigSo
         Secret::Credential(name) => fs::read(Path::new(&variable("CREDENTIALS_DIRECTORY")?).join(name)),
         Secret::Env(name) => Ok(variable(name)?.into_encoded_bytes()),
     };
-    let resolve = |place: &Secret| place.resolve(&read).map_err(|error| format!("cannot {error}"));
+    place.resolve(&read).map_err(|error| format!("cannot {error}"))
+}
+
+/// Reads an uplink's secrets, each from its file, credential or variable. Only the daemon has its
+/// credentials and environment, so a missing secret keeps the uplink down but lets the gateway start.
+fn read_secrets(uplink: &mut Uplink, webhook: &mut Webhook, files: &dyn ConfigSource) -> Result<(), String> {
+    let resolve = |place: &Secret| read_secret(place, files);
     webhook.read_secrets(uplink, &|place| resolve(place).map(Some)).map_err(|(_, why)| why)?;
     for credential in uplink.credentials_mut() {
         if let Some(place) = &credential.place {

@@ -179,7 +179,7 @@ impl Health {
     }
 
     /// How long a problem must be gone before its alarm ends, so that one that comes and goes is one alarm.
-    const fn clear_delay(&self, kind: Option<ProblemKind>) -> Duration {
+    fn clear_delay(&self, kind: Option<ProblemKind>) -> Duration {
         match kind {
             Some(ProblemKind::QueueFilling | ProblemKind::SpoolFilling) => Duration::from_secs(60),
             Some(kind) if is_often_transient(kind) => self.clear_after,
@@ -207,13 +207,12 @@ fn is_budget_low(now: Mono, broker: &Broker) -> bool {
 
 /// Whether a problem of this kind shows only some time after a start.
 fn shows_slowly(kind: ProblemKind) -> bool {
-    matches!(kind.subject(), "uplink" | "rule" | "tile" | "route" | "collection" | "bus" | "poll")
+    matches!(kind.subject(), "uplink" | "rule" | "tile" | "route" | "collection" | "bus" | "poll" | "driver")
 }
 
 /// Whether a problem of this kind lies with a peer that the gateway keeps retrying.
-const fn is_often_transient(kind: ProblemKind) -> bool {
-    use ProblemKind::{BusDown, FieldsFailing, PollSkipping, UnitSilent, UplinkTroubled};
-    matches!(kind, UplinkTroubled | BusDown | UnitSilent | FieldsFailing | PollSkipping)
+fn is_often_transient(kind: ProblemKind) -> bool {
+    kind == ProblemKind::UplinkTroubled || matches!(kind.subject(), "bus" | "poll" | "driver")
 }
 
 /// Whether a problem of this kind is usual until a board has synchronised its clock.

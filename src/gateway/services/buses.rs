@@ -1,21 +1,14 @@
 //! Modbus polls as a service: publishes what they read, and makes problems of their troubles.
 
 use gatewayd_base::interface::Interface;
-use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, Envelope, FlashFaults, LossReason, Source};
+use gatewayd_broker::{Broker, FlashFaults};
 use gatewayd_documents::Problem;
-use gatewayd_modbus::{BusOutput, Buses, Context, Reading, Trouble, TroubleKind};
+use gatewayd_modbus::{BusOutput, Buses, Context, Trouble, TroubleKind};
 
 use super::{Service, ServiceContext, Setup};
 use crate::problem::ProblemKind;
 use crate::{Gateway, SiteSettings, UplinkMode};
-
-impl ServiceContext<'_> {
-    pub(super) fn for_buses(&self) -> Context {
-        Context { now: self.now.mono, is_held_back: self.broker.is_congested_but_working() }
-    }
-}
 
 impl Service for Buses {
     fn new(_: &mut Setup<'_>) -> Self {
@@ -25,7 +18,7 @@ impl Service for Buses {
     /// A repair, an import or a rehearsal asks no device.
     fn configure(&mut self, context: &mut ServiceContext<'_>, settings: SiteSettings<'_>) {
         if settings.uplinks == UplinkMode::Connect {
-            self.configure(context.for_buses(), settings.config, &context.policy.id);
+            self.configure(context.for_polling(), settings.config, &context.policy.id);
         }
     }
 
@@ -35,7 +28,7 @@ impl Service for Buses {
     }
 
     fn handle_timeout(&mut self, context: &mut ServiceContext<'_>) {
-        self.advance(context.for_buses());
+        self.advance(context.for_polling());
         publish_readings(self, context);
     }
 
@@ -58,23 +51,9 @@ fn problem_of(Trouble { kind, about, what, advice }: Trouble) -> Problem {
     kind.about(&about, what, &advice)
 }
 
-/// Nobody can repeat a reading that a queue refuses, so that is a loss with a receipt.
-pub(super) fn publish_readings(
-    buses: &mut Buses,
-    ServiceContext { now, broker, .. }: &mut ServiceContext<'_>,
-) {
-    while let Some(Reading { publisher, topic, body }) = buses.poll_reading() {
-        let message = Message { assurance: Assurance::AtLeastOnce, ..Message::received(*now, &topic, &body) };
-        let source = Source::own(Interface::Poll, &publisher);
-        let routed = broker.publish_from(*now, source, message, Envelope::default()).routed;
-        if routed.refused {
-            broker.report_service_loss(
-                *now,
-                &publisher,
-                LossReason::QueueBound,
-                (topic.len() + body.len()) as u64,
-            );
-        }
+pub(super) fn publish_readings(buses: &mut Buses, context: &mut ServiceContext<'_>) {
+    while let Some(reading) = buses.poll_reading() {
+        context.publish_reading(Interface::Poll, &reading);
     }
 }
 
@@ -90,14 +69,14 @@ impl Gateway {
     #[doc(hidden)]
     pub fn with_buses<T>(&mut self, now: Now, call: impl FnOnce(&mut Buses, Context) -> T) -> T {
         self.with_services(now, |services, context| {
-            let result = call(&mut services.buses, context.for_buses());
+            let result = call(&mut services.buses, context.for_polling());
             publish_readings(&mut services.buses, context);
             services.advance_setpoints(context);
             result
         })
     }
 
-    /// The next request of the buses to their driver.
+    /// The next request of the buses to the shell.
     #[doc(hidden)]
     #[inline]
     pub fn poll_bus_output(&mut self) -> Option<BusOutput> {

@@ -73,6 +73,8 @@ pub struct CaptionService {
     declared: Vec<Arc<Caption>>,
     /// Each with its topic or filter.
     implied: Vec<(String, Arc<Caption>)>,
+    /// The units that drivers have sent, by topic.
+    of_drivers: BTreeMap<String, Arc<Caption>>,
     in_force: Arc<Captions>,
     /// How many written captions have each name and group.
     names: BTreeMap<(String, Option<String>), usize>,
@@ -220,7 +222,32 @@ impl Services {
         let mut names = BTreeMap::new();
         self.captions.written().for_each(|caption| count_name(&mut names, caption, 1));
         self.captions.names = names;
-        self.captions.in_force = Arc::new(Captions::new(self.captions.written(), &self.captions.implied));
+        let mut in_force = Captions::new(self.captions.written(), &self.captions.implied);
+        for (topic, caption) in &self.captions.of_drivers {
+            in_force.replace_implied(topic, None, Some(caption));
+        }
+        self.captions.in_force = Arc::new(in_force);
+        self.put_captions_in_force();
+        self.update_driver_units();
+    }
+
+    /// Puts the units in force that drivers have changed.
+    pub(crate) fn update_driver_units(&mut self) {
+        let topics = self.drivers.take_unit_changes();
+        if topics.is_empty() {
+            return;
+        }
+
+        let mut in_force = Captions::clone(&self.captions.in_force);
+        for topic in &topics {
+            let new = with_units(self.drivers.units_of_measure(topic).iter().copied());
+            let old = match &new {
+                Some(new) => self.captions.of_drivers.insert(topic.to_string(), Arc::clone(new)),
+                None => self.captions.of_drivers.remove(&**topic),
+            };
+            in_force.replace_implied(topic, old.as_ref(), new.as_ref());
+        }
+        self.captions.in_force = Arc::new(in_force);
         self.put_captions_in_force();
     }
 

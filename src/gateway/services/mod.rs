@@ -1,12 +1,14 @@
 //! Services: the parts of the gateway that consume or publish without being a client's connection.
 //!
-//! A new service is an implementation of [`Service`] and a line in `services!`. Its driver reaches it through
+//! A new service is an implementation of [`Service`] and a line in `services!`. The shell reaches it through
 //! [`Gateway::with_services`].
 
 mod buses;
 pub(crate) mod captions;
 mod context;
 pub(crate) mod displays;
+pub(crate) mod drivers;
+mod polling;
 pub(crate) mod readings;
 pub(crate) mod rules;
 pub(crate) mod setpoints;
@@ -20,6 +22,7 @@ use gatewayd_broker::{
     self as broker, Broker, Delivery, FlashFaults, Gate, ServiceMessage, SubscribingService,
 };
 use gatewayd_documents::Problem;
+use gatewayd_drivers::Drivers;
 use gatewayd_modbus::Buses;
 use gatewayd_uplink::Uplinks;
 
@@ -135,6 +138,7 @@ services! {
     uplinks: Uplinks,
     rules: RuleService,
     buses: Buses,
+    drivers: Drivers,
     setpoints: Setpoints,
     workers: Workers,
     trial: crate::trial::Trials,

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
-use gatewayd_documents::{PollStatus, Problem, UplinkStatus};
+use gatewayd_documents::{DriverStatus, PollStatus, Problem, UplinkStatus};
 
 use crate::{ProblemKind, View};
 
-/// The problems that interim settings can cause, beside those that the states of uplinks and polls show.
+/// The problems that interim settings can cause, beside those that the states of uplinks, polls and drivers show.
 const WATCHED_PROBLEMS: &[ProblemKind] = &[
     ProblemKind::UplinkUnrouted,
     ProblemKind::DownlinkRejecting,
@@ -25,6 +25,7 @@ const WATCHED_PROBLEMS: &[ProblemKind] = &[
 pub(super) struct Baseline {
     uplinks: Vec<WatchedUplink>,
     polls: Vec<PollStatus>,
+    drivers: Vec<DriverStatus>,
     problems: Vec<Problem>,
     /// The connected users, each with whether the password file has it. Once the settings are applied, only those
     /// whom that has disconnected and who have not come back.
@@ -47,6 +48,7 @@ impl Baseline {
         Self {
             uplinks: view.uplink_status(now).into_iter().map(watched).collect(),
             polls: view.services.buses.status(now.mono),
+            drivers: view.services.drivers.status(now.mono),
             problems: view.problems(now),
             users: connected_users(view).into_iter().map(user).collect(),
         }
@@ -83,6 +85,17 @@ impl Baseline {
             let demanded = before.map_or(0, good_units).min(poll.units.len());
             if good_units(poll) < demanded {
                 faults.push(format!("poll {} reads {} of {demanded} units", poll.name, good_units(poll)));
+            }
+        }
+
+        for DriverStatus { name, state, .. } in &view.services.drivers.status(now.mono) {
+            let before = self.drivers.iter().find(|before| before.name == *name);
+            let is_worse = matches!(
+                (before.map(|before| before.state.as_str()), state.as_str()),
+                (Some("ok"), "degraded") | (Some("ok" | "degraded"), "starting" | "down")
+            );
+            if is_worse {
+                faults.push(format!("driver {name} is {state}"));
             }
         }
 

@@ -180,6 +180,7 @@ impl TrialControl for Gateway {
 
     fn begin_trial(&mut self, now: Now, request: Request, plan: &Plan, hash: String, changed: Vec<String>) {
         self.services.setpoints.polls_on_trial.clone_from(&plan.changed_polls);
+        self.services.setpoints.drivers_on_trial.clone_from(&plan.changed_drivers);
         let trials = &mut self.services.trial;
         debug_assert!(trials.active.is_none(), "the driver runs one trial at a time");
         trials.last = Some(TrialStatus {
@@ -290,6 +291,7 @@ impl Gateway {
     fn end_trial(&mut self, now: Now, state: State, reason: Option<&str>) -> Ticket {
         self.services.trial.active = None;
         self.services.setpoints.polls_on_trial.clear();
+        self.services.setpoints.drivers_on_trial.clear();
         if let Some(last) = &mut self.services.trial.last {
             state.name().clone_into(&mut last.state);
             last.reason = reason.map(|reason| shortened(reason, TEXT_CHARS_MAX).to_owned());

@@ -28,6 +28,8 @@ pub struct Plan {
     pub defers_acl: bool,
     /// The polls that `interim` adds or changes, or whose bus it changes. Their set-points refuse commands.
     pub changed_polls: Vec<String>,
+    /// The same for drivers.
+    pub changed_drivers: Vec<String>,
 }
 
 impl Plan {
@@ -48,6 +50,7 @@ impl Plan {
             interim.buses.clone_from(&candidate.buses);
             interim.polls.clone_from(&candidate.polls);
             interim.profiles.clone_from(&candidate.profiles);
+            interim.drivers.clone_from(&candidate.drivers);
         }
         if has_same_labels && keeps_state_of_rules(running, candidate) {
             interim.rules.clone_from(&candidate.rules);
@@ -83,7 +86,19 @@ impl Plan {
             running.polls.of(name) != *poll || running.buses.of(&poll.bus) != interim.buses.of(&poll.bus)
         });
         let changed_polls = changed_polls.map(|(name, _)| name.to_owned()).collect();
-        Self { interim, probed, unchanged_links, reconnected, deferred, defers_acl, changed_polls }
+        let changed_drivers =
+            interim.drivers.iter().filter(|(name, driver)| running.drivers.of(name) != *driver);
+        let changed_drivers = changed_drivers.map(|(name, _)| name.to_owned()).collect();
+        Self {
+            interim,
+            probed,
+            unchanged_links,
+            reconnected,
+            deferred,
+            defers_acl,
+            changed_polls,
+            changed_drivers,
+        }
     }
 }
 

@@ -202,6 +202,11 @@ impl<'a> Service<'a> {
         self.unchecked.borrow().iter().any(|path| message.contains(&*path.to_string_lossy()))
     }
 
+    /// Whether the service may connect to a socket that exists.
+    pub(crate) fn may_connect(&self, socket: &Path) -> bool {
+        self.require(WRITE, socket).is_ok()
+    }
+
     /// Fails, with the cure, if the service would not have these rights to a file.
     fn require(&self, rights: u32, path: &Path) -> io::Result<()> {
         let (Some(unit), Some(account)) = (&self.unit, &self.account) else { return Ok(()) };

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest, Sha256};
 
 use super::LoadedSettings;
-use crate::named_files::secrets_of_uplink;
+use crate::named_files::{secrets_of_driver, secrets_of_uplink};
 use gatewayd_config::reference::harmless_settings;
 use gatewayd_config::table::Entry;
 use gatewayd_config::{ConfigSource, DEFAULT_PATH, Secret, SiteConfig, key_path, schemas};
@@ -13,13 +13,13 @@ use gatewayd_config::{ConfigSource, DEFAULT_PATH, Secret, SiteConfig, key_path, 
 /// The keys in which the sites of a fleet are meant to differ.
 const SITE_KEYS: [(&str, &str); 3] = [("gateway", "id"), ("gateway", "labels"), ("storage", "path")];
 
-/// What the secret files of the enabled uplinks held when they were read.
+/// What the secret files of the enabled uplinks and drivers held when they were read.
 #[derive(Clone, Default)]
 pub struct SecretDigests(Vec<SecretDigest>);
 
 #[derive(Clone)]
 struct SecretDigest {
-    /// `uplink.NAME` or `bridge.NAME`.
+    /// `uplink.NAME`, `bridge.NAME` or `driver.NAME`.
     table: String,
     file: PathBuf,
     digest: [u8; 32],
@@ -27,13 +27,21 @@ struct SecretDigest {
 
 impl SecretDigests {
     pub(super) fn read(config: &SiteConfig, source: &dyn ConfigSource) -> Self {
-        let mut digests = Vec::new();
+        let mut tables = Vec::new();
         for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
-            for secret in secrets_of_uplink(config, uplink) {
+            tables.push((uplink.path(), secrets_of_uplink(config, uplink)));
+        }
+        for (name, driver) in config.drivers.iter().filter(|(_, driver)| driver.enabled) {
+            tables.push((key_path(&["driver", name]), secrets_of_driver(driver)));
+        }
+
+        let mut digests = Vec::new();
+        for (table, secrets) in tables {
+            for secret in secrets {
                 let Secret::File(file) = &secret else { continue };
                 let Ok(bytes) = secret.resolve(&|_| source.read(file)) else { continue };
                 digests.push(SecretDigest {
-                    table: uplink.path(),
+                    table: table.clone(),
                     file: file.clone(),
                     digest: Sha256::digest(bytes).into(),
                 });
@@ -42,7 +50,7 @@ impl SecretDigests {
         Self(digests)
     }
 
-    /// The tables of the uplinks that have another secret in the same file.
+    /// The tables that have another secret in the same file.
     #[must_use]
     pub fn changed_in(&self, other: &Self) -> Vec<String> {
         let has_changed = |old: &&SecretDigest| {

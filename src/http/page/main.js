@@ -13,7 +13,7 @@ import { askForLogin, awaitsLogin, resumeLogin } from "./login.js";
 import { enterMessages, showFollowed, stopFollowing } from "./messages.js";
 import { showOverview } from "./overview.js";
 import { showPlant } from "./plant.js";
-import { showPolls } from "./polls.js";
+import { showDrivers, showPolls } from "./polls.js";
 import { showOutage, showProblems } from "./problems.js";
 import { enterReadings, readingsChart, showReadings } from "./readings.js";
 import { refresh, refreshWanted } from "./refresh.js";
@@ -65,6 +65,7 @@ const HEADINGS = {
     { id: "disconnects", label: "Disconnects", show: showDisconnects },
     { id: "errors", label: "Errors", show: showClientErrors },
     { id: "polls", label: "Modbus polls", show: showPolls },
+    { id: "drivers", label: "Drivers", show: showDrivers },
   ],
   Queues: [
     { id: "queues", label: "Queues", show: showQueues },

@@ -1,4 +1,4 @@
-// The view of Modbus polls, and the details of one with its units and its test.
+// The views of Modbus polls and of drivers, and the details of a poll with its units and its test.
 
 import { get, Refusal, roleButton, send } from "./api.js";
 import { Details } from "./details.js";
@@ -29,6 +29,15 @@ const pollTable = new Table("poll-list", "PollStatus", [
   { label: "answering", member: "units", kind: "number", format: (units, poll) => `${answering(poll)} of ${units.length}` },
   { label: "every", member: "every_ms", kind: "number", format: shortTime },
   { label: "took", member: "took_ms", kind: "number", format: shortTime },
+  countColumn("published", "published"),
+  countColumn("skipped", "skipped"),
+  { label: "failures", member: "failures", kind: "word", format: failuresByKind },
+]);
+const driverTable = new Table("driver-list", "DriverStatus", [
+  { label: "name", member: "name", kind: "text", format: (name, driver) => element("div", {}, name, troubleText(driver)) },
+  { label: "state", member: "state", kind: "word", format: statePill },
+  topicColumn("topic", "topic"),
+  durationColumn("last answer", "answer_age_ms"),
   countColumn("published", "published"),
   countColumn("skipped", "skipped"),
   { label: "failures", member: "failures", kind: "word", format: failuresByKind },
@@ -88,3 +97,5 @@ async function showPoll() {
 }
 
 export const showPolls = async () => pollTable.show(await get(["polls"]), "No Modbus device is polled. The tables [bus.NAME] and [poll.NAME] add one.");
+
+export const showDrivers = async () => driverTable.show(await get(["drivers"]), "No [driver.NAME] is configured.");

@@ -220,6 +220,16 @@ impl Captions {
         self.add(true, &caption.topic, caption);
     }
 
+    /// Exchanges an implied caption of one topic.
+    pub fn replace_implied(&mut self, topic: &str, old: Option<&Arc<Caption>>, new: Option<&Arc<Caption>>) {
+        if let Some(old) = old {
+            self.change_topic(topic, &|own| own.captions.retain(|one| !Arc::ptr_eq(&one.caption, old)));
+        }
+        if let Some(new) = new {
+            self.add(false, topic, new);
+        }
+    }
+
     fn add(&mut self, is_written: bool, topic: &str, caption: &Arc<Caption>) {
         let literal_levels = topic.split('/').filter(|level| !is_pattern(level)).count();
         let is_exact = !is_pattern(topic);
@@ -370,6 +380,20 @@ pub struct SeriesCaption {
 }
 
 impl SeriesCaption {
+    /// True when both are made of the very same captions and say nothing of their own series, so that one copy serves both.
+    #[must_use]
+    pub fn is_interchangeable(&self, other: &Self) -> bool {
+        let are_same = |one: &[Arc<Caption>], other: &[Arc<Caption>]| {
+            one.iter().map(Arc::as_ptr).eq(other.iter().map(Arc::as_ptr))
+        };
+        let Self { name, group, is_retired, layers, of_groups, entity, made_units } = self;
+        (name, group, is_retired, made_units) == (&other.name, &other.group, &other.is_retired, &other.made_units)
+            && are_same(layers, &other.layers)
+            && are_same(of_groups, &other.of_groups)
+            && entity.is_none()
+            && other.entity.is_none()
+    }
+
     /// The field that its tile shows, if a caption has chosen one.
     #[must_use]
     pub fn main(&self) -> Option<&str> {

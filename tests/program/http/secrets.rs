@@ -65,6 +65,7 @@ fn other_keys(header: &str) -> &'static [&'static str] {
         "[profile.NAME]" => &["fields.NAME.holding = 1"],
         "[bus.NAME]" => &["url = 'tcp://localhost'"],
         "[poll.NAME]" => &["bus = 'b'\nunits = 1\nfields.NAME.holding = 1\n[bus.b]\nurl = 'tcp://localhost'"],
+        "[driver.NAME]" => &["socket = '/d'"],
         "[setpoint.NAME]" => &["topic = 'a'\nusers = []\nvalues = 'key'\nsend.topic = 'b'"],
         "[uplink.NAME]" => &[
             "url = 'http://localhost'",

@@ -284,6 +284,12 @@ impl Run<'_, '_> {
                 "its poll has changed in a configuration that is on trial: confirm or revert that first",
             ));
         }
+        if order.setpoint.driver.as_ref().is_some_and(|name| self.state.drivers_on_trial.contains(name)) {
+            return Err(refused(
+                Untimely,
+                "its driver has changed in a configuration that is on trial: confirm or revert that first",
+            ));
+        }
         self.writer(&order.setpoint).0.describe(order).map_err(|reason| refused(Invalid, reason))
     }
 

@@ -1,4 +1,4 @@
-//! The driver's calls to the set-points: commands through the API, results, and the list.
+//! The shell's calls to the set-points: commands through the API, results, and the list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -111,11 +111,16 @@ impl SetpointCalls for Gateway {
             if devices.is_empty() && !may_set && !may_read(&table.topic.plain) {
                 continue;
             }
+            let protocol = match (&table.send, &table.driver) {
+                (Some(_), _) => "mqtt",
+                (None, Some(_)) => "driver",
+                (None, None) => "modbus",
+            };
             list.push(Setpoint {
                 name: name.clone(),
                 topic: table.topic.text.clone(),
                 field: table.field.clone(),
-                protocol: if table.send.is_some() { "mqtt" } else { "modbus" }.to_owned(),
+                protocol: protocol.to_owned(),
                 min: json_of(table.min.map(Scalar::Number).as_ref()),
                 max: json_of(table.max.map(Scalar::Number).as_ref()),
                 values: table.values.iter().map(|value| json_of(Some(value))).collect(),

@@ -58,9 +58,16 @@ impl Run<'_, '_> {
 
         loop {
             let broker = &*self.context.broker;
-            if let Some((id, event)) = self.buses.next_event().or_else(|| self.state.mqtt.next_event()) {
+            let writers: [&mut dyn Writer; 3] = [self.buses, self.drivers, &mut self.state.mqtt];
+            let next = writers.into_iter().find_map(Writer::next_event);
+            if let Some((id, event)) = next {
                 match event {
                     WriteEvent::Ready { old } => self.record_attempt(id, old),
+                    WriteEvent::Previous(old) => {
+                        if let Some(pending) = self.state.pending.get_mut(&id) {
+                            pending.record.document.old = json_of(Some(&old));
+                        }
+                    }
                     WriteEvent::Ended(end) => self.finish(id, end),
                 }
             } else if let Some((_, id)) =

@@ -7,7 +7,7 @@
 //! | `admission`, `execution` | the checks on its arrival; its way to a result |
 //! | `writer`, `mqtt_writer`, `reports` | the ways to write; what devices report |
 //! | `history`, `devices` | what is on flash about commands, and about devices |
-//! | `replies`, `calls` | where results go; the calls of the driver |
+//! | `replies`, `calls` | where results go; the calls of the shell |
 
 mod admission;
 pub(crate) mod calls;
@@ -36,6 +36,7 @@ use gatewayd_broker::{
 };
 use gatewayd_config::setpoints::{COMMAND_PREFIX, Setpoint};
 use gatewayd_documents::Problem;
+use gatewayd_drivers::Drivers;
 use gatewayd_modbus::Buses;
 use gatewayd_uplink::Uplinks;
 
@@ -64,6 +65,8 @@ pub struct Setpoints {
     has_passwords: bool,
     /// A register of these polls may not be the one that its set-point was written for.
     pub(crate) polls_on_trial: Vec<String>,
+    /// The same holds for a field of these drivers.
+    pub(crate) drivers_on_trial: Vec<String>,
     started_at: Mono,
     is_stopping: bool,
 
@@ -95,6 +98,7 @@ impl Service for Setpoints {
             tables: Tables::new(),
             has_passwords: false,
             polls_on_trial: Vec::new(),
+            drivers_on_trial: Vec::new(),
             started_at: setup.now.mono,
             is_stopping: false,
             pending: BTreeMap::new(),
@@ -152,12 +156,18 @@ struct Run<'r, 'c> {
     state: &'r mut Setpoints,
     context: &'r mut ServiceContext<'c>,
     buses: &'r mut Buses,
+    drivers: &'r mut Drivers,
     uplinks: &'r mut Uplinks,
 }
 
 impl<'c> Run<'_, 'c> {
     fn writer(&mut self, setpoint: &Setpoint) -> (&mut dyn Writer, &mut ServiceContext<'c>) {
-        (if setpoint.send.is_some() { &mut self.state.mqtt } else { self.buses }, self.context)
+        let writer: &mut dyn Writer = match (&setpoint.send, &setpoint.driver) {
+            (Some(_), _) => &mut self.state.mqtt,
+            (None, Some(_)) => self.drivers,
+            (None, None) => self.buses,
+        };
+        (writer, self.context)
     }
 
     fn configure(&mut self, SiteSettings { config, users, .. }: SiteSettings<'_>) {
@@ -216,8 +226,13 @@ impl Services {
         context: &mut ServiceContext<'_>,
         call: impl FnOnce(&mut Run<'_, '_>) -> T,
     ) -> T {
-        let mut run =
-            Run { state: &mut self.setpoints, context, buses: &mut self.buses, uplinks: &mut self.uplinks };
+        let mut run = Run {
+            state: &mut self.setpoints,
+            context,
+            buses: &mut self.buses,
+            drivers: &mut self.drivers,
+            uplinks: &mut self.uplinks,
+        };
         let result = call(&mut run);
         run.advance();
         // A write advances its bus, which may finish the visit of a poll.
@@ -244,7 +259,7 @@ impl Services {
         self.with_setpoints(context, |run| run.handle_message(message));
     }
 
-    /// Follows each timeout, and each event of a bus.
+    /// Follows each timeout, and each event of a bus or a driver.
     #[inline]
     pub(crate) fn advance_setpoints(&mut self, context: &mut ServiceContext<'_>) {
         if !self.setpoints.pending.is_empty() {

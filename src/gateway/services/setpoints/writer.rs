@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gatewayd_base::write::{WriteEvent, WriteId, WriteTerms};
 use gatewayd_config::setpoints::Setpoint;
+use gatewayd_drivers::{DriverWrite, Drivers};
 use gatewayd_ingest::binary::Scalar;
 use gatewayd_modbus::{Buses, RegisterWrite};
 
@@ -26,6 +27,12 @@ impl Order {
     pub fn for_register(&self) -> RegisterWrite<'_> {
         let Self { setpoint, topic, value, terms, .. } = self;
         RegisterWrite { topic, field: &setpoint.field, value, function: setpoint.function, terms: *terms }
+    }
+
+    fn for_driver(&self) -> DriverWrite<'_> {
+        let Self { setpoint, topic, value, terms, .. } = self;
+        let driver = setpoint.driver.as_deref().unwrap_or_default();
+        DriverWrite { driver, topic, field: &setpoint.field, value, terms: *terms }
     }
 }
 
@@ -58,11 +65,11 @@ impl Writer for Buses {
     }
 
     fn begin(&mut self, context: &mut ServiceContext<'_>, id: WriteId, order: &Order) -> Result<(), String> {
-        self.begin_write(context.for_buses(), id, order.for_register())
+        self.begin_write(context.for_polling(), id, order.for_register())
     }
 
     fn release(&mut self, context: &mut ServiceContext<'_>, id: WriteId) {
-        self.release_write(context.for_buses(), id);
+        self.release_write(context.for_polling(), id);
     }
 
     fn limit_verify(&mut self, id: WriteId, verify_max: Duration) {
@@ -71,6 +78,36 @@ impl Writer for Buses {
 
     fn is_queued(&mut self, id: WriteId) -> bool {
         self.is_write_queued(id)
+    }
+
+    fn cancel(&mut self, id: WriteId) -> bool {
+        self.cancel_write(id)
+    }
+
+    fn next_event(&mut self) -> Option<(WriteId, WriteEvent<Scalar>)> {
+        self.poll_write_event()
+    }
+}
+
+impl Writer for Drivers {
+    fn describe(&self, order: &Order) -> Result<String, String> {
+        self.describe_write(order.for_driver())
+    }
+
+    fn begin(&mut self, _: &mut ServiceContext<'_>, id: WriteId, order: &Order) -> Result<(), String> {
+        self.begin_write(id, order.for_driver())
+    }
+
+    fn release(&mut self, context: &mut ServiceContext<'_>, id: WriteId) {
+        self.release_write(context.for_polling(), id);
+    }
+
+    fn limit_verify(&mut self, id: WriteId, verify_max: Duration) {
+        self.limit_write_verify(id, verify_max);
+    }
+
+    fn is_queued(&mut self, _: WriteId) -> bool {
+        false
     }
 
     fn cancel(&mut self, id: WriteId) -> bool {

@@ -1,0 +1,50 @@
+//! A driver's `settings`: the line that passes them on, and the hiding of their secrets in what comes back.
+
+use gatewayd_base::text::{is_invisible, shortened};
+use gatewayd_config::drivers::Driver;
+use gatewayd_config::uplink::Shape;
+use gatewayd_documents::json::{Object, quoted};
+
+/// Enough for an explanation with two certificate fingerprints.
+const TEXT_CHARS_MAX: usize = 600;
+
+/// The first line of a connection, if the driver has settings.
+pub(crate) fn first_line(config: &Driver) -> Option<Vec<u8>> {
+    let mut line = Object::default();
+    line.raw("settings", &to_json(config.settings.as_ref()?));
+    Some(line.end())
+}
+
+fn to_json(shape: &Shape) -> String {
+    match shape {
+        Shape::Literal(json) => json.clone(),
+        Shape::Text(text, _) | Shape::Value(text, _) => quoted(text),
+        Shape::Secret(secret) => quoted(&String::from_utf8_lossy(&secret.password.0)),
+        Shape::List(items) => format!("[{}]", items.iter().map(to_json).collect::<Vec<_>>().join(",")),
+        Shape::Table(members) | Shape::Choice(_, _, members) => {
+            let mut object = Object::default();
+            for (name, member) in members {
+                object.raw(name, &to_json(member));
+            }
+            object.into_string()
+        }
+    }
+}
+
+/// Why the settings cannot be sent. A secret that has been read is never empty.
+pub(crate) fn missing_secret(config: &Driver) -> Option<String> {
+    let unread = config.secrets().into_iter().find(|secret| secret.password.0.is_empty())?;
+    Some(format!("the {} is missing, empty or not UTF-8", unread.place.as_ref()?))
+}
+
+/// A driver's text, made fit for problems and logs: short, on one line, and without the secrets that it was given.
+pub(crate) fn safe_text(config: &Driver, text: &str) -> String {
+    let mut text = text.to_owned();
+    for secret in config.secrets() {
+        // Line by line, because a driver may quote a key with its line breaks escaped.
+        for line in String::from_utf8_lossy(&secret.password.0).lines().filter(|line| !line.is_empty()) {
+            text = text.replace(line, "*");
+        }
+    }
+    shortened(&text, TEXT_CHARS_MAX).replace(is_invisible, " ")
+}

@@ -1,0 +1,88 @@
+//! Drivers as a service: publishes what they send, and makes problems of their troubles.
+
+use gatewayd_base::interface::Interface;
+use gatewayd_base::polling::{Context, Trouble};
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::{Broker, FlashFaults};
+use gatewayd_documents::Problem;
+use gatewayd_drivers::{DriverOutput, Drivers, TroubleKind};
+
+use super::{Service, ServiceContext, Setup};
+use crate::problem::ProblemKind;
+use crate::{Gateway, SiteSettings, UplinkMode};
+
+impl Service for Drivers {
+    fn new(_: &mut Setup<'_>) -> Self {
+        Self::default()
+    }
+
+    /// A repair, an import or a rehearsal connects to no driver.
+    fn configure(&mut self, context: &mut ServiceContext<'_>, settings: SiteSettings<'_>) {
+        if settings.uplinks == UplinkMode::Connect {
+            self.configure(settings.config, &context.policy.id);
+        }
+    }
+
+    #[inline]
+    fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
+        self.poll_timeout(&|| broker.is_congested_but_working())
+    }
+
+    fn handle_timeout(&mut self, context: &mut ServiceContext<'_>) {
+        self.advance(context.for_polling());
+    }
+
+    fn shut_down(&mut self, _: &mut ServiceContext<'_>) {
+        self.shut_down();
+    }
+
+    fn problems(&self, now: Now, _: &Broker) -> Vec<Problem> {
+        self.troubles(now.mono).into_iter().map(problem_of).collect()
+    }
+}
+
+fn problem_of(Trouble { kind, about, what, advice }: Trouble<TroubleKind>) -> Problem {
+    let kind = match kind {
+        TroubleKind::Down => ProblemKind::DriverDown,
+        TroubleKind::Silent => ProblemKind::DriverSilent,
+        TroubleKind::Problem => ProblemKind::DriverProblem,
+        TroubleKind::BadLines => ProblemKind::DriverBadLines,
+        TroubleKind::Flooding => ProblemKind::DriverFlooding,
+        TroubleKind::FieldsFailing => ProblemKind::DriverFieldsFailing,
+        TroubleKind::Skipping => ProblemKind::DriverSkipping,
+    };
+    kind.about(&about, what, &advice)
+}
+
+/// The shell's calls. It is a trait so that the frozen library does not gain them.
+pub trait DriverCalls {
+    fn drivers(&self) -> &Drivers;
+
+    /// Calls the drivers, and publishes what they have sent.
+    fn with_drivers<T>(&mut self, now: Now, call: impl FnOnce(&mut Drivers, Context) -> T) -> T;
+
+    fn next_driver_output(&mut self) -> Option<DriverOutput>;
+}
+
+impl DriverCalls for Gateway {
+    fn drivers(&self) -> &Drivers {
+        &self.services.drivers
+    }
+
+    fn with_drivers<T>(&mut self, now: Now, call: impl FnOnce(&mut Drivers, Context) -> T) -> T {
+        self.with_services(now, |services, context| {
+            let result = call(&mut services.drivers, context.for_polling());
+            services.update_driver_units();
+            while let Some(reading) = services.drivers.poll_reading() {
+                context.publish_reading(Interface::Driver, &reading);
+            }
+            services.advance_setpoints(context);
+            result
+        })
+    }
+
+    #[inline]
+    fn next_driver_output(&mut self) -> Option<DriverOutput> {
+        self.services.drivers.poll_output()
+    }
+}
