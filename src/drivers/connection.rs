@@ -16,7 +16,10 @@ pub(crate) const BYTES_PER_SECOND_MAX: usize = 4 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Request {
+    /// The read of a cycle.
     Read,
+    /// A read after a write. A cycle waits for it, and is not skipped.
+    Reread,
     /// A read whose answer is not published.
     TestRead,
     Write,
@@ -116,7 +119,7 @@ impl Connection {
     }
 
     pub fn send_read(&mut self, now: Mono, request: Request, outbox: &mut Outbox) {
-        if request == Request::Read {
+        if request != Request::TestRead {
             self.is_read_due = false;
             self.reread_at = None;
         }

@@ -120,7 +120,7 @@ impl Driver {
         outbox.outputs.push_back(DriverOutput::Open { link, socket: self.config.socket.clone() });
     }
 
-    /// Sends the next request. A cycle is skipped while a read is open, so reads and writes cannot starve each other.
+    /// Sends the next request. A cycle is skipped while the last is open, so reads and writes cannot starve each other.
     fn ask(&mut self, Context { now, is_held_back }: Context, outbox: &mut Outbox) {
         let Some(connection) = &mut self.connection else { return };
         if let Some(every) = self.config.every {
@@ -144,8 +144,10 @@ impl Driver {
         if !is_cycle_first && self.writes.send_next(now, connection, outbox) {
             return;
         }
-        if wants_reading && !is_held_back {
+        if is_cycle_first {
             connection.send_read(now, Request::Read, outbox);
+        } else if wants_reading && !is_held_back {
+            connection.send_read(now, Request::Reread, outbox);
         } else if self.test.is_some() && self.config.every.is_some() {
             connection.send_read(now, Request::TestRead, outbox);
         }
