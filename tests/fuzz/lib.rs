@@ -5,6 +5,7 @@
 
 mod captions;
 mod conversation;
+mod drivers;
 mod examples;
 mod imports;
 mod modbus;
@@ -28,6 +29,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "amqp091", run: conversation::amqp, examples: examples::amqp091 },
     Target { name: "amqp10", run: conversation::amqp, examples: examples::amqp10 },
     Target { name: "modbus", run: modbus::answers, examples: modbus::examples },
+    Target { name: "drivers", run: drivers::lines, examples: drivers::examples },
     Target { name: "commands", run: setpoints::command, examples: setpoints::examples },
     Target { name: "redis", run: conversation::redis, examples: examples::redis },
     Target { name: "payloads", run: parsers::payload, examples: examples::payloads },

@@ -41,6 +41,7 @@ def test_a_browser_shows_the_plant_by_name_with_its_alarms_charts_and_a_wall_dis
     gateway.set("rule.ajar", topics=["sensors/hall"], **{"raise": "door = true"})
     # Nobody listens there, so the bus is down.
     gateway.set("bus.cellar", url=f"tcp://{gateway.address('amqps')}").set("poll.meters", bus="cellar", units=[3])
+    gateway.set("driver.press", socket="<b>.sock")
     gateway.set("poll.meters.fields.volts", input=0, type="u16").start()
     line = ["node", PROGRAMS / "page_plant.cjs", f"http://{gateway.address('http')}", gateway.address("mqtt")]
     with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=ROOT) as browser:

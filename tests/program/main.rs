@@ -17,6 +17,7 @@ mod config_mistakes;
 mod config_pages;
 mod demo;
 mod devices;
+mod drivers;
 mod flash;
 mod http;
 mod listeners;

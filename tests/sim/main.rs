@@ -21,6 +21,7 @@ mod client;
 mod configuration;
 mod congestion;
 mod damage;
+mod drivers;
 mod expiry;
 mod hardships;
 mod liveness;

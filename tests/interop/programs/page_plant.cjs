@@ -164,6 +164,12 @@ async function trouble(page) {
   await page.reload();
 }
 
+async function drivers(page) {
+  await go(page, "Clients", "Drivers");
+  await see(page, "#driver-list tbody", /^press.*<b>\.sock.*down.*connection [1-9]/);
+  await inspectBoth(page, "drivers");
+}
+
 async function polls(page) {
   await go(page, "Clients", "Modbus polls");
   await see(page, "#poll-list tbody", /^meters.*down.*0 of 1.*connection [1-9]/);
@@ -228,7 +234,7 @@ async function main(browser) {
   sensor.socket.on("error", () => {});
   const report = populate(sensor);
   const page = await open(browser, "desktop", "ada");
-  for (const task of [tiles, names, alarms, charts, trouble, polls]) await task(page, report);
+  for (const task of [tiles, names, alarms, charts, trouble, drivers, polls]) await task(page, report);
   await wall(page, browser);
   assert.deepEqual(faults, []);
 }

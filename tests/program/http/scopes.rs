@@ -78,7 +78,10 @@ fn failing_uplink() -> String {
 fn site() -> Daemon {
     let mut daemon = Daemon::new("scopes", "");
     let (bus, _meter) = crate::polls::meter();
-    daemon.configure(&[&daemon.write_users(&["boss", "otto"], ACL), SITE, &bus, &failing_uplink()].concat());
+    let driver = crate::drivers::answering(&daemon, r#"{"_problem": "kraken is dry"}"#);
+    daemon.configure(
+        &[&daemon.write_users(&["boss", "otto"], ACL), SITE, &bus, &driver, &failing_uplink()].concat(),
+    );
     daemon.start_listening();
 
     for queue in ["mixed", "vault"] {
@@ -102,7 +105,8 @@ fn site() -> Daemon {
 
     wait_until("the problems and alarms are there", || {
         let status = administer(&daemon, "GET", "status", "").body;
-        let expected = ["device_clock", "rule_fault", "rule_without_readings", "rule_without_fields"];
+        let expected =
+            ["device_clock", "driver_problem", "rule_fault", "rule_without_readings", "rule_without_fields"];
         expected.iter().all(|name| status.contains(name))
             && administer(&daemon, "GET", "alarms", "").body.contains("north/spare")
             && administer(&daemon, "GET", "uplinks", "").body.contains("kraken")
@@ -145,6 +149,7 @@ fn candidates(name: &str) -> &'static [&'static str] {
         "uplink" | "to" => &["cloud"],
         "site" => &["north", "south"],
         "poll" => &["meter"],
+        "driver" => &["press"],
         "setpoint" => &["lamp", "cold", "cold%2Fsouth%2Fkraken"],
         "value" => &["1"],
         "display" => &["lobby"],
