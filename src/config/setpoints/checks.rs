@@ -120,7 +120,7 @@ fn check_registers(setpoint: &mut Setpoint, polled: &[&PolledDevice<'_>]) -> Res
     refuse_if(
         polled.is_empty(),
         "topic",
-        "is published by no poll: correct it, or set send for an MQTT device",
+        "is published by no poll or driver: correct it, or set send for an MQTT device",
     )?;
 
     let mut sources = BTreeMap::new();
