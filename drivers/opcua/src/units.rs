@@ -72,7 +72,7 @@ async fn look_up(session: &mut Session, fields: &[Field]) -> Result<Vec<(String,
     let units = names.into_iter().zip(session.read(properties).await?).filter_map(|(name, data)| {
         let Ok(Variant::ExtensionObject(unit)) = value::good(data) else { return None };
         let unit = excerpt(unit.inner_as::<EUInformation>()?.display_name.text.as_ref());
-        (!unit.is_empty()).then_some((name, unit))
+        (1..=UNIT_CHARACTERS_MAX).contains(&unit.chars().count()).then_some((name, unit))
     });
     Ok(units.collect())
 }
@@ -87,5 +87,7 @@ fn path_to_unit(starting_node: NodeId) -> BrowsePath {
     BrowsePath { starting_node, relative_path: RelativePath { elements: Some(vec![step]) } }
 }
 
+/// The gateway would report a longer unit as a fault of the driver.
+const UNIT_CHARACTERS_MAX: usize = 16;
 /// No further request starts once a reading has waited this long.
 const TURN: Duration = Duration::from_millis(250);

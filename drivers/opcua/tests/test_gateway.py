@@ -78,3 +78,18 @@ def test_the_guide_works_as_typed_and_a_restart_stores_no_wrong_value(kind, tmp_
 
     stored = [json.loads(line) for line in (tmp_path / "stored").read_text().splitlines()]
     assert {reading["pressure"] for reading in stored} == {4.2}
+
+
+def test_a_thousand_nodes_and_every_type_are_stored(tmp_path):
+    plc = Plc("asyncua", tmp_path, many=1000)
+    script = f"""
+        start_plc {shlex.join(plc.arguments())}
+        gatewayd-opcua browse {plc.url} --security none >/etc/gateway.d/plc.toml
+        gatewayd reload
+        until readings >stored && test -s stored; do sleep 0.5; done
+    """
+    run_on_a_machine(tmp_path, script)
+
+    stored = json.loads((tmp_path / "stored").read_text().splitlines()[0])
+    assert all(stored[f"many_n{number}"] == number + 0.5 for number in range(1000))
+    assert (stored["odd_count"], stored["odd_curve"]) == (2**64 - 1, [1.5] * 2000)
