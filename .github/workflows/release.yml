@@ -36,6 +36,10 @@ jobs:
             echo "::error::The tag is $GITHUB_REF_NAME, but the version in Cargo.toml needs the tag v$version."
             exit 1
           fi
+          if ! grep -Fqx "version = \"$version\"" drivers/opcua/Cargo.toml; then
+            echo "::error::Set the version $version in drivers/opcua/Cargo.toml and its Cargo.lock too."
+            exit 1
+          fi
           if [[ $(grep -m1 '^## ' CHANGELOG.md) != "## $version" ]]; then
             echo "::error::The first entry of CHANGELOG.md must have the heading '## $version'."
             exit 1
@@ -79,11 +83,25 @@ jobs:
           python3 -m venv .venv
           grep -Eo '^(paho-mqtt|pika)==[^ ]+' tests/interop/requirements.txt | xargs .venv/bin/pip install
       - run: packaging/release "$TARGET"
+      - name: Build and pack the OPC UA driver
+        run: |
+          . cross/targets.sh
+          cross/build --driver opcua "$TARGET"
+          name=gatewayd-opcua-${GITHUB_REF_NAME#v}-$TARGET
+          mkdir assets "$name"
+          cp "drivers/opcua/dist/$TARGET"/{gatewayd-opcua,build.txt} packaging/opcua/{copyright,gatewayd-opcua*} LICENSE "$name"
+          $(emulator_of "$TARGET") "$name/gatewayd-opcua" --version
+          env -C drivers/opcua ../../packaging/third-party "$TARGET" gatewayd-opcua >"$name/third-party.txt"
+          tar --sort=name --owner=0 --group=0 --mtime="@$(git log -1 --format=%ct)" -czf "assets/$name.tar.gz" "$name"
+          if architecture=$(debian_architecture_of "$TARGET" 2>/dev/null); then
+            packaging/opcua/build-deb --out assets "$architecture"
+            lintian --fail-on error --suppress-tags initial-upload-closes-no-bugs assets/gatewayd-opcua_*.deb
+          fi
       # The archive has the paths that docs/reference/install.md uses. Unlike an artifact, it keeps the executable bit.
       - name: Pack the program
         run: |
           name=gatewayd-${GITHUB_REF_NAME#v}-$TARGET
-          mkdir assets "$name"
+          mkdir "$name"
           cp -r "dist/$TARGET"/{gatewayd,build.txt} dist/{config,systemd,install.md} CHANGELOG.md LICENSE "$name"
           cp --parents packaging/gatewayd.init docs/upgrade.md "$name"
           packaging/third-party "$TARGET" >"$name/third-party.txt"
