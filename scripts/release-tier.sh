@@ -5,7 +5,7 @@
 . scripts/passes.sh
 
 # In the order of a run. Those after `programs` test what it has left in dist/.
-release_parts=(crates advisories peers activemq clients go previous wear mistakes simulations fuzz programs kills package board)
+release_parts=(crates advisories peers activemq clients go previous wear mistakes simulations fuzz opcua programs kills package board)
 shipped=$PWD/dist/x86_64-unknown-linux-musl/gatewayd
 shipped_for_arm=$PWD/dist/aarch64-unknown-linux-musl/gatewayd
 
@@ -19,7 +19,10 @@ run_part() {
             step cargo deny check bans licenses sources
             step cargo check --locked --package gatewayd --lib --no-default-features
             ;;
-        advisories) step cargo deny check advisories ;;
+        advisories)
+            step cargo deny check advisories
+            step cargo deny --manifest-path drivers/opcua/Cargo.toml check advisories
+            ;;
         peers) step cargo_test --test peers -- --ignored --skip activemq ;;
         activemq) step cargo_test --test peers -- --ignored activemq ;;
         clients) step pytest -m release -k 'not go_amqp' ;;
@@ -36,6 +39,14 @@ run_part() {
             SITE_EFFORT_MAX=100000 SEEDS=300 step cargo_test --profile sim --test site fresh
             ;;
         fuzz) step tests/fuzz/run ;;
+        opcua)
+            step build_program
+            step drivers/opcua/check lint
+            step drivers/opcua/check unit
+            GATEWAYD_PROGRAM=${GATEWAYD_PROGRAM:-${CARGO_TARGET_DIR:-target}/debug/gatewayd} step drivers/opcua/check servers
+            step drivers/opcua/check measure
+            step drivers/opcua/check arm
+            ;;
         programs) step packaging/release ${again:+--again} ;;
         # The profile makes the load fast, and the simulations have built most of it.
         kills)
@@ -45,6 +56,7 @@ run_part() {
         package)
             step as_root packaging/test-units "$shipped"
             step as_root packaging/test-in-systemd dist/gatewayd_*_amd64.deb
+            step drivers/opcua/check package dist/gatewayd_*_amd64.deb
             previous=$(packaging/build-previous)
             step as_root packaging/test-upgrade "$previous" dist/gatewayd_*_amd64.deb
             ;;
@@ -57,7 +69,8 @@ describe_part() {
     describe_check "$1"
     sources+=("${product_sources[@]}" scripts/{test,setup,release-tier.sh,steps.sh,toolchain.sh})
     case $1 in
-        crates | advisories) sources+=(deny.toml) ;;
+        crates) sources+=(deny.toml) ;;
+        advisories) sources+=(deny.toml drivers/opcua/{Cargo.lock,deny.toml}) ;;
         peers | activemq | clients | go)
             sources+=(bench examples tests/{interop,peers,program,protocol,support})
             [[ $1 != clients ]] || pages=(docs/guides/{many-gateways,forward-to-rabbitmq}.md)
@@ -80,6 +93,10 @@ describe_part() {
             variables='SEEDS?|UPDATE_GOLDEN|(SITE|UPLINK|CARGO_PROFILE_SIM)_.*'
             ;;
         fuzz) sources+=(tests/{fuzz,protocol,support}) variables='CARGO_PROFILE_FUZZ_.*' ;;
+        opcua)
+            sources+=(cross drivers/opcua tests/interop/programs/transcript.py) pages=(docs/guides/read-a-plc.md)
+            variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|OPCUA_.*'
+            ;;
         programs)
             sources+=(cross packaging LICENSE) pages=(CHANGELOG.md docs/upgrade.md docs/reference/install.md)
             made=(dist) variables=$build_variables
@@ -89,7 +106,7 @@ describe_part() {
             tested=("${shipped#"$PWD/"}") builds=(target-x86_64-unknown-linux-musl)
             ;;
         package)
-            sources+=(cross packaging tests/previous/commit)
+            sources+=(cross drivers/opcua packaging tests/previous/commit) variables='OPCUA_.*'
             tested=("${shipped#"$PWD/"}" 'dist/gatewayd_*_amd64.deb') builds=(deb-amd64)
             ;;
         board)
@@ -144,12 +161,21 @@ prepare_part() {
         clients) needs "the crates of fe2o3" env -C tests/interop/programs/fe2o3 cargo fetch --locked --quiet ;;
         go) needs "Go and its module proxy" env -C tests/interop/programs/go go mod download ;;
         previous) needs "the previous release in git" packaging/build-previous --needs ;;
+        opcua)
+            needs cargo-deny cargo deny --version
+            needs "the driver's crates" env -C drivers/opcua cargo fetch --locked --quiet
+            needs "asyncua and node-opcua" drivers/opcua/check setup
+            needs "QEMU and socat" hash qemu-aarch64 qemu-arm socat
+            needs "the cross compilers" cross/setup aarch64-unknown-linux-musl armv7-unknown-linux-musleabihf
+            needs namespaces unshare -rnmp --fork true
+            ;;
         programs)
             needs Lintian hash lintian
             needs "the cross compilers" cross/setup all
             ;;
         package)
             needs systemd-nspawn hash systemd-nspawn
+            needs "asyncua and node-opcua" drivers/opcua/check setup
             needs "the previous release in git" packaging/build-previous --needs
             needs "root and namespaces" as_root unshare --mount --net --pid --fork true
             ;;
