@@ -22,7 +22,7 @@ pub(super) fn of_tile(core: &Core, entry: Arc<Entry>, allowed: Option<Allowed>) 
     Box::new(move |field: &FieldRef| {
         let may_read = |origin: &Origin| allowed.as_ref().is_none_or(|allowed| allowed.takes(&origin.topic));
         let mut history = History {
-            collection: entry.collection.clone(),
+            collection: (*entry.collection).into(),
             field: field.clone(),
             sensors: Vec::new(),
             aliases: Vec::new(),
@@ -95,7 +95,7 @@ pub(super) fn expired_source(rule: &ArchiveRule, summaries: &Entry, captions: &C
     let mut entry = summaries.clone();
     entry.origin = rule.source_of(&summaries.origin)?;
     entry.collection = rule.source_collection().into();
-    entry.caption = captions.of(&entry.origin);
+    entry.caption = captions.of(&entry.origin).into();
     entry.title = entry.caption.title(&entry.origin.topic, entry.origin.tags.iter());
     entry.earlier.clear();
     Some(entry)

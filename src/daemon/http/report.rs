@@ -203,10 +203,9 @@ impl Selection {
             match self.rules.iter().find(|rule| *rule.collection() == *shown.collection) {
                 None if shown.is_hidden || shown.is_replaced => {}
                 None => subjects.push(Subject { shown: Arc::clone(shown), entry: Arc::clone(shown) }),
-                Some(rule) => expired.extend(
-                    self.expired(rule, shown)
-                        .map(|entry| ((entry.collection.clone(), entry.origin.clone()), (shown, entry))),
-                ),
+                Some(rule) => expired.extend(self.expired(rule, shown).map(|entry| {
+                    ((Box::<str>::from(&*entry.collection), entry.origin.clone()), (shown, entry))
+                })),
             }
         }
 

@@ -207,7 +207,7 @@ async fn alarms(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Re
         .unwrap_or(entry);
     let sensors = entry.sensors(entry.main().unwrap_or_default(), allowed);
     let mut origins: Vec<&Origin> = Vec::new();
-    for origin in sensors.iter().map(|sensor| &sensor.origin).chain(&entry.awaited_data) {
+    for origin in sensors.iter().map(|sensor| &sensor.origin).chain(entry.awaited_data.as_deref()) {
         // A sensor may have served twice, and the present one must come last.
         origins.retain(|known| *known != origin);
         origins.push(origin);
@@ -353,7 +353,7 @@ pub(super) async fn csv_captions(
         // A row has all fields of its series, and so bears the name of a point only if that was asked for.
         (entry.point.is_none()
             || call.parameter("tile").is_some_and(|tile| tile == entry.id || tile == entry.title))
-            && entry.collection == query.collection
+            && *entry.collection == *query.collection
             && entry.succession(None).any(|one| query.takes(&one.origin))
     };
     let mut selected: Vec<_> = index.entries.iter().filter(is_selected).collect();
@@ -366,12 +366,12 @@ pub(super) async fn csv_captions(
         for one in entry.succession(None).filter(|one| query.takes(&one.origin)) {
             let recent = recent.get(at).filter(|_| entry.is_readable(query.allowed.as_ref()));
             let caption = recent
-                .map_or_else(|| one.caption.clone(), |recent| tiles::caption_with_sent_units(one, recent));
+                .map_or_else(|| (*one.caption).clone(), |recent| tiles::caption_with_sent_units(one, recent));
             let source =
                 summarised.as_ref().and_then(|all| all.source(state.core(), one, query.allowed.as_ref()));
             let named = match source.filter(|_| !one.caption.has_own_name()) {
                 Some(source) if source.caption.name.is_some() => {
-                    (source.title.clone(), source.caption.clone())
+                    (source.title.clone(), (*source.caption).clone())
                 }
                 _ => (one.title.clone(), caption),
             };

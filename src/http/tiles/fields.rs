@@ -26,7 +26,7 @@ pub fn caption_with_sent_units(entry: &Entry, recent: &Recent) -> SeriesCaption 
         .values
         .keys()
         .filter_map(|key| Some((key.clone(), recent.birth_units.get(key)?.clone())));
-    let mut caption = entry.caption.clone();
+    let mut caption = SeriesCaption::clone(&entry.caption);
     caption.add_sent_units(of_birth.chain(of_value.map(|unit| (DEFAULT_FIELD.to_owned(), unit))));
     caption
 }

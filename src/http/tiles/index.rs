@@ -39,11 +39,11 @@ pub struct IndexTerms {
     pub now_ms: i64,
 }
 
-/// One series.
+/// One series. There are tens of thousands, so what most have in common is shared, and what few have is boxed.
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub id: String,
-    pub collection: Box<str>,
+    pub collection: Arc<str>,
     pub origin: Origin,
     /// The key of the field, if this is the tile of one field and not of the whole series.
     pub point: Option<String>,
@@ -51,7 +51,7 @@ pub struct Entry {
     pub title: String,
     /// The title that its topic gives it, if it is shown as an entity of Home Assistant. Programs may ask for either.
     pub(super) topic_title: Option<String>,
-    pub caption: SeriesCaption,
+    pub caption: Arc<SeriesCaption>,
     /// All captions, which know the sensors whose readings have expired too.
     pub(super) captions: Arc<Captions>,
     pub extent: Extent,
@@ -63,9 +63,9 @@ pub struct Entry {
     /// The series that it has replaced, the oldest first.
     pub earlier: Vec<Self>,
     /// The series of a Sparkplug node's births, which have its units.
-    pub birth: Option<Origin>,
+    pub birth: Option<Box<Origin>>,
     /// For the births of a node that has sent no data yet, the series of that data, which has its alarms.
-    pub awaited_data: Option<Origin>,
+    pub awaited_data: Option<Box<Origin>>,
 }
 
 impl Entry {
@@ -77,7 +77,7 @@ impl Entry {
             point: None,
             title: String::new(),
             topic_title: None,
-            caption: captions.of(origin),
+            caption: Arc::new(captions.of(origin)),
             captions: Arc::clone(captions),
             extent,
             is_hidden: false,
@@ -93,7 +93,7 @@ impl Entry {
     fn reset(&mut self, terms: &IndexTerms) {
         let IndexTerms { captions, summaries, paces, now_ms, .. } = terms;
         if !Arc::ptr_eq(&self.captions, captions) {
-            self.caption = captions.of(&self.origin);
+            self.caption = Arc::new(captions.of(&self.origin));
             self.captions = Arc::clone(captions);
         }
         self.is_hidden = self.caption.hidden().unwrap_or_else(|| summaries.contains(&*self.collection));
@@ -110,6 +110,16 @@ impl Entry {
         self.earlier.clear();
         self.birth = None;
         self.awaited_data = None;
+    }
+
+    /// Gives up its own copies of what a neighbour has too.
+    fn share_with(&mut self, neighbour: &Self) {
+        if self.collection == neighbour.collection {
+            self.collection = Arc::clone(&neighbour.collection);
+        }
+        if self.caption.is_interchangeable(&neighbour.caption) {
+            self.caption = Arc::clone(&neighbour.caption);
+        }
     }
 
     /// The key of the field that it shows, unless that is left to a guess.
@@ -191,7 +201,9 @@ impl Entry {
 
     /// Its own place, and that of the data which it stands for.
     pub fn places(&self) -> impl Iterator<Item = (&str, &Origin)> {
-        std::iter::once(&self.origin).chain(&self.awaited_data).map(|origin| (&*self.collection, origin))
+        std::iter::once(&self.origin)
+            .chain(self.awaited_data.as_deref())
+            .map(|origin| (&*self.collection, origin))
     }
 
     /// Whether an alarm of its series about these fields belongs on this tile.
@@ -213,13 +225,13 @@ impl Entry {
     /// The same series under later captions. Its title and its predecessors are not made again.
     #[must_use]
     pub fn under(&self, captions: &Arc<Captions>) -> Self {
-        Self { caption: captions.of(&self.origin), captions: Arc::clone(captions), ..self.clone() }
+        Self { caption: Arc::new(captions.of(&self.origin)), captions: Arc::clone(captions), ..self.clone() }
     }
 
     /// The tile of one of its fields.
     #[must_use]
     pub fn of_point(&self, key: &str) -> Self {
-        let mut caption = self.caption.clone();
+        let mut caption = SeriesCaption::clone(&self.caption);
         caption.name = self.caption.point_name(key).map(str::to_owned);
         caption.group = self.caption.point_group(key).map(str::to_owned);
         Self {
@@ -227,7 +239,7 @@ impl Entry {
             point: Some(key.to_owned()),
             title: caption.name.clone().unwrap_or_default(),
             topic_title: None,
-            caption,
+            caption: Arc::new(caption),
             is_hidden: false,
             earlier: self.earlier.iter().map(|earlier| earlier.of_point(key)).collect(),
             ..self.clone()
@@ -274,8 +286,13 @@ impl Index {
         entries.compact_sort_by(|one, other| one.place().cmp(&other.place()));
 
         let mut writable: Vec<&mut Entry> = entries.iter_mut().map(Arc::make_mut).collect();
+        let mut previous: Option<&Entry> = None;
         for entry in &mut writable {
             entry.reset(terms);
+            if let Some(previous) = previous {
+                entry.share_with(previous);
+            }
+            previous = Some(entry);
         }
         give_titles(&mut writable);
         join_births(&mut writable);
@@ -302,10 +319,16 @@ impl Index {
             entry.caption.point_keys().into_iter().map(|key| Arc::new(entry.of_point(key)))
         });
         entries.append(&mut points.collect());
+
+        // Two sorts, since the keys for groups and titles together would take a third as much memory as the entries.
         entries.compact_sort_by_cached_key(|entry| {
-            let group = entry.group();
-            (group.is_empty(), natural_key(group), group.to_owned(), natural_key(&entry.title))
+            let group = Some(entry.group()).filter(|group| !group.is_empty());
+            (group.is_none(), group.map(|group| Box::new((natural_key(group), group.to_owned()))))
         });
+        for of_group in entries.chunk_by_mut(|one, other| one.group() == other.group()) {
+            of_group.compact_sort_by_cached_key(|entry| natural_key(&entry.title).into_boxed_slice());
+        }
+
         let mut by_place: Vec<usize> = (0..entries.len()).collect();
         by_place.compact_sort_by_key(|at| entries[*at].place());
         let mut by_awaited_data = by_place.clone();
@@ -412,7 +435,7 @@ fn present_series(
     captions: &Arc<Captions>,
 ) -> Result<Vec<Arc<Entry>>, QueryError> {
     let snapshot = source.snapshot(&Query { all_collections: true, ..Query::default() })?;
-    let mut present = Vec::with_capacity(known.len());
+    let mut present: Vec<Arc<Entry>> = Vec::with_capacity(known.len());
     for member in snapshot.iter().flat_map(|snapshot| snapshot.members()) {
         let (collection, extent) = (member.collection(), member.extent());
         let Some(origin) = member.origin().filter(|_| extent.readings > 0) else { continue };
@@ -422,7 +445,13 @@ fn present_series(
                 Arc::make_mut(&mut known[at]).extent = extent;
                 present.push(Arc::clone(&known[at]));
             }
-            Err(_) => present.push(Arc::new(Entry::new(collection, origin, extent, captions))),
+            Err(_) => {
+                let mut entry = Entry::new(collection, origin, extent, captions);
+                if let Some(previous) = present.last() {
+                    entry.share_with(previous);
+                }
+                present.push(Arc::new(entry));
+            }
         }
     }
     Ok(present)
@@ -485,11 +514,11 @@ fn join_births(entries: &mut [&mut Entry]) {
         let Some(data) = sparkplug::data_of(&entries[at].origin) else { continue };
         let place = (&*entries[at].collection, &data);
         let Ok(data_at) = entries.binary_search_by(|entry| entry.place().cmp(&place)) else {
-            entries[at].awaited_data = Some(data);
+            entries[at].awaited_data = Some(Box::new(data));
             continue;
         };
         entries[at].is_hidden = true;
-        entries[data_at].birth = Some(entries[at].origin.clone());
+        entries[data_at].birth = Some(Box::new(entries[at].origin.clone()));
     }
 }
 

@@ -415,7 +415,7 @@ pub fn refresh(
 ) -> Result<(), QueryError> {
     let origins = wanted
         .iter()
-        .flat_map(|one| one.line_origins.iter().chain([&one.entry.origin]).chain(&one.entry.birth));
+        .flat_map(|one| one.line_origins.iter().chain([&one.entry.origin]).chain(one.entry.birth.as_deref()));
     let query =
         Query { all_collections: true, origins: Some(origins.cloned().collect_tree()), ..Query::default() };
     let gaps = Gaps::default();
@@ -434,7 +434,8 @@ pub fn refresh(
         let member_of = |origin: &Origin| members.get(&(&*one.entry.collection, origin)).copied();
         let recent = known.entry(one.entry.id.clone()).or_default();
         if !recent.has_current_values(one, now) {
-            let own_and_birth = [member_of(&one.entry.origin), one.entry.birth.as_ref().and_then(member_of)];
+            let own_and_birth =
+                [member_of(&one.entry.origin), one.entry.birth.as_deref().and_then(member_of)];
             gaps.clear();
             recent.read_values(&mut scan, own_and_birth, one, now.wall.0.cast_signed())?;
             recent.gap_end_ms = gaps.list().iter().map(|gap| gap.times.1).chain(recent.gap_end_ms).max();

@@ -387,7 +387,8 @@ impl SeriesCaption {
             one.iter().map(Arc::as_ptr).eq(other.iter().map(Arc::as_ptr))
         };
         let Self { name, group, is_retired, layers, of_groups, entity, made_units } = self;
-        (name, group, is_retired, made_units) == (&other.name, &other.group, &other.is_retired, &other.made_units)
+        (name, group, is_retired, made_units)
+            == (&other.name, &other.group, &other.is_retired, &other.made_units)
             && are_same(layers, &other.layers)
             && are_same(of_groups, &other.of_groups)
             && entity.is_none()
