@@ -131,7 +131,7 @@ impl Watch {
     }
 
     pub(super) fn empty_message(&self) -> Output {
-        Output { topic: self.topic.clone(), retain: true, ..Output::default() }
+        Output { topic: (*self.topic).into(), retain: true, ..Output::default() }
     }
 
     /// All of its document that needs no settings.

@@ -84,13 +84,15 @@ pub(crate) struct Alarms {
     pub mutes: Mutes,
     pub survey: Survey,
     /// The series that owns each alarm topic.
-    owners: BTreeMap<Box<str>, u32>,
+    owners: BTreeMap<Arc<str>, u32>,
     schedule: Schedule,
     /// The number of series in each [`State`].
     counts: [usize; 3],
     review: Option<Review>,
     /// In the built-in rule, the points of each sensor that was heard since the captions changed.
     extractors: Map<Origin, Arc<[Extractor]>>,
+    /// The lists among those that sensors share, by the fingerprint of their keys.
+    shared_extractors: Map<u64, Arc<[Extractor]>>,
     shared_limits: SharedLimits,
 }
 
@@ -127,6 +129,7 @@ impl Alarms {
             counts,
             review: None,
             extractors: hash_map::map(seed),
+            shared_extractors: hash_map::map(seed),
             shared_limits: SharedLimits::default(),
         }
     }
@@ -221,8 +224,7 @@ impl Alarms {
 
     fn fall_silent(&mut self, step: &mut Step<'_>, index: u32) {
         let Some((_, watch)) = self.table.get_mut(index) else { return };
-        if watch.scheduled[Timer::Silent as usize].is_some_and(|start_ms| start_ms < watch.heard.listened_ms)
-        {
+        if watch.scheduled.get(Timer::Silent).is_some_and(|start_ms| start_ms < watch.heard.listened_ms) {
             self.schedule.update(step.plan, index, watch);
             return;
         }
@@ -346,7 +348,7 @@ impl Alarms {
     /// changed, the series takes over that state.
     fn add(&mut self, step: &mut Step<'_>, origin: &Origin, first: Option<&Item<'_>>) -> Option<u32> {
         let plan = step.plan;
-        let topic = step.topic_for(origin)?;
+        let topic: Arc<str> = step.topic_for(origin)?.into();
         let point = if plan.is_limits() {
             Some(Box::new(Point::limited(plan, &mut self.shared_limits, origin)?))
         } else {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_base::freshness::Freshness;
+use gatewayd_base::hash_map::fingerprint;
 use gatewayd_documents::json::Object;
 use gatewayd_documents::{Calibration, PointLimits};
 use gatewayd_series::captions::{
@@ -38,9 +39,8 @@ pub(crate) struct Point {
 }
 
 /// How to take one point's value from the readings of its sensor.
-#[derive(Debug)]
+#[derive(PartialEq, Debug)]
 pub(super) struct Extractor {
-    origin: Origin,
     pub key: String,
     field: FieldRef,
     offsets: Vec<Calibration>,
@@ -65,6 +65,7 @@ impl Point {
 pub(crate) fn sensor_and_field(origin: &Origin) -> (Origin, String) {
     let mut sensor = origin.clone();
     let field = sensor.tags.pop().map(|(_, field)| field.into()).unwrap_or_default();
+    sensor.tags.shrink_to_fit();
     (sensor, field)
 }
 
@@ -82,6 +83,7 @@ pub(super) fn may_lapse(plan: &Plan, sensor: &Origin, key: &str, limits: &PointL
 
 /// The series of a point.
 pub(super) fn series_of(mut sensor: Origin, field: &str) -> Origin {
+    sensor.tags.reserve_exact(1);
     sensor.tags.push((FIELD_TAG.into(), field.into()));
     sensor
 }
@@ -94,13 +96,13 @@ pub(crate) fn comparisons(limits: &PointLimits) -> impl Iterator<Item = (&'stati
 }
 
 impl Extractor {
-    pub fn new(sensor: &Origin, caption: &SeriesCaption, key: String) -> Self {
-        Self {
-            origin: series_of(sensor.clone(), &key),
-            field: field_of(&key),
-            offsets: caption.offsets(&key).to_vec(),
-            key,
-        }
+    pub fn new(caption: &SeriesCaption, key: String) -> Self {
+        Self { field: field_of(&key), offsets: caption.offsets(&key).to_vec(), key }
+    }
+
+    /// The series of its point on this sensor.
+    fn series(&self, sensor: &Origin) -> Origin {
+        series_of(sensor.clone(), &self.key)
     }
 
     /// The point's calibrated value; `None` if the reading of the sensor lacks its field.
@@ -149,7 +151,7 @@ impl Alarms {
         let extractors = self.extractors.get(sensor).cloned().unwrap_or_else(|| {
             let caption = plan.captions.of(sensor);
             let extractors = self.make_extractors(plan, sensor, &caption);
-            let is_known = is_unwatched || extractors.iter().any(|one| self.has_heard(&one.origin));
+            let is_known = is_unwatched || extractors.iter().any(|one| self.has_heard(&one.series(sensor)));
             caption_of_newcomer = (!is_known && !sensor.is_long()).then_some(caption);
             extractors
         });
@@ -157,7 +159,7 @@ impl Alarms {
         let mut usable = Vec::new();
         for extractor in &*extractors {
             let is_usable = extractor.reading(item, is_birth).is_some_and(|payload| {
-                let item = Item { origin: &extractor.origin, payload: payload.as_bytes(), ..*item };
+                let item = Item { origin: &extractor.series(sensor), payload: payload.as_bytes(), ..*item };
                 self.read(step, &item, delivery, is_birth)
             });
             if is_usable && (is_unwatched || caption_of_newcomer.is_some()) {
@@ -181,7 +183,7 @@ impl Alarms {
 
     /// Has the sensor surveyed once its readings have lacked the value of a point for too long.
     fn note_unusable(&mut self, step: &Step<'_>, extractor: &Extractor, item: &Item<'_>) {
-        let Some(index) = self.table.find(&extractor.origin) else { return };
+        let Some(index) = self.table.find(&extractor.series(item.origin)) else { return };
         let Some((_, watch)) = self.table.get_mut(index) else { return };
         let Some(limits) = watch.point().map(|point| &point.limits.values) else { return };
         // Invalid values have an alarm of their own.
@@ -205,15 +207,30 @@ impl Alarms {
     fn make_extractors(&mut self, plan: &Plan, sensor: &Origin, caption: &SeriesCaption) -> Arc<[Extractor]> {
         // Series without limits may come and go without end.
         if self.extractors.len() >= self.table.len() + UNLIMITED_SENSORS_MAX {
-            self.extractors.clear();
+            self.forget_extractors();
         }
         let limits = if is_sensor(plan, sensor) { caption.limits() } else { Vec::new() };
-        let extractors: Arc<[_]> =
-            limits.into_iter().map(|(key, _)| Extractor::new(sensor, caption, key)).collect();
-        if !sensor.is_long() {
-            self.extractors.insert(sensor.clone(), Arc::clone(&extractors));
+        let keys: Vec<String> = limits.into_iter().map(|(key, _)| key).collect();
+        let keys_hash = fingerprint(&keys);
+        let mut extractors: Arc<[_]> = keys.into_iter().map(|key| Extractor::new(caption, key)).collect();
+        if sensor.is_long() {
+            return extractors;
         }
+
+        // A pattern gives thousands of sensors the same points, unless they are calibrated.
+        if extractors.iter().all(|one| one.offsets.is_empty()) {
+            let shared = self.shared_extractors.entry(keys_hash).or_insert_with(|| Arc::clone(&extractors));
+            if *shared == extractors {
+                extractors = Arc::clone(shared);
+            }
+        }
+        self.extractors.insert(sensor.clone(), Arc::clone(&extractors));
         extractors
+    }
+
+    pub(super) fn forget_extractors(&mut self) {
+        self.extractors.clear();
+        self.shared_extractors.clear();
     }
 
     /// Whether one of the rule's series has had a reading.
@@ -242,7 +259,7 @@ impl Alarms {
     /// The rows of the points on one topic.
     pub(super) fn points_on(&self, plan: &Plan, topic: &str) -> Vec<u32> {
         let prefix = plan.point_topics(&format!("{topic}/"));
-        let below = self.owners.range(Box::<str>::from(prefix.as_str())..);
+        let below = self.owners.range(Arc::<str>::from(prefix.as_str())..);
         let indexes = below.take_while(|(owned, _)| owned.starts_with(&prefix)).map(|(_, index)| *index);
         indexes
             .filter(|index| self.table.get(*index).is_some_and(|(origin, _)| *origin.topic == *topic))

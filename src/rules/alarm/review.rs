@@ -39,7 +39,7 @@ impl Alarms {
 
     /// Has the points on some topics compared with their captions.
     pub fn review_topics(&mut self, topics: &[Box<str>]) {
-        self.extractors.clear();
+        self.forget_extractors();
         self.review.get_or_insert_default().topics.extend(topics.iter().cloned());
     }
 
@@ -124,12 +124,12 @@ impl Alarms {
         if saved != Some(checksum) || self.table.find(&current).is_none() {
             self.table.reassign(index, current);
         }
-        self.owners.get(&topic).is_none_or(|owner| *owner == index).then_some(topic)
+        self.owners.get(&*topic).is_none_or(|owner| *owner == index).then_some(topic)
     }
 
     /// Moves an alarm whose topic has changed.
     fn move_to(&mut self, step: &mut Step<'_>, index: u32, topic: Box<str>) {
-        let Some((origin, watch)) = self.table.get_mut(index).filter(|(_, watch)| watch.topic != topic)
+        let Some((origin, watch)) = self.table.get_mut(index).filter(|(_, watch)| *watch.topic != *topic)
         else {
             return;
         };
@@ -143,8 +143,8 @@ impl Alarms {
             step.emit(watch.empty_message());
         }
         self.owners.remove(&watch.topic);
-        self.owners.insert(topic.clone(), index);
-        watch.topic = topic;
+        watch.topic = topic.into();
+        self.owners.insert(watch.topic.clone(), index);
         watch.told.is_open = false;
         self.tell(step, index);
     }

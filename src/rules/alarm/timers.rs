@@ -39,7 +39,23 @@ pub(super) enum Timer {
 
 /// For each [`Timer`] of a series, the moment since which it runs. Where the length may differ between series, the
 /// timer starts that much later and has the length zero.
-pub(super) type Starts = [Option<i64>; Timer::ALL.len()];
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Starts([i64; Timer::ALL.len()]);
+
+impl Starts {
+    /// Stands for a timer that does not run. Options would take twice the memory, in every series.
+    const NEVER: i64 = i64::MAX;
+
+    pub fn get(&self, timer: Timer) -> Option<i64> {
+        Some(self.0[timer as usize]).filter(|start_ms| *start_ms != Self::NEVER)
+    }
+}
+
+impl Default for Starts {
+    fn default() -> Self {
+        Self([Self::NEVER; Timer::ALL.len()])
+    }
+}
 
 impl Timer {
     const ALL: [Self; 7] =
@@ -103,7 +119,9 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Makes the timers of a series those that its state calls for.
     pub fn update(&mut self, plan: &Plan, index: u32, watch: &mut Watch) {
-        let starts = Timer::ALL.map(|timer| timer.start_ms(plan, &self.periods, watch));
+        let starts = Starts(
+            Timer::ALL.map(|timer| timer.start_ms(plan, &self.periods, watch).unwrap_or(Starts::NEVER)),
+        );
         if starts != watch.scheduled {
             self.replace(index, watch, starts);
         }
@@ -118,7 +136,7 @@ impl Schedule {
                 .terms
                 .silent_ms
                 .map_or((Timer::Idle, IDLE_SLACK_MS), |length_ms| (Timer::Silent, length_ms / 2));
-            let start_ms = watch.scheduled[timer as usize];
+            let start_ms = watch.scheduled.get(timer);
             start_ms.is_some_and(|start_ms| watch.heard.listened_ms.saturating_sub(start_ms) < slack_ms)
         });
         if !may_stay {
@@ -132,9 +150,11 @@ impl Schedule {
 
     fn replace(&mut self, index: u32, watch: &mut Watch, starts: Starts) {
         let before = std::mem::replace(&mut watch.scheduled, starts);
-        for ((queue, old), new) in
-            self.queues.iter_mut().zip(before).zip(starts).filter(|((_, old), new)| old != new)
-        {
+        for (queue, timer) in self.queues.iter_mut().zip(Timer::ALL) {
+            let (old, new) = (before.get(timer), starts.get(timer));
+            if old == new {
+                continue;
+            }
             if let Some(start_ms) = old {
                 queue.remove(&(start_ms, index));
             }

@@ -1,5 +1,7 @@
 //! What an alarm rule knows about one series, and its stored form.
 
+use std::sync::Arc;
+
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_series::{Item, Origin};
 
@@ -211,7 +213,7 @@ pub(super) struct PointState {
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
     /// The topic of its alarm.
-    pub(super) topic: Box<str>,
+    pub(super) topic: Arc<str>,
     pub(super) change: Change,
     pub(super) phase: Phase,
     /// Its last usable reading.

@@ -34,7 +34,7 @@ const TEMPLATE: u8 = 16;
 const FRESHNESS_SHIFT: u32 = 5;
 
 /// A run that has to grow makes room for at least so many bytes more.
-const SPARE_BYTES_MIN: usize = 128;
+const SPARE_BYTES_MIN: usize = 32;
 
 const TAG_BITS: u32 = 3;
 const TAG_SAME: u8 = 6;

@@ -41,14 +41,14 @@ enum Clock {
 }
 
 /// The front of one series.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 struct Front {
     newest: Option<Timing>,
     /// What `newest` was before its message. The readings of one message may come in any order.
     before: Option<Timing>,
     is_file_searched: bool,
-    /// The older reading from which their pace is measured.
-    first_older: Option<Timing>,
+    /// The older reading from which their pace is measured. Few series ever have one.
+    first_older: Option<Box<Timing>>,
     /// The device's clock was set back, and is still behind the gateway's.
     is_set_back: bool,
 }
@@ -84,7 +84,7 @@ impl Front {
     /// Takes a reading that is older than the front. True when it shows that its clock was set back.
     fn shows_set_back(&mut self, older: Timing, clock: Clock) -> bool {
         let wait_ms = if clock == Clock::Device { SET_BACK_MS } else { GATEWAY_SET_BACK_MS };
-        let first = *self.first_older.get_or_insert(older);
+        let first = **self.first_older.get_or_insert_with(|| Box::new(older));
         let passed_ms = older.arrival_ms.saturating_sub(first.arrival_ms);
         if (0..wait_ms).contains(&passed_ms) {
             return false;
@@ -95,7 +95,7 @@ impl Front {
         let drift_ms = advance_ms.saturating_sub(passed_ms).saturating_abs();
         // A smaller drift may be that of a clock without seconds, which evens out over a longer time.
         if drift_ms > SET_BACK_MS || passed_ms < 0 {
-            self.first_older = Some(older);
+            self.first_older = Some(Box::new(older));
         }
         passed_ms > 0 && (advance_ms == 0 && clock == Clock::Device || drift_ms <= passed_ms / 10)
     }

@@ -189,11 +189,8 @@ impl SurveyJob {
             return Ok(None);
         }
 
-        let mut searches: Vec<_> = caption
-            .limits()
-            .into_iter()
-            .map(|(key, limits)| Search::new(origin, &caption, key, limits))
-            .collect();
+        let mut searches: Vec<_> =
+            caption.limits().into_iter().map(|(key, limits)| Search::new(&caption, key, limits)).collect();
         let mut is_live = false;
         for member in members {
             let is_birth = member.origin() != Some(origin);
@@ -236,10 +233,10 @@ struct Search {
 }
 
 impl Search {
-    fn new(sensor: &Origin, caption: &SeriesCaption, key: String, limits: PointLimits) -> Self {
+    fn new(caption: &SeriesCaption, key: String, limits: PointLimits) -> Self {
         let is_named = caption.has_own_limits(&key) || caption.main() == Some(&key);
         Self {
-            extractor: Extractor::new(sensor, caption, key),
+            extractor: Extractor::new(caption, key),
             limits,
             reach: if is_named { LookBack::Far } else { LookBack::Near },
             since_ms: caption.since_ms(),
