@@ -434,7 +434,11 @@ impl Sender {
         let lacks_room = messages + room_wanted > usize::from(config.in_flight);
         let open_batch = context.broker.open_batch();
         let waits_for_open_batch = self.unsynced.back().is_some_and(|newest| newest.batch == open_batch);
-        if lacks_room && waits_for_open_batch {
+        // While all that waits fits the window, the settlements can go with the publishers' next batch.
+        let fills_window = || {
+            context.broker.spool_account(context.spool).waiting + messages as u64 >= config.in_flight.into()
+        };
+        if lacks_room && waits_for_open_batch && fills_window() {
             let is_within_budget = context.broker.hurry_batch(context.now);
             if !is_within_budget {
                 self.unsynced.clear();
