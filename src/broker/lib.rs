@@ -79,7 +79,7 @@ use terms::allowance::Allowance;
 pub use backlog::peek::Peeked;
 pub use calls::acknowledgements::PublisherWindows;
 pub use calls::bypass::SpoolBypass;
-pub use calls::collections::{is_write_due, next_reading, reading_keys};
+pub use calls::collections::{is_write_due, next_reading, reading_keys, take_recovered_readings};
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::diversion::SpoolDiversion;
 pub use calls::faults::FlashFaults;
@@ -87,6 +87,7 @@ pub use calls::group_commit::SharedSyncs;
 pub use calls::late_delivery::LateDelivery;
 pub use calls::memos::MemoSpace;
 pub use calls::moves::{MoveObstacle, MoveReport, MoveRules, MoveStep, QueueMove};
+pub use calls::reading_memory::bound_reading_memory;
 pub use calls::service_subscriptions::{
     ServiceMessage, ServiceSubscription, ServiceSubscriptions, SubscribingService, SubscriptionMode,
 };

@@ -172,6 +172,8 @@ impl Broker {
         self.counters.searched += queues as u64;
         let order = self.routing.publish_number;
         let mut dropped = 0;
+        let mut spooled = None;
+        let mut is_collected = false;
         let is_tight = self.usage().is_tight(held.charge(), queues);
         let (mut table, mut context) = self.queue_context(now);
         for by in &matches {
@@ -181,11 +183,19 @@ impl Broker {
             } else if queue.spool().is_some() {
                 // A spool spans several queues, so it borrows the whole table, which is borrowed anew
                 // afterwards.
-                let offered = self.named_context(now).offer_spool(by.queue, held);
+                let offered = self.named_context(now).offer_spool(by.queue, held, &mut spooled);
                 let (new_table, new_context) = self.queue_context(now);
                 table = new_table;
                 context = new_context;
                 offered
+            } else if let Some(copy) = &spooled
+                && queue.shares_spooled_copy(&context, by.options.assurance_max)
+            {
+                let offered = queue.collect(&mut context, held, copy, by.options.assurance_max);
+                is_collected |= matches!(offered, Offered::TakenDurably { .. });
+                // The collection is no taker of the original, so only the batch may open the publisher's gate.
+                context.ledger.dropped(held);
+                Some(offered)
             } else if is_tight && let Some(reason) = queue.lacks_shared_room(context.usage(), held, by) {
                 queue.lose_newcomer(&mut context, Entry::new(Rc::clone(held), Assurance::AtMostOnce), reason);
                 queue.entered = queue.entered.wrapping_add(1);
@@ -226,7 +236,8 @@ impl Broker {
             && (held.message.assurance != Assurance::ExactlyOnce
                 || dropped >= queues && !held.message.retain);
         // Deleting a retained value has taken effect, and it makes room.
-        let unkept = crowded_out && held.is_settled() && !held.message.retain && !is_appended;
+        let unkept =
+            crowded_out && held.is_settled() && !held.message.retain && !is_appended && !is_collected;
         RouteOutcome { queues, refused: refused || crowded_out, refused_by, unkept, elision, is_appended }
     }
 
@@ -241,6 +252,7 @@ impl Broker {
         let queues = &mut self.queues;
         let shares = &mut self.sessions.shares;
         let shared = &mut self.routing.matching_shares;
+        let (mut first_collection_at, mut first_spool_at) = (None, None);
         let mut visit = |Hit { code, options, spared }| {
             let index = QueueIndex(code);
             let Some(queue) = queues.get_mut(index) else {
@@ -266,6 +278,13 @@ impl Broker {
             }
             let match_at = u32::try_from(matches.len()).unwrap_or(u32::MAX);
             queue.visit = Visit { publish_number: number, match_at };
+            match queue.kind() {
+                QueueKind::Collection => _ = first_collection_at.get_or_insert(matches.len()),
+                QueueKind::Named if queue.spool().is_some() => {
+                    _ = first_spool_at.get_or_insert(matches.len())
+                }
+                QueueKind::Named | QueueKind::Session => {}
+            }
             matches.push(Match { queue: index, options, share: 0 });
         };
         let work = &mut self.routing.exchange_work;
@@ -282,6 +301,13 @@ impl Broker {
         }
         while let Some(share) = self.routing.matching_shares.pop() {
             self.sessions.match_share(&mut self.queues, share, number, publisher, message, &mut matches);
+        }
+
+        // Collections take the copy that a spool makes, so one of those comes first.
+        if let Some((collection_at, spool_at)) = first_collection_at.zip(first_spool_at)
+            && collection_at < spool_at
+        {
+            matches[collection_at..=spool_at].rotate_right(1);
         }
         self.routing.narrowed.narrow(&mut matches, &message.address, &mut self.counters.searched);
         matches
@@ -415,7 +441,7 @@ impl Queue {
         match self.kind() {
             QueueKind::Session => Some(self.offer_session(context, held, by, order)),
             QueueKind::Named => self.offer_named(context, held, crowding),
-            QueueKind::Collection => Some(self.collect(context, held, by.options.assurance_max)),
+            QueueKind::Collection => Some(self.collect(context, held, held, by.options.assurance_max)),
         }
     }
 

@@ -141,7 +141,7 @@ pub fn start(
     let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes };
     let opener = SeriesOpener::new(disk, config, this_start, log, seed)
         .after_log_damage(!found.damage.is_empty() && !were_readings_flushed);
-    let series = opener.open(config, now, &mut broker, notices).map_err(StartError::Series)?;
+    let mut series = opener.open(config, now, &mut broker, notices).map_err(StartError::Series)?;
 
     let now = clock();
     let recovery_ms = u64::try_from(now.mono.since(began.mono).as_millis()).unwrap_or(u64::MAX);
@@ -158,8 +158,9 @@ pub fn start(
     let policy = GatewayPolicy::new(config, (host.name)());
     let uplinks = config.uplink_settings(&policy.id);
     gatewayd_uplink::open_spools_of(began, &mut broker, uplinks, seed);
-    let mut gateway =
-        Gateway::new(policy, settings.users.cloned(), settings.acl.cloned(), broker, summary, seed, began);
+    let mut gateway = Gateway::assemble(policy, settings.users.cloned(), broker, summary, seed, began);
+    gateway.replay_readings(began, &mut series.worker);
+    gateway.begin(began, settings.acl.cloned());
     gateway.set_facts(Facts { recovery_ms, last_stop, ..Facts::default() });
     if let Some(error) = &write_error {
         notices.push(

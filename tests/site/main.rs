@@ -51,6 +51,7 @@ mod settings;
 mod shrink;
 mod site;
 mod story;
+mod waiting_readings;
 mod watching;
 mod workers;
 

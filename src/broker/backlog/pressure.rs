@@ -26,7 +26,7 @@ pub(super) const RESERVE_SHARE: u64 = 16;
 impl Bound {
     /// The bytes that a queue could free; 0 for one that loses nothing to others.
     fn weight_of(self, queue: &Queue) -> u64 {
-        // Readings have their own part of the window, and their own bound.
+        // Readings have their own parts of the window and of memory, which their own bounds keep.
         let may_lose = queue.kind() != QueueKind::Collection && queue.bounds.overflow == Overflow::DropOldest;
 
         let has_entries = queue.ready_len() > queue.waiting.unread_len() as usize

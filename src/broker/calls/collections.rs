@@ -16,10 +16,11 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Now, Wall};
 
 use crate::Broker;
+use crate::context::event::Delivery;
 use crate::context::receipt::LostRun;
 use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
-use crate::ledger::held::Stage;
+use crate::ledger::held::{Acknowledgement, Held, Stage};
 use crate::ledger::rows::RecordKey;
 use crate::queue::entry::Entry;
 use crate::queue::{DURABLE, Queue, Role};
@@ -46,6 +47,17 @@ pub fn next_reading(broker: &Broker, index: QueueIndex) -> u64 {
     broker.queue(index).map_or(u64::MAX, Queue::next_sequence)
 }
 
+/// Hands over up to so many recovered readings, ahead of [`Broker::consume_readings`].
+pub fn take_recovered_readings(broker: &mut Broker, client: Client, readings_max: usize) -> Vec<Delivery> {
+    let mut deliveries = Vec::new();
+    for index in broker.queues.collections.values().copied().collect::<Vec<_>>() {
+        if let Some(queue) = broker.queues.get_mut(index) {
+            queue.hand_over(client, readings_max - deliveries.len(), |delivery| deliveries.push(delivery));
+        }
+    }
+    deliveries
+}
+
 /// True when [`Broker::close_batch`] would write a batch now.
 #[must_use]
 pub fn is_write_due(broker: &Broker, now: Now) -> bool {
@@ -65,6 +77,7 @@ impl Broker {
             let Some(queue) = self.queues.live_mut(index) else { continue };
             queue.bounds = plan.bounds;
             if let Some(collection) = queue.role.collection_mut() {
+                collection.planned_messages_max = None;
                 collection.filters = plan.filters.iter().map(|(filter, _)| filter.clone()).collect_tree();
             }
             for (filter, durable) in &plan.filters {
@@ -81,6 +94,7 @@ impl Broker {
             }
             self.end_if_unwanted(now, index);
         }
+        self.share_reading_memory();
         self.note_full_collections();
     }
 
@@ -114,11 +128,12 @@ impl Broker {
         };
         self.routing.index.insert(mqtt_levels(topic), index.0, SubscribeOptions::new(Assurance::ExactlyOnce));
         let queue = self.queue_mut(index).expect("a collection has a queue");
-        let filters = &mut queue.role.collection_mut().expect("the queue is a collection").filters;
-        if filters.is_empty() {
+        let collection = queue.role.collection_mut().expect("the queue is a collection");
+        if collection.filters.is_empty() {
             queue.bounds = bounds;
+            collection.planned_messages_max = None;
         }
-        filters.insert(topic.into());
+        collection.filters.insert(topic.into());
         (index, queue.bounds)
     }
 
@@ -223,6 +238,12 @@ impl Broker {
                 left = true;
                 break;
             }
+            if entry.held.stage.get() == Stage::Written && entry.held.is_settled() {
+                // Its other takers have settled the row or moved it to the backlog, so it may be deleted by now.
+                let copy = Held::new(entry.held.message.clone(), &self.memory);
+                copy.acknowledgement.set(Acknowledgement::Optional);
+                *entry = Entry { order: entry.order, ..Entry::new(copy, entry.assurance) };
+            }
             entry.assurance = Assurance::AtLeastOnce;
             queue.transient_bytes -= entry.charge();
             entry.joined = self.ledger.join_taker(now.mono, &entry.held, queue.id, entry.assurance.code());
@@ -251,6 +272,7 @@ impl Broker {
             queue.settle(&mut context, &entry);
         }
         self.end_if_unwanted(now, index);
+        self.share_reading_memory();
         self.note_full_collections();
     }
 

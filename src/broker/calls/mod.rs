@@ -14,6 +14,7 @@ mod inventory;
 pub(crate) mod late_delivery;
 pub(crate) mod memos;
 pub(crate) mod moves;
+pub(crate) mod reading_memory;
 mod room;
 pub(crate) mod service_subscriptions;
 mod sessions;

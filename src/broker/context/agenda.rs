@@ -55,6 +55,8 @@ pub(crate) struct Agenda {
     pub has_missed_flush: bool,
     /// While the series store works: a collection is over its bounds, and publishers wait for a flush.
     pub has_full_collection: bool,
+    /// The memory that is charged for the series store's copies of the waiting readings.
+    pub tails_bytes: u64,
     /// The last message that a reader passed over, until it is reported.
     pub passed_over: Option<PassedOver>,
     /// The declared streams whose newest messages are on their way to flash.

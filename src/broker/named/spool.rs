@@ -8,6 +8,7 @@
 //! | `amq.uplink.NAME/replay` | readings that are sent again |
 //!
 //! A spool takes its own copy of a message, which shares the body in memory and carries the serial number.
+//! Collections take that copy too, so a reading that is stored and forwarded has one row.
 //! Bounds hold for the sum of the segments. Which segment is drained when is the uplink's business.
 
 use std::rc::Rc;
@@ -226,9 +227,15 @@ impl NamedContext<'_> {
         self.write_spool_record(spool);
     }
 
-    /// Offers the spool at `head` a routed message that matched one of its filters.
+    /// Offers the spool at `head` a routed message that matched one of its filters. The copy that it keeps is put
+    /// into `spooled`.
     #[inline(never)]
-    pub fn offer_spool(&mut self, head: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
+    pub fn offer_spool(
+        &mut self,
+        head: QueueIndex,
+        held: &Rc<Held>,
+        spooled: &mut Option<Rc<Held>>,
+    ) -> Option<Offered> {
         let spool = SpoolIndex(head);
         let Spool { plan: Some(plan), muted: false, bypass, .. } = self.queues.spool(spool) else {
             return None;
@@ -257,7 +264,9 @@ impl NamedContext<'_> {
         let diversion = &mut self.queues.spool_mut(spool).diversion;
         if diversion.covers(&copy) {
             diversion.push(copy);
-        } else if !self.enter_spool(spool, SpoolLane::Live, copy, held.is_awaited()) {
+        } else if let Some(copy) = self.enter_spool(spool, SpoolLane::Live, copy, held.is_awaited()) {
+            *spooled = Some(copy);
+        } else {
             return Some(Offered::Refused);
         }
         if unacknowledged || interval.is_some() {
@@ -283,14 +292,14 @@ impl NamedContext<'_> {
         Some(Offered::Taken)
     }
 
-    /// Gives a message its serial number and puts it into a lane. False when the spool is full and rejects.
+    /// Gives a message its serial number and puts it into a lane. `None` when the spool is full and rejects.
     fn enter_spool(
         &mut self,
         spool: SpoolIndex,
         lane: SpoolLane,
         mut message: Message,
         is_awaited: bool,
-    ) -> bool {
+    ) -> Option<Rc<Held>> {
         message.assurance = Assurance::AtLeastOnce;
         message.priority = 0;
         let serial = &mut message.annotations.get_or_insert_default().serial;
@@ -315,7 +324,7 @@ impl NamedContext<'_> {
         }
         if is_refused {
             self.count_rejected(spool, held, LossReason::QueueBound);
-            return false;
+            return None;
         }
 
         let offered = self.offer_named(index, &held);
@@ -323,7 +332,7 @@ impl NamedContext<'_> {
 
         self.queues.spool_mut(spool).entered += 1;
         self.keep_spool_bounds(spool);
-        true
+        Some(held)
     }
 
     /// Counts a message that the spool wanted and could not take. MQTT 3 cannot tell its publisher, hence the

@@ -8,9 +8,10 @@ use gatewayd_base::message::Assurance;
 use super::entry::Entry;
 use super::{Offered, Queue};
 use crate::context::QueueContext;
-use crate::context::event::Event;
+use crate::context::event::{Delivery, Event};
 use crate::ledger::Urgency;
 use crate::ledger::held::Held;
+use crate::terms::client::Client;
 use crate::terms::counters::LossReason;
 
 /// A full collection still takes the window's quota divided by this, for messages that were under way when
@@ -18,21 +19,33 @@ use crate::terms::counters::LossReason;
 pub(super) const OVERDRAFT_SHARE: u64 = 4;
 
 impl Queue {
-    /// Takes a copy for a collection. `binding` is the route's assurance. With at most once, no
-    /// acknowledgement waits for the collection; with more, the reading is kept on flash whatever the
-    /// publisher asked for.
+    /// True for a collection that takes a spool's copy of a message in place of the original, which saves a row.
+    ///
+    /// The spool cannot move such a row to the backlog before the collection has settled it, so a flush must be in
+    /// sight. A route with an interval mostly needs no row at all.
+    pub fn shares_spooled_copy(&self, context: &QueueContext<'_>, binding: Assurance) -> bool {
+        self.collection().is_some()
+            && binding != Assurance::AtMostOnce
+            && !context.agenda.has_missed_flush
+            && !context.ledger.has_outage()
+    }
+
+    /// Takes the published message `held` for a collection, and keeps it as `kept`: itself, or a spool's copy.
+    /// `binding` is the route's assurance. With at most once, no acknowledgement waits for the collection; with more,
+    /// the reading is kept on flash whatever the publisher asked for.
     ///
     /// While the series store works, the reading that passes the bounds is taken and congests the broker.
     /// Otherwise the oldest readings make room for it. An outage of the row log has [its own rules](super::outage).
     pub fn collect(
         &mut self,
         context: &mut QueueContext<'_>,
-        held: &Rc<Held>,
+        held: &Held,
+        kept: &Rc<Held>,
         binding: Assurance,
     ) -> Offered {
         let assurance = binding.min(Assurance::AtLeastOnce);
         let unasked = held.message.assurance == Assurance::AtMostOnce;
-        let entry = Entry::new(Rc::clone(held), assurance);
+        let entry = Entry::new(Rc::clone(kept), assurance);
         let durable = entry.is_durable(self.durable);
         if durable && unasked && context.ledger.drops_unawaited() {
             // A publisher that waits for no acknowledgement cannot be held back.
@@ -57,7 +70,7 @@ impl Queue {
             }
         }
         if durable {
-            context.ledger.add_taker(held, self.id, assurance.code());
+            context.ledger.add_taker(kept, self.id, assurance.code());
 
             if unasked {
                 let soon = Urgency::Lazy(Duration::from_secs(1));
@@ -109,17 +122,23 @@ impl Queue {
     /// Delivers the readings that the consumer has not seen. They stay where bounds can drop them, since a
     /// store that fails must not hold memory.
     pub fn dispatch_collection(&mut self, context: &mut QueueContext<'_>) {
-        let (Some(client), Some(collection)) = (context.agenda.readings_consumer, self.role.collection_mut())
-        else {
-            return;
-        };
+        if let Some(client) = context.agenda.readings_consumer {
+            self.hand_over(client, usize::MAX, |delivery| context.events.push_back(Event::Deliver(delivery)));
+        }
+    }
+
+    /// Hands over up to so many of the readings that the consumer has not seen.
+    #[inline]
+    pub fn hand_over(&mut self, client: Client, readings_max: usize, mut deliver: impl FnMut(Delivery)) {
+        let Some(collection) = self.role.collection_mut() else { return };
         // Drops leave holes only among the readings that were handed over, so the others are the last ones.
         let readings = self.waiting.readings();
         let unseen = usize::try_from(collection.next - collection.handed).unwrap_or(usize::MAX);
-        for entry in readings.range(readings.len().saturating_sub(unseen)..) {
-            context.events.push_back(Event::Deliver(entry.delivery(client, self.index, entry.order)));
+        let mut unseen = readings.range(readings.len().saturating_sub(unseen)..);
+        for entry in unseen.by_ref().take(readings_max) {
+            deliver(entry.delivery(client, self.index, entry.order));
         }
-        collection.handed = collection.next;
+        collection.handed = unseen.next().map_or(collection.next, |entry| entry.order);
     }
 
     pub fn oldest_sequence(&self) -> u64 {

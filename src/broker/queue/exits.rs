@@ -64,7 +64,10 @@ impl Queue {
     }
 
     /// Counts a message that left the queue undelivered, and keeps the receipt.
-    pub fn lose(&mut self, context: &mut QueueContext<'_>, entry: &Entry, reason: LossReason) {
+    pub fn lose(&mut self, context: &mut QueueContext<'_>, entry: &Entry, mut reason: LossReason) {
+        if reason == LossReason::QueueBound && self.collection().is_some_and(|it| it.is_bound_by_memory) {
+            reason = LossReason::MemoryBound;
+        }
         context.trace(TraceStep::Dropped, &self.name, &entry.held, reason.name());
         let mut key = entry.held.key();
         if self.kind() == QueueKind::Collection {

@@ -76,6 +76,10 @@ pub(crate) struct Collection {
     pub stored_key: RowKey,
     /// The newest row of the readings that have left, whether stored or dropped.
     pub popped_key: RowKey,
+    /// The `messages_max` of its plan, once memory may have lowered that of its bounds.
+    pub planned_messages_max: Option<u32>,
+    /// With readings like those that it has, it runs out of memory before it fills its part of the window.
+    pub is_bound_by_memory: bool,
     pub outage: outage::CollectionOutage,
 }
 

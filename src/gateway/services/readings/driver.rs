@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use gatewayd_base::time::{Now, Wall};
-use gatewayd_broker::LossReason;
+use gatewayd_broker::{LossReason, Service, take_recovered_readings};
 use gatewayd_protocols::stream::has_consumers;
 use gatewayd_series::{Cause, ReadingsLost, Removal};
 
-use super::SeriesBatch;
-use crate::Gateway;
+use super::{SeriesBatch, unflushed};
+use crate::{Gateway, SeriesWorker};
+
+/// The recovered readings that are on their way to the series store at one time.
+const REPLAYED_MAX: usize = 2048;
 
 /// Who waits for new readings to reach the series store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,6 +36,22 @@ impl ReadingsAudience {
 }
 
 impl Gateway {
+    /// Gives the series worker the recovered readings in pieces, before it has a thread. In one batch they would be in
+    /// memory a third time, and the start would need more than the run before it. The last piece waits for the first
+    /// round, so that the usual few do not delay the listeners.
+    pub(crate) fn replay_readings(&mut self, now: Now, worker: &mut SeriesWorker) {
+        let (services, context) = &mut self.lend_to_services(now);
+        for _ in 0..unflushed(context.broker) / REPLAYED_MAX as u64 {
+            for delivery in take_recovered_readings(context.broker, Service::Collections.into(), REPLAYED_MAX)
+            {
+                services.readings.take_reading(context, &delivery);
+            }
+            for request in std::mem::take(&mut services.readings.delivered).into_requests() {
+                worker.handle(request, &mut |_| {});
+            }
+        }
+    }
+
     /// The requests to the series store. The driver calls this after every round.
     #[doc(hidden)]
     pub fn series_batch(&mut self, now: Now) -> SeriesBatch {

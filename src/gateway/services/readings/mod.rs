@@ -175,14 +175,13 @@ impl Service for Readings {
     const CLIENT: Option<broker::Service> = Some(broker::Service::Collections);
 
     /// All readings in the broker's collections have come from the row log.
-    fn new(Setup { now, policy, broker, .. }: &mut Setup<'_>) -> Self {
+    fn new(Setup { policy, broker, .. }: &mut Setup<'_>) -> Self {
         let recovered =
             broker.collections().map(|(index, _)| (index, next_reading(broker, index))).collect_tree();
         let with_holes = broker.collections().filter(|(index, name)| {
             policy.keep_intervals.contains_key(*name) || broker.dropped_since_flush(*index)
         });
         let renumbered = with_holes.map(|(index, _)| index).collect_tree();
-        broker.consume_readings(*now, broker::Service::Collections);
         Self { recovered, renumbered, ..Self::default() }
     }
 
@@ -387,6 +386,9 @@ impl Readings {
     }
 
     fn note_deliveries(&mut self, context: &mut ServiceContext<'_>, requests: &mut SeriesBatch) {
+        if !self.fresh.is_empty() {
+            broker::bound_reading_memory(context.broker, context.now);
+        }
         let lost = context.broker.counters().lost;
         if self.lost_seen == lost && self.fresh.is_empty() {
             return;
