@@ -7,7 +7,7 @@ use gatewayd_documents::Status;
 
 use super::{Findings, Level};
 
-/// The program with its caches, and each series in it. docs/sizing.md has the measurements.
+/// The program with its caches, and each series of a collection or a rule. docs/sizing.md has the measurements.
 const BASE_BYTES: u64 = 24 << 20;
 const SERIES_BYTES: u64 = 2 << 10;
 const SERVICE_CGROUP: &str = "/system.slice/gatewayd.service";
@@ -16,7 +16,8 @@ type ReadFile<'a> = dyn Fn(&Path) -> Option<String> + 'a;
 
 pub(super) fn check(config: &Config, status: Option<&Status>, found: &mut Findings) {
     let collections = status.into_iter().flat_map(|status| &status.collections);
-    let series = collections.map(|collection| collection.series_count).sum();
+    let of_rules = status.into_iter().flat_map(|status| &status.rules).map(|rule| rule.series as u64);
+    let series = collections.map(|collection| collection.series_count).chain(of_rules).sum();
     let text = shortage(config.limits.memory_max, series, &|path| std::fs::read_to_string(path).ok());
     found.extend(text.map(|text| (Level::Note, text)));
 }
@@ -25,8 +26,8 @@ fn shortage(memory_max: u64, series: u64, read: &ReadFile<'_>) -> Option<String>
     let needed = memory_max.saturating_add(BASE_BYTES).saturating_add(series.saturating_mul(SERIES_BYTES));
     let (available, source) = limits(read).into_iter().min().filter(|(bytes, _)| *bytes < needed)?;
     Some(format!(
-        "memory: {source} {} MiB, but with limits.memory_max of {} and {series} series the gateway may use {} MiB \
-         or more, and would then be killed: lower limits.memory_max",
+        "memory: {source} {} MiB, but with limits.memory_max of {} and {series} series in collections and rules \
+         the gateway may use {} MiB or more, and would then be killed: lower limits.memory_max",
         available >> 20,
         show_bytes(memory_max),
         needed >> 20
