@@ -31,12 +31,16 @@ pub(crate) struct Connection {
     /// `None` while the shell connects.
     pub opened_at: Option<Mono>,
     pub buffer: LineBuffer,
+    /// See [`LineBuffer::is_unfinished`].
+    pub was_line_unfinished: bool,
     /// Without a line until then, the connection is closed.
     pub silent_at: Mono,
 
     /// The request that awaits its answer, and when it was sent.
     pub request: Option<(Request, Mono)>,
     pub request_number: u64,
+    /// The line of the last request, which a terminal echoes.
+    pub request_line: Vec<u8>,
     pub next_cycle: Option<Mono>,
     /// A cycle has begun, and its read has not been sent yet.
     pub is_read_due: bool,
@@ -64,9 +68,11 @@ impl Connection {
             link,
             opened_at: None,
             buffer: LineBuffer::default(),
+            was_line_unfinished: false,
             silent_at,
             request: None,
             request_number: 0,
+            request_line: Vec::new(),
             next_cycle: None,
             is_read_due: false,
             reread_at: None,
@@ -124,7 +130,12 @@ impl Connection {
             self.reread_at = None;
         }
         let line = self.begin_request(now, request);
-        self.send(line.end(), None, outbox);
+        self.send_request(line, None, outbox);
+    }
+
+    pub fn send_request(&mut self, line: Object, expires_at: Option<Mono>, outbox: &mut Outbox) {
+        self.request_line = line.end();
+        self.send(self.request_line.clone(), expires_at, outbox);
     }
 
     pub fn send(&self, mut line: Vec<u8>, expires_at: Option<Mono>, outbox: &mut Outbox) {

@@ -90,10 +90,11 @@ impl Driver {
 
     fn check_timeouts(&mut self, now: Mono, outbox: &mut Outbox) {
         if self.test.is_some_and(|(_, deadline)| deadline <= now) {
-            self.fail_test(
-                &format!("the driver has sent no reading within {}", show_duration(TEST_TIMEOUT)),
-                outbox,
-            );
+            let mut why = format!("the driver has sent no reading within {}", show_duration(TEST_TIMEOUT));
+            if self.tally.recent_bad_lines.at(now) > 0 {
+                why = format!("{why}; it has sent a line that {}", self.tally.last_bad_line);
+            }
+            self.fail_test(&why, outbox);
         }
 
         let has_missed_reply = self.writes.handle_timeout(now, outbox);

@@ -32,15 +32,25 @@ impl Driver {
 
     fn take_line(&mut self, context: Context, line: &LineBuffer, outbox: &mut Outbox) {
         let now = context.now;
-        let bytes = line.bytes.trim_ascii();
+        let Some(connection) = &mut self.connection else { return };
+        let follows_unfinished = std::mem::replace(&mut connection.was_line_unfinished, line.is_unfinished());
+        let bytes = line.content();
         let (failure, why) = if line.is_cut {
             (Failure::Limit, format!("is longer than {} bytes", self.line_bytes_max))
         } else if bytes.is_empty() {
             return;
+        } else if bytes == connection.request_line {
+            let why = "repeats the gateway's request: turn the echo off";
+            return self.note_bad_line(now, Failure::Malformed, why.to_owned());
+        } else if follows_unfinished && line.is_indented() && bytes.starts_with(b"{") {
+            // The last element of a list is a whole object, but not a reading.
+            (Failure::Malformed, line::FRAGMENT.to_owned())
         } else {
-            match line::parse(bytes) {
+            match line::parse(bytes, &self.config) {
                 Ok(Line::Reading(reading)) => return self.take_reading(context, reading, outbox),
-                Ok(Line::Problem(text)) => return self.take_problem(now, &text, outbox),
+                Ok(Line::Problem { text, levels }) => {
+                    return self.take_problem(now, &text, levels.as_deref(), outbox);
+                }
                 Ok(Line::Reply(reply)) => return self.take_reply(now, reply, outbox),
                 Err(why) => (Failure::Malformed, why),
             }
@@ -108,12 +118,18 @@ impl Driver {
         });
     }
 
-    fn take_problem(&mut self, now: Mono, text: &str, outbox: &mut Outbox) {
+    fn take_problem(&mut self, now: Mono, text: &str, levels: Option<&str>, outbox: &mut Outbox) {
         let text = safe_text(&self.config, text);
         self.note_answer(now);
         self.fail_test(&text, outbox);
         self.tally.failures[Failure::Problem as usize] += 1;
-        self.tally.problem = Some(text);
+
+        // The reading of one device must not end the problem of another.
+        let name = levels.and_then(|_| self.topics.note_reading(now, levels, None).ok());
+        match name.and_then(|name| self.topics.known.get_mut(&name)) {
+            Some(topic) => topic.problem = Some(text),
+            None => self.tally.problem = Some(text),
+        }
     }
 
     fn take_reply(&mut self, now: Mono, mut reply: Reply<'_>, outbox: &mut Outbox) {

@@ -1,5 +1,6 @@
 //! A driver's `settings`: the line that passes them on, and the hiding of their secrets in what comes back.
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::{is_invisible, shortened};
 use gatewayd_config::drivers::Driver;
 use gatewayd_config::uplink::Shape;
@@ -39,12 +40,31 @@ pub(crate) fn missing_secret(config: &Driver) -> Option<String> {
 
 /// A driver's text, made fit for problems and logs: short, on one line, and without the secrets that it was given.
 pub(crate) fn safe_text(config: &Driver, text: &str) -> String {
-    let mut text = text.to_owned();
-    for secret in config.secrets() {
-        // Line by line, because a driver may quote a key with its line breaks escaped.
-        for line in String::from_utf8_lossy(&secret.password.0).lines().filter(|line| !line.is_empty()) {
-            text = text.replace(line, "*");
+    shortened(&Secrets::of(config).hide_in(text), TEXT_CHARS_MAX).replace(is_invisible, " ")
+}
+
+/// The texts by which a driver's secrets are recognized.
+pub(crate) struct Secrets(Vec<String>);
+
+impl Secrets {
+    pub fn of(config: &Driver) -> Self {
+        let mut forms = Vec::new();
+        for secret in config.secrets() {
+            // Line by line, because a driver may quote a key with its line breaks escaped.
+            for line in String::from_utf8_lossy(&secret.password.0).lines().filter(|line| !line.is_empty()) {
+                let json = quoted(line);
+                let escaped = &json[1..json.len() - 1];
+                forms.extend((escaped != line).then(|| escaped.to_owned()));
+                forms.push(line.to_owned());
+            }
         }
+        // The longest first: a password that contains the user's name would otherwise be hidden only in part.
+        forms.compact_sort_by_key(|form| usize::MAX - form.len());
+        Self(forms)
     }
-    shortened(&text, TEXT_CHARS_MAX).replace(is_invisible, " ")
+
+    pub fn hide_in(&self, text: &str) -> String {
+        let present = self.0.iter().filter(|form| text.contains(form.as_str()));
+        present.fold(text.to_owned(), |text, form| text.replace(form.as_str(), "*"))
+    }
 }

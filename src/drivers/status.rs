@@ -91,12 +91,8 @@ impl Driver {
             }
             _ => {}
         }
-        if let Some(text) = &tally.problem {
-            add(
-                TroubleKind::Problem,
-                &format!("reports: {text}"),
-                "check the device and the driver's settings",
-            );
+        if let Some(what) = self.reported_problem(now) {
+            add(TroubleKind::Problem, &what, "check the device and the driver's settings");
         }
 
         if tally.recent_bad_lines.at(now) > 0 {
@@ -131,6 +127,17 @@ impl Driver {
         troubles
     }
 
+    /// Its own `_problem`, or else that of one of its topics. A device that it no longer mentions does not count.
+    fn reported_problem(&self, now: Mono) -> Option<String> {
+        if let Some(text) = &self.tally.problem {
+            return Some(format!("reports: {text}"));
+        }
+        self.topics.known.iter().find_map(|(name, topic)| {
+            let text = topic.problem.as_ref().filter(|_| now < topic.seen_at + self.config.silence_max())?;
+            Some(format!("reports for {name}: {text}"))
+        })
+    }
+
     /// A topic whose readings keep having `_errors`, and the first of those. A device that is gone no longer counts.
     fn failing_field(&self, now: Mono) -> Option<(&str, &str)> {
         let (name, topic) = self.topics.known.iter().find(|(_, topic)| {
@@ -144,7 +151,9 @@ impl Driver {
         let Self { config, tally, .. } = self;
         let mut troubles = self.troubles(now);
         // The last words of a driver that has ended say more than that it is down.
-        let own_words = troubles.iter().position(|trouble| trouble.kind == TroubleKind::Problem);
+        let own_words = troubles
+            .iter()
+            .position(|trouble| trouble.kind == TroubleKind::Problem && tally.problem.is_some());
         let trouble = (!troubles.is_empty()).then(|| troubles.swap_remove(own_words.unwrap_or(0)));
         let lacks_fields = self
             .topics
@@ -153,7 +162,7 @@ impl Driver {
             .any(|topic| topic.error.is_some() && now < topic.seen_at + config.silence_max());
         let state = match &trouble {
             _ if !config.enabled => "disabled",
-            Some(trouble) if trouble.kind <= TroubleKind::Problem => "down",
+            Some(trouble) if trouble.kind < TroubleKind::Problem || tally.problem.is_some() => "down",
             _ if trouble.is_some() || lacks_fields => "degraded",
             _ if tally.answered_at.is_none() => "starting",
             _ => "ok",

@@ -11,6 +11,7 @@ use gatewayd_series::captions::unit_sign_in;
 use gatewayd_series::members;
 
 use crate::Outbox;
+use crate::line::text_of;
 use crate::status::Failure;
 
 const TOPICS_MAX: usize = 1024;
@@ -18,6 +19,8 @@ const TOPICS_MAX: usize = 1024;
 const NAME_BYTES_MAX: usize = 200;
 /// Of all topics together.
 const UNITS_MAX: usize = 5000;
+/// [`unit_sign_in`] takes no longer one.
+const UNIT_CHARS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Topics {
@@ -37,6 +40,8 @@ pub(crate) struct Topic {
     pub seen_at: Mono,
     /// The first of the `_errors` in its last reading.
     pub error: Option<String>,
+    /// The `_problem` that named it, until its next reading.
+    pub problem: Option<String>,
     /// Readings in a row that had `_errors`.
     pub incomplete_readings: u8,
 }
@@ -74,6 +79,7 @@ impl Topics {
         topic.incomplete_readings =
             if error.is_some() { topic.incomplete_readings.saturating_add(1) } else { 0 };
         topic.error = error;
+        topic.problem = None;
         Ok(name)
     }
 
@@ -84,6 +90,7 @@ impl Topics {
         let (mut has_changed, mut is_complete) = (false, true);
         for (field, unit) in members(json).into_iter().flatten() {
             let (old, new) = (units.get(&field), unit_sign_in(unit));
+            is_complete &= new.is_some() || text_of(unit).chars().count() <= UNIT_CHARS_MAX;
             if old == new.as_ref() {
                 continue;
             }
@@ -106,7 +113,8 @@ impl Topics {
             return Ok(());
         }
         Err(format!(
-            "has lost some _units: a driver may name {UNITS_MAX}, for field names of up to {NAME_BYTES_MAX} bytes"
+            "has lost some _units: a driver may name {UNITS_MAX} of up to {UNIT_CHARS_MAX} characters, \
+             for field names of up to {NAME_BYTES_MAX} bytes"
         ))
     }
 

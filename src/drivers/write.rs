@@ -101,7 +101,7 @@ impl Writes {
         if let Some(levels) = &write.levels {
             line.string("topic", levels);
         }
-        connection.send(line.end(), Some(write.terms.expires_at), outbox);
+        connection.send_request(line, Some(write.terms.expires_at), outbox);
         true
     }
 

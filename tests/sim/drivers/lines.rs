@@ -3,7 +3,7 @@
 use gatewayd_gateway::DriverCalls;
 use serde_json::{Value, json};
 
-use super::site::Site;
+use super::site::{Site, config};
 
 #[test]
 fn a_reading_of_five_thousand_fields_is_stored_whole_and_a_longer_line_is_a_problem() {
@@ -122,5 +122,70 @@ fn a_test_publishes_nothing_and_takes_no_regular_reading_away() {
         site.pass(20);
         assert!(site.tests[0].error.is_some());
         assert_eq!((site.status().published, site.link.is_some()), (published, published > 0), "{keys}");
+    }
+}
+
+#[test]
+fn a_reading_is_published_without_secrets_placeholders_and_empty_members() {
+    let mut site = Site::new("settings.key.file = '/k'");
+    for (line, payload) in [
+        ("\u{feff}{\"t\":1}\r", r#"{"t":1}"#),
+        (r#" {"t":1,"_problem":false,"_errors":{"t":null}}"#, r#"{"t":1}"#),
+        (
+            r#"{"t":0,"_errors":{"t":"401 for ?key=s3cret"},"h":2}"#,
+            r#"{"h":2,"_errors":{"t":"401 for ?key=*"}}"#,
+        ),
+    ] {
+        site.begin_test();
+        site.print(line);
+        assert_eq!(site.tests.pop().unwrap().payload.unwrap(), payload);
+    }
+}
+
+#[test]
+fn a_secret_is_hidden_when_it_is_escaped_or_contains_another() {
+    let mut site = Site::new("");
+    let mut config = config("settings = { a.env = 'USER', b.env = 'KEY' }");
+    let secret = |place: String| if place.contains("USER") { "ann" } else { "ann\"7" };
+    config.drivers.of_mut("d").read_secrets(&|place| Ok(Some(secret(place.to_string()).into()))).unwrap();
+    site.world.reload(config);
+    site.pass(1);
+    site.print(r#"{"_problem":{"key":"ann\"7"}}"#);
+    assert_eq!(site.status().error.unwrap(), r#"driver d reports: {"key":"*"}"#);
+}
+
+#[test]
+fn usual_mistakes_are_named_and_publish_nothing() {
+    for (output, why) in [
+        (r#"{"read":1}"#, "turn the echo off"),
+        ("{\"t\":1,\"limits\":[\n  {\"t\":80},\n  {\"t\":90}\n]}", "pretty-printing"),
+        (r#"{"t": NaN}"#, "no NaN"),
+        (r#"{"t": -Infinity}"#, "no NaN"),
+        (r#"{"_units":{"t":"cubic metres per hour"}}"#, "16 characters"),
+        ("21.5", "not a JSON object"),
+    ] {
+        let mut site = Site::new("every = '1h'");
+        site.print(output);
+        assert!(site.status().error.unwrap().contains(why) && site.status().published == 0, "{output}");
+        site.begin_test();
+        site.pass(20);
+        assert!(site.tests[0].error.as_ref().unwrap().contains(why), "{output}");
+    }
+}
+
+#[test]
+fn the_problem_of_one_device_outlasts_the_readings_of_another() {
+    let mut site = Site::new("silent = '5s'");
+    for (next, seconds) in [("a", 1), ("b", 5)] {
+        site.print(r#"{"_problem":"no probe","_topic":"a"}"#);
+        site.print(r#"{"_topic":"b","t":1}"#);
+        assert_eq!(site.status().error.unwrap(), "driver d reports for sensors/d/a: no probe");
+        assert_eq!(site.status().state, "degraded");
+
+        for _ in 0..seconds {
+            site.print(&json!({ "_topic": next, "t": 1 }).to_string());
+            site.pass(1);
+        }
+        assert_eq!(site.status().state, "ok");
     }
 }
