@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::path::{self, Path};
 
 use clap::ArgMatches;
-use opcua_types::{AttributeId, ReadValueId, Variant};
+use opcua_types::{AttributeId, Identifier, ReadValueId, Variant};
 use serde_json::Value;
 
 use crate::address::Address;
@@ -122,18 +122,19 @@ async fn node_lines(session: &mut Session, start: &Address, depth_max: usize) ->
     tree.variables.sort_by(|a, b| a.path.cmp(&b.path));
     let mut names = HashSet::new();
     let field = |entry: &Entry| {
-        Some(Field::new(field_name(&entry.path, &mut names), Address::of(&entry.node, &session.namespaces)?))
+        let address = Address::of(&entry.node, &session.namespaces)?;
+        Some((Field::new(field_name(&entry.path, &mut names), address), path_note(entry)))
     };
-    let mut fields: Vec<_> = tree.variables.iter().filter_map(field).collect();
+    let (mut fields, notes): (Vec<_>, Vec<_>) = tree.variables.iter().filter_map(field).unzip();
     let outcomes = poll::read(session, &mut fields).await?;
 
     let mut lines = Vec::new();
-    for (field, outcome) in fields.iter().zip(outcomes) {
+    for ((field, note), outcome) in fields.iter().zip(notes).zip(outcomes) {
         let line = format!("nodes.{} = {}", field.name, quoted(&field.address.to_string()));
         lines.push(match outcome {
-            Ok(value) => format!("{line}  # {}", excerpt(&value)),
-            Err(why) if why == value::STRUCTURE => format!("# {line}  # a structure: list its members"),
-            Err(why) => format!("# {line}  # {why}"),
+            Ok(value) => format!("{line}  # {note}{}", excerpt(&value)),
+            Err(why) if why == value::STRUCTURE => format!("# {line}  # {note}a structure: list its members"),
+            Err(why) => format!("# {line}  # {note}{why}"),
         });
     }
     for (entry, why) in &tree.unopened {
@@ -153,6 +154,13 @@ async fn node_lines(session: &mut Session, start: &Address, depth_max: usize) ->
         stdio::log("no variables were found: check that the server exposes them to this user");
     }
     Ok(lines)
+}
+
+/// The variable's path, unless its ID has its name. Nothing else says which variable `speed_2 = "…;i=7"` is.
+fn path_note(entry: &Entry) -> String {
+    let is_named = matches!(&entry.node.identifier, Identifier::String(id)
+        if entry.path.last().is_some_and(|name| id.as_ref().contains(name.as_str())));
+    if is_named { String::new() } else { format!("{}: ", entry.path.join("/")) }
 }
 
 /// A name that needs no quotes in TOML or in a query, and is not in `taken` yet.

@@ -71,7 +71,7 @@ fn array_to_json(array: &Array) -> Result<Value, &'static str> {
 /// `value` in a node's own type. Nothing is clamped, and only a float is rounded.
 pub fn from_json(value: &Value, kind: Type) -> Result<Variant, String> {
     let variant = match kind {
-        Type::Boolean => value.as_bool().map(Variant::Boolean),
+        Type::Boolean => boolean(value).map(Variant::Boolean),
         Type::SByte => integer(value).map(Variant::SByte),
         Type::Byte => integer(value).map(Variant::Byte),
         Type::Int16 => integer(value).map(Variant::Int16),
@@ -92,6 +92,14 @@ pub fn from_json(value: &Value, kind: Type) -> Result<Variant, String> {
         }
     };
     variant.ok_or_else(|| format!("the value does not fit the node's type {kind:?}"))
+}
+
+/// A set-point with `values = [0, 1]` sends numbers, as it does to a Modbus coil.
+fn boolean(value: &Value) -> Option<bool> {
+    match integer::<u8>(value) {
+        Some(number @ (0 | 1)) => Some(number == 1),
+        _ => value.as_bool(),
+    }
 }
 
 fn integer<T: TryFrom<i128>>(value: &Value) -> Option<T> {

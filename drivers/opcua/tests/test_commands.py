@@ -54,3 +54,7 @@ def test_browse_a_part(plc):
     assert '# Press ("nsu=urn:plant;s=Press") was not opened' in command(*browse, "--depth", "1")
     assert "\nnodes.pressure = " in command(*browse, "nsu=urn:plant;s=Press.Pressure")
     assert "BadNodeIdUnknown" in command(*browse, "nsu=urn:plant;s=Absent", status=1)
+
+
+def test_browse_shows_the_path_of_a_node_with_a_numeric_id(plc):
+    assert '"i=2261"  # BuildInfo/ProductName: ' in command("browse", plc.url, "i=2256", "--security", "none")

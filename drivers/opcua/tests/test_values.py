@@ -67,6 +67,13 @@ def test_a_write_is_sent_once_and_read_back(plc, connect, path, value):
     driver.write(field, previous)
 
 
+def test_a_boolean_takes_zero_and_one(plc, connect):
+    driver = connect(plc, nodes=nodes("Press.Running"))
+    assert driver.write("running", 0)["value"] is False
+    assert "Boolean" in driver.write("running", 2)["refused"]
+    assert driver.write("running", 1)["value"] is True
+
+
 def test_refused_writes(plc, connect):
     driver = connect(plc, nodes=nodes("Press.Pressure", "Odd.Step", "Odd.Curve", "Odd.Absent", "Odd.Stale"))
     before = plc.count("write")
