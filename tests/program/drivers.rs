@@ -158,3 +158,25 @@ fn a_missing_socket_the_gateways_own_and_a_flood_are_named() {
     wait_until("reading resumes", || get(&daemon, "/api/v1/drivers").json()[2]["published"] == 1);
     assert!(run(&daemon, &["doctor"]).1.contains("gone does not exist; start its socket unit"));
 }
+
+#[test]
+fn a_caption_finds_a_field_that_the_tile_does_not_list() {
+    let mut daemon = Daemon::new("driver-wide", "");
+    let reading: Value = (100..200).map(|n| (format!("f{n}"), n)).collect();
+    let mut spare = reading.clone();
+    spare["_topic"] = "spare".into();
+    daemon.configure(&answering(&daemon, format!("{reading}\n{spare}").leak()));
+    daemon.start_listening();
+    wait_until("both have a tile", || printed(&daemon, &["tile", "ls"]).contains("sensors/press/spare"));
+
+    for (field, warning) in [("f150", "f150 was 150"), ("f199", "f199 was 199"), ("f200", "no field f200")] {
+        let (_, out, err) =
+            run(&daemon, &["caption", "set", "--topic", "sensors/press", "--field", field, "--high", "5"]);
+        let told = out + &err;
+        assert!(told.contains(warning) && told.contains("no field") == (field == "f200"), "{told}");
+    }
+
+    run(&daemon, &["caption", "set", "--topic", "sensors/press", "--name", "Main"]);
+    let (_, out, err) = run(&daemon, &["tile", "replace", "Main", "--with", "sensors/press/spare"]);
+    assert!(format!("{out}{err}").contains("has not sent f200:"), "{out}{err}");
+}

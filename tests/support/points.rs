@@ -8,7 +8,7 @@ pub use gatewayd_http::Refused;
 use gatewayd_http::points::{self, Change, Edit, Fetched, IndexKind, Known, Need, Stop};
 use gatewayd_http::routes;
 pub use gatewayd_http::tiles::Index;
-use gatewayd_http::tiles::{self, Entry, IndexTerms, Wanted};
+use gatewayd_http::tiles::{self, Entry, IndexTerms};
 use serde_json::Value;
 
 use crate::driver::World;
@@ -43,11 +43,12 @@ fn fetch(world: &World, need: Need, fetched: &mut Fetched) {
                 "it is asked for twice"
             );
         }
-        Need::Fields(entries) => {
-            let wanted: Vec<_> = entries.into_iter().map(|entry| Wanted::new(entry, false, None)).collect();
+        Need::Fields(wanted) => {
             let mut recent = BTreeMap::new();
             tiles::refresh(store, &wanted, &mut recent, world.now).expect("the readings can be read");
-            fetched.fields.extend(recent.into_iter().map(|(id, recent)| (id, recent.sent_fields())));
+            for one in &wanted {
+                fetched.add_fields(one, &recent[&one.entry.id]);
+            }
         }
     }
 }

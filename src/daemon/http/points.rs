@@ -1,7 +1,5 @@
 //! Answers the routes that edit points. The core decides; this reads what it asks for, and stores the result.
 
-use std::sync::Arc;
-
 use super::caller::Caller;
 use super::error::ApiError;
 use super::state::HttpState;
@@ -9,7 +7,7 @@ use super::workers::until_kept;
 use gatewayd_http::Response;
 use gatewayd_http::points::{self, Edit, Fetched, IndexKind, Known, Need, Stop};
 use gatewayd_http::routes::Call;
-use gatewayd_http::tiles::{Lookup, Wanted};
+use gatewayd_http::tiles::Lookup;
 
 /// Last values are read in batches, which bounds the time for which viewers of tiles wait.
 const BATCH_SIZE: usize = 200;
@@ -59,12 +57,10 @@ async fn fetch(state: &HttpState, need: Need, fetched: &mut Fetched) -> Result<(
             };
             fetched.index = Some((index?, kind));
         }
-        Need::Fields(entries) => {
-            for batch in entries.chunks(BATCH_SIZE) {
-                let wanted: Vec<_> =
-                    batch.iter().map(|entry| Wanted::new(Arc::clone(entry), false, None)).collect();
-                for (entry, recent) in batch.iter().zip(tiles.recent(core, &wanted).await?) {
-                    fetched.fields.insert(entry.id.clone(), recent.sent_fields());
+        Need::Fields(wanted) => {
+            for batch in wanted.chunks(BATCH_SIZE) {
+                for (one, recent) in batch.iter().zip(tiles.recent(core, batch).await?) {
+                    fetched.add_fields(one, &recent);
                 }
             }
         }

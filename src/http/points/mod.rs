@@ -35,7 +35,7 @@ use gatewayd_rules::{DeclaredMeters, can_watch_limits};
 use gatewayd_series::Allowed;
 use gatewayd_series::captions::{Captions, SentField, is_pattern, plain_filter};
 
-use crate::tiles::{Entry, Index, Lookup};
+use crate::tiles::{Entry, Index, Lookup, Recent, Wanted};
 use crate::{Refused, Response};
 use edit::Action;
 pub use edit::Edit;
@@ -59,7 +59,20 @@ pub enum IndexKind {
 pub struct Fetched {
     pub index: Option<(Arc<Index>, IndexKind)>,
     /// By the id of a tile, its last values in their order.
-    pub fields: BTreeMap<String, Vec<SentField>>,
+    fields: BTreeMap<String, Vec<SentField>>,
+    /// The id of a tile, and the key of a field that was searched for beyond its list.
+    searched: Vec<(String, String)>,
+}
+
+impl Fetched {
+    /// Takes the answer to one item of [`Need::Fields`].
+    pub fn add_fields(&mut self, wanted: &Wanted, recent: &Recent) {
+        let fields = self.fields.entry(wanted.entry.id.clone()).or_insert_with(|| recent.sent_fields());
+        if let Some(key) = &wanted.field {
+            fields.extend(recent.sent_field(key));
+            self.searched.push((wanted.entry.id.clone(), key.clone()));
+        }
+    }
 }
 
 /// All that decides an edit.
@@ -86,7 +99,7 @@ pub enum Stop {
 #[derive(Debug)]
 pub enum Need {
     Index(IndexKind),
-    Fields(Vec<Arc<Entry>>),
+    Fields(Vec<Wanted>),
 }
 
 impl From<Refused> for Stop {
@@ -119,12 +132,36 @@ impl<'k> Known<'k> {
     /// The last values of each of some tiles.
     fn fields(&self, entries: &[Arc<Entry>]) -> Result<Vec<&'k [SentField]>, Stop> {
         let all = &self.fetched.fields;
-        let missing: Vec<_> = entries.iter().filter(|entry| !all.contains_key(&entry.id)).cloned().collect();
+        let missing: Vec<_> = entries
+            .iter()
+            .filter(|entry| !all.contains_key(&entry.id))
+            .map(|entry| Wanted::new(Arc::clone(entry), false, None))
+            .collect();
         if missing.is_empty() {
             Ok(entries.iter().map(|entry| &all[&entry.id][..]).collect())
         } else {
             Err(Stop::Needs(Need::Fields(missing)))
         }
+    }
+
+    /// Adds the field `key` to the [`Known::fields`] of the series that send more than their tiles list.
+    fn search_field(&self, entries: &[Arc<Entry>], key: &str) -> Result<(), Stop> {
+        /// A list of this length may have been cut by `ranked_keys`.
+        const LISTED_MAX: usize = 32;
+
+        let mut missing = Vec::new();
+        for (entry, fields) in entries.iter().zip(self.fields(entries)?) {
+            if fields.len() >= LISTED_MAX
+                && fields.iter().all(|field| field.key != key)
+                && !self.fetched.searched.contains(&(entry.id.clone(), key.to_owned()))
+            {
+                missing.push(Wanted {
+                    field: Some(key.to_owned()),
+                    ..Wanted::new(Arc::clone(entry), false, None)
+                });
+            }
+        }
+        if missing.is_empty() { Ok(()) } else { Err(Stop::Needs(Need::Fields(missing))) }
     }
 
     /// The caption that an operator has set for the same series, or else `empty`.

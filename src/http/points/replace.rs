@@ -15,7 +15,11 @@ use crate::tiles::{Entry, only};
 pub(super) fn replace(known: &Known<'_>, tile: &str, with: &str, at_ms: Option<i64>) -> Result<Change, Stop> {
     let old = old_sensor(known, tile)?;
     let new = new_sensor(known, &old, with)?;
-    let sent = known.fields(&[Arc::clone(&old), Arc::clone(&new)])?;
+    let both = [Arc::clone(&old), Arc::clone(&new)];
+    for (key, _) in known.captions().of(&old.origin).limits() {
+        known.search_field(&both, &key)?;
+    }
+    let sent = known.fields(&both)?;
     let sensors = Sensors { old: sent[0], new: sent[1] };
 
     let captions = known.captions();

@@ -81,7 +81,7 @@ impl Subject {
         self.covered.first().map(|entry| &**entry)
     }
 
-    fn sampled(&self) -> &[Arc<Entry>] {
+    pub fn sampled(&self) -> &[Arc<Entry>] {
         &self.covered[..self.covered.len().min(SAMPLED_MAX)]
     }
 

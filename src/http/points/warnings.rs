@@ -43,6 +43,9 @@ pub(super) fn about_request(
         return Ok(None);
     }
 
+    for (key, _) in parts {
+        known.search_field(subject.sampled(), key)?;
+    }
     let (sent, mains) = (subject.sent(known)?, subject.main_keys(known)?);
     let warning = |(key, given): &(&str, &Given)| {
         let mut values = sent.iter().filter(|field| field.key == *key).map(|field| &field.value).peekable();

@@ -204,6 +204,11 @@ impl Recent {
         self.fields.sent(&self.order)
     }
 
+    /// The last value of a wanted field, even if its tile does not list it.
+    pub(crate) fn sent_field(&self, key: &str) -> Option<SentField> {
+        self.fields.sent(&[key.to_owned()]).pop()
+    }
+
     fn has_current_values(&self, wanted: &Wanted, now: Now) -> bool {
         self.read_at.is_some_and(|read_at| now.mono.since(read_at) < VALUES_AGE_MAX)
             && self.alarm_since_ms == wanted.alarm_since_ms
