@@ -6,13 +6,14 @@ qemu is the site's NAT, and takes the board's packets for 10.0.2.2 to the hub. E
 """
 
 import os
+import socket
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-from qemu_board import Board, run, wait
+from qemu_board import PATIENCE_S, Board, run, wait
 from wireguard_hub import BOARD, Hub, isolate
 
 FOLDER, PROGRAM = Path(sys.argv[1]), sys.argv[2]
@@ -69,15 +70,26 @@ def a_boot_a_day_behind_the_last_handshake_waits_for_the_time_server(board, hub)
     restart_tunnel(board, "+1 day")
     await_handshake(hub)
     board.pull_plug()
-    before, said = hub.latest_handshake(), len(board.said())
+    before = hub.latest_handshake()
 
-    board.plug_in(BOARD_NAT="yes")
-    wait(lambda: "no answer from" in board.said()[said:], "the board does not say that its tunnel is down")
-    time.sleep(15)
+    # The console can lag by ten minutes, so the board's own requests set the pace. After the fourth, a timesyncd
+    # without a limit would pause for over four minutes.
+    with socket.socket(type=socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.1", 123))
+        silent.settimeout(PATIENCE_S)
+        board.plug_in(BOARD_NAT="yes")
+        for _ in range(4):
+            silent.recv(512)
     assert hub.latest_handshake() == before, "the hub has accepted an old date, so this step shows nothing"
     subprocess.Popen([sys.executable, Path(__file__).with_name("time_server.py"), "86400"])
+    returned = time.time()
     await_handshake(hub)
+    delay_s = hub.latest_handshake() - returned
+    assert delay_s <= 120, f"the tunnel came {delay_s:.0f} s after the time server"
     board.await_slot("B")
+    assert "no answer from" in board.ssh("journalctl -b -u gateway-tunnel")
+    ask_limit = "timedatectl show-timesync --property PollIntervalMaxUSec | grep -q 34min"
+    wait(lambda: board.holds(ask_limit), "timesyncd goes on asking every minute")
 
 
 def main(folder):

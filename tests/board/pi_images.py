@@ -54,6 +54,7 @@ def check_partitions(image, work):
         work / "root",
         work / "root.squashfs",
         "etc",
+        "usr/share/doc/gatewayd",
         *(f"usr/lib/{name}" for name in ("systemd/system", "modules", "firmware")),
     )
 
@@ -109,9 +110,12 @@ def check_root(root):
     links = [*root.glob("usr/lib/systemd/system/*.target.wants/*"), *root.glob("etc/systemd/system/*.target.wants/*")]
     wanted = {link.stem for link in links if (root / "usr/lib/systemd/system" / link.name).is_file()}
     assert {"gatewayd", "gateway-setup", "gateway-trial", "ssh", "systemd-networkd", "systemd-timesyncd"} <= wanted
+    assert "gateway-time-polling" in wanted
     assert not {"getty", "systemd-firstboot"} & wanted
     assert all(line.split(":")[1] == "*" for line in (root / "etc/passwd").read_text().splitlines())
     assert not [*root.glob("etc/ssh/ssh_host_*"), *root.glob("etc/machine-id")], "all boards would share an identity"
+    assert "Apache License" in (root / "usr/share/doc/gatewayd/LICENSE").read_text()
+    assert "Rust's standard library" in (root / "usr/share/doc/gatewayd/third-party.txt").read_text()
 
 
 for name, (firmware, tree, model, console) in MODELS.items():

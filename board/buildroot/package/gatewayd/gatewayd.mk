@@ -16,6 +16,10 @@ GATEWAYD_LICENSE_FILES = LICENSE
 # Buildroot overrides the release profile, whose checks gatewayd relies on.
 GATEWAYD_CARGO_ENV = CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
 
+ifeq ($(BR2_PACKAGE_GATEWAYD_ACCEPT_2038),y)
+GATEWAYD_CARGO_ENV += GATEWAYD_ACCEPT_2038=1
+endif
+
 define GATEWAYD_USERS
 	gatewayd 970 gatewayd 970 * - - - Edge IoT gateway
 endef
