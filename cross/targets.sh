@@ -125,3 +125,35 @@ route_of() {
         fail "nothing here can build $target: run cross/setup"
     fi
 }
+
+# The compiler that builds a target.
+rustc_of() { # TARGET
+    if [[ $(route_of "$1") == prebuilt ]]; then command -v rustc; else echo "$cross_rust_bin/rustc"; fi
+}
+
+# Whether the target's program would have 32-bit time. Before Rust 1.96, the standard library cannot be built otherwise.
+# This spares a long build, at the end of which src/year_2038.rs checks the library itself.
+stops_in_2038() { # TARGET
+    is_32_bit_musl "$1" || return 1
+    [[ $(route_of "$1") != build-std ]] || (($("$cross_rust_bin/rustc" --version | cut -d. -f2) < 96))
+}
+
+accepts_2038() {
+    [[ ${GATEWAYD_ACCEPT_2038:-} == 1 ]]
+}
+
+require_64_bit_time() { # TARGET...
+    local target
+    for target; do
+        if stops_in_2038 "$target" && ! accepts_2038; then
+            fail "the program for $target would not start after 2038-01-19. It needs Rust 1.96 or later on the route" \
+                "build-std, and has $("$(rustc_of "$target")" --version | cut -d' ' -f2) on $(route_of "$target")." \
+                "Install the newest rustc-web and rust-web-src, set GATEWAYD_CROSS_RUST, or pass --accept-2038."
+        fi
+    done
+}
+
+# What build.txt says about 2038, as the last paragraph of a Debian package's description.
+describe_2038() { # PROGRAM
+    [[ ! -f ${1%/*}/build.txt ]] || sed -n '/2038-01-19/s/^/ .\n /p' "${1%/*}/build.txt"
+}

@@ -24,14 +24,14 @@ describe_check() { # NAME
 describe_build() { # target-TARGET|deb-ARCHITECTURE
     local target
     describe_check "$1"
-    sources+=("${product_sources[@]}" cross packaging/release)
+    sources+=("${product_sources[@]}" cross packaging/{release,third-party})
     variables=$build_variables
     case $1 in
         target-*) made=("dist/${1#target-}") ;;
         deb-*)
             # shellcheck source=/dev/null
             target=$(. cross/targets.sh && target_of_architecture "${1#deb-}")
-            sources+=(packaging/{build-deb,debian,third-party} LICENSE)
+            sources+=(packaging/{build-deb,debian} LICENSE)
             pages=(CHANGELOG.md docs/upgrade.md) builds=("target-$target") tested=("dist/$target/gatewayd")
             made=("dist/gatewayd_*_${1#deb-}.deb")
             ;;

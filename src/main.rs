@@ -1,5 +1,7 @@
 //! The program: chooses the allocator, and runs the command line.
 
+mod year_2038;
+
 use std::process::ExitCode;
 
 /// The allocator of the static C library is slow, and never returns small blocks to the system (decision 59).

@@ -22,6 +22,8 @@ mod tree;
 mod units;
 mod value;
 mod write;
+#[path = "../../../src/year_2038.rs"]
+mod year_2038;
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
