@@ -26,7 +26,7 @@ jobs:
     outputs:
       targets: ${{ steps.targets.outputs.json }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Compare the tag with Cargo.toml and the changelog
@@ -62,7 +62,7 @@ jobs:
     timeout-minutes: 180
     container:
       # cross/setup installs Debian's Rust with its source, from which 32-bit ARM gets a standard library with 64-bit time.
-      # A program built with the runner's rustup would fail in 2038.
+      # cross/build refuses the runner's rustup for those targets.
       image: debian:12
       options: --init
     env:
@@ -74,7 +74,7 @@ jobs:
           apt-get install -y --no-install-recommends ca-certificates gcc git libc6-dev lintian openssl python3-venv qemu-user tzdata
           # The checkout belongs to the runner's user, and the scripts call git as root.
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # Without a .venv, cross/check would call scripts/setup, which installs every server and client of the test suite.
@@ -89,9 +89,8 @@ jobs:
           cross/build --driver opcua "$TARGET"
           name=gatewayd-opcua-${GITHUB_REF_NAME#v}-$TARGET
           mkdir assets "$name"
-          cp "drivers/opcua/dist/$TARGET"/{gatewayd-opcua,build.txt} packaging/opcua/{copyright,gatewayd-opcua*} LICENSE "$name"
+          cp "drivers/opcua/dist/$TARGET"/{gatewayd-opcua,build.txt,third-party.txt} packaging/opcua/{copyright,gatewayd-opcua*} LICENSE "$name"
           $(emulator_of "$TARGET") "$name/gatewayd-opcua" --version
-          env -C drivers/opcua ../../packaging/third-party "$TARGET" gatewayd-opcua >"$name/third-party.txt"
           tar --sort=name --owner=0 --group=0 --mtime="@$(git log -1 --format=%ct)" -czf "assets/$name.tar.gz" "$name"
           if architecture=$(debian_architecture_of "$TARGET" 2>/dev/null); then
             packaging/opcua/build-deb --out assets "$architecture"
@@ -102,14 +101,13 @@ jobs:
         run: |
           name=gatewayd-${GITHUB_REF_NAME#v}-$TARGET
           mkdir "$name"
-          cp -r "dist/$TARGET"/{gatewayd,build.txt} dist/{config,systemd,install.md} CHANGELOG.md LICENSE "$name"
+          cp -r "dist/$TARGET"/{gatewayd,build.txt,third-party.txt} dist/{config,systemd,install.md} CHANGELOG.md LICENSE "$name"
           cp --parents packaging/gatewayd.init docs/upgrade.md "$name"
-          packaging/third-party "$TARGET" >"$name/third-party.txt"
           tar --sort=name --owner=0 --group=0 --mtime="@$(git log -1 --format=%ct)" -czf "assets/$name.tar.gz" "$name"
           find dist -maxdepth 1 -name '*.deb' -exec cp -t assets {} +
           cd assets
           sha256sum gatewayd* >"$TARGET.sha256"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.target }}
           path: assets
@@ -130,10 +128,10 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends ca-certificates git
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: "*64-unknown-linux-musl"
           path: programs
@@ -144,6 +142,8 @@ jobs:
           sha256sum --check --strict ./*.sha256
           for archive in *.tar.gz; do tar -xzf "$archive"; done
       - run: board/build --tools && board/unpack arm64 && board/unpack amd64
+      - name: Download the source of the images' Debian packages
+        run: board/sources dist/board "$(board/unpack arm64)" "$(board/unpack amd64)"
       - name: Build the images and sign the updates
         env:
           BOARD_KEY: ${{ secrets.BOARD_KEY }}
@@ -168,7 +168,7 @@ jobs:
           board/publish --url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
           rm dist/board/*.img
           mv dist/board/SHA256SUMS dist/board/images.sha256
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: images
           path: dist/board
@@ -183,7 +183,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           path: assets
           merge-multiple: true
@@ -200,4 +200,5 @@ jobs:
           pages=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME
           gh release create "$GITHUB_REF_NAME" assets/* --repo "$GITHUB_REPOSITORY" --draft --verify-tag \
             --title "gatewayd ${GITHUB_REF_NAME#v}" \
-            --notes "See [what is new]($pages/CHANGELOG.md), and how to [install]($pages/docs/reference/install.md) or [upgrade]($pages/docs/upgrade.md)."
+            --notes "See [what is new]($pages/CHANGELOG.md), and how to [install]($pages/docs/reference/install.md) or [upgrade]($pages/docs/upgrade.md).
+          The source of the Debian packages in the images and updates is in \`debian-sources-*.tar\`."
