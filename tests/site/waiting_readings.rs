@@ -111,6 +111,33 @@ fn a_collection_that_has_filled_the_memory_leaves_another_its_part() {
 }
 
 #[test]
+fn small_readings_push_out_no_more_large_ones_than_they_need_room_for() {
+    let mut world = world("[limits]\nmemory_max = \"10MiB\"\n");
+    world.refuse_flushes(true);
+    publish(&mut world, "sensors", 100, 40_000);
+    let lost = world.gateway.broker().counters().lost;
+    assert!(lost > 0, "the memory is full");
+
+    // They take as much as two large ones.
+    publish(&mut world, "sensors", 240, 0);
+    assert!((1..=3).contains(&(world.gateway.broker().counters().lost - lost)));
+}
+
+#[test]
+fn idle_readings_give_back_the_memory_that_they_have_borrowed() {
+    let mut world = world("[limits]\nmemory_max = \"10MiB\"\n");
+    world.refuse_flushes(true);
+    publish(&mut world, "sensors", 100, 40_000);
+
+    // A session that is not persistent keeps its messages in memory.
+    world.send("s", "CONNECT client=s clean=1 keep_alive=0");
+    world.send("s", "SUBSCRIBE id=1 filter=logs/# qos=1");
+    publish(&mut world, "logs", 500, 8000);
+    assert!(world.gateway.broker().loss_receipts().all(|receipt| &*receipt.queue == "readings"));
+    assert!((60..70).contains(&numbers(&world, "readings").len()));
+}
+
+#[test]
 fn a_reading_that_is_stored_and_forwarded_is_written_once_and_outlives_either_taker() {
     let run = |settings| {
         let mut world = world(settings);

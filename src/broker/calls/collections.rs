@@ -77,7 +77,7 @@ impl Broker {
             let Some(queue) = self.queues.live_mut(index) else { continue };
             queue.bounds = plan.bounds;
             if let Some(collection) = queue.role.collection_mut() {
-                collection.planned_messages_max = None;
+                collection.memory_share = None;
                 collection.filters = plan.filters.iter().map(|(filter, _)| filter.clone()).collect_tree();
             }
             for (filter, durable) in &plan.filters {
@@ -131,7 +131,7 @@ impl Broker {
         let collection = queue.role.collection_mut().expect("the queue is a collection");
         if collection.filters.is_empty() {
             queue.bounds = bounds;
-            collection.planned_messages_max = None;
+            collection.memory_share = None;
         }
         collection.filters.insert(topic.into());
         (index, queue.bounds)

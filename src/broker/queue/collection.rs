@@ -58,8 +58,10 @@ impl Queue {
                 return if held.is_never_acknowledged() { Offered::Taken } else { Offered::Refused };
             }
         } else if self.is_over() && context.agenda.is_storing_readings {
+            // A burst that cannot be held back may borrow the rest of memory until the flush has ended.
+            let may_borrow = self.is_bound_by_memory() && !context.usage().is_memory_nearly_full();
             // After a failure the collection is full for good, and rules would miss what comes during each retry.
-            if held.is_never_acknowledged() && !context.agenda.has_missed_flush {
+            if held.is_never_acknowledged() && !context.agenda.has_missed_flush && !may_borrow {
                 self.lose_newcomer(context, entry, LossReason::QueueBound);
                 return Offered::Taken;
             }
@@ -103,6 +105,7 @@ impl Queue {
     /// flush can be waited for.
     #[inline]
     pub fn bound_collection(&mut self, context: &mut QueueContext<'_>) {
+        self.fit_to_memory_share();
         if !context.agenda.is_storing_readings && !context.ledger.has_outage() {
             self.keep_bounds(context);
         } else if self.is_over() {

@@ -65,7 +65,7 @@ impl Queue {
 
     /// Counts a message that left the queue undelivered, and keeps the receipt.
     pub fn lose(&mut self, context: &mut QueueContext<'_>, entry: &Entry, mut reason: LossReason) {
-        if reason == LossReason::QueueBound && self.collection().is_some_and(|it| it.is_bound_by_memory) {
+        if reason == LossReason::QueueBound && self.is_bound_by_memory() {
             reason = LossReason::MemoryBound;
         }
         context.trace(TraceStep::Dropped, &self.name, &entry.held, reason.name());

@@ -155,6 +155,7 @@ impl Queue {
                 return Some((self.waiting.head(), declared));
             }
         }
+        self.fit_to_memory_share();
         self.is_over().then(|| (self.waiting.oldest(), self.excess()))
     }
 

@@ -14,6 +14,7 @@ pub(crate) mod exits;
 mod in_flight;
 pub(crate) mod lazy_box;
 mod limits;
+mod memory_share;
 pub(crate) mod named;
 pub(crate) mod outage;
 mod retention;
@@ -76,10 +77,8 @@ pub(crate) struct Collection {
     pub stored_key: RowKey,
     /// The newest row of the readings that have left, whether stored or dropped.
     pub popped_key: RowKey,
-    /// The `messages_max` of its plan, once memory may have lowered that of its bounds.
-    pub planned_messages_max: Option<u32>,
-    /// With readings like those that it has, it runs out of memory before it fills its part of the window.
-    pub is_bound_by_memory: bool,
+    /// `None` from a change of its bounds until memory is shared again.
+    pub memory_share: Option<memory_share::MemoryShare>,
     pub outage: outage::CollectionOutage,
 }
 

@@ -386,9 +386,7 @@ impl Readings {
     }
 
     fn note_deliveries(&mut self, context: &mut ServiceContext<'_>, requests: &mut SeriesBatch) {
-        if !self.fresh.is_empty() {
-            broker::bound_reading_memory(context.broker, context.now);
-        }
+        broker::bound_reading_memory(context.broker, context.now, !self.fresh.is_empty());
         let lost = context.broker.counters().lost;
         if self.lost_seen == lost && self.fresh.is_empty() {
             return;
