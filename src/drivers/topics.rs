@@ -7,7 +7,7 @@ use gatewayd_base::text::is_invisible;
 use gatewayd_base::time::Mono;
 use gatewayd_base::topic::TopicName;
 use gatewayd_base::units::SECOND;
-use gatewayd_series::captions::unit_sign_in;
+use gatewayd_series::captions::{UNIT_CHARS_MAX, unit_sign_in};
 use gatewayd_series::members;
 
 use crate::Outbox;
@@ -19,8 +19,6 @@ const TOPICS_MAX: usize = 1024;
 const NAME_BYTES_MAX: usize = 200;
 /// Of all topics together.
 const UNITS_MAX: usize = 5000;
-/// [`unit_sign_in`] takes no longer one.
-const UNIT_CHARS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Topics {

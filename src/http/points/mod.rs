@@ -33,7 +33,7 @@ use gatewayd_documents::{Caption, CaptionSet, CaptionsRemoved};
 use gatewayd_gateway::{Gateway, ServiceContext, Services};
 use gatewayd_rules::{DeclaredMeters, can_watch_limits};
 use gatewayd_series::Allowed;
-use gatewayd_series::captions::{Captions, SentField, is_pattern, plain_filter};
+use gatewayd_series::captions::{Captions, LISTED_FIELDS_MAX, SentField, is_pattern, plain_filter};
 
 use crate::tiles::{Entry, Index, Lookup, Recent, Wanted};
 use crate::{Refused, Response};
@@ -146,12 +146,9 @@ impl<'k> Known<'k> {
 
     /// Adds the field `key` to the [`Known::fields`] of the series that send more than their tiles list.
     fn search_field(&self, entries: &[Arc<Entry>], key: &str) -> Result<(), Stop> {
-        /// A list of this length may have been cut by `ranked_keys`.
-        const LISTED_MAX: usize = 32;
-
         let mut missing = Vec::new();
         for (entry, fields) in entries.iter().zip(self.fields(entries)?) {
-            if fields.len() >= LISTED_MAX
+            if fields.len() >= LISTED_FIELDS_MAX
                 && fields.iter().all(|field| field.key != key)
                 && !self.fetched.searched.contains(&(entry.id.clone(), key.to_owned()))
             {

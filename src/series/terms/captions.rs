@@ -31,7 +31,7 @@ pub use limits::{
 };
 pub use meters::{Meter, RateMax};
 pub use points::{Sensor, fill_field, offset_at, origin_of, parse_time_ms, quantity_of, with_offset};
-pub use ranking::{UNIT_FIELD, is_housekeeping, is_named_like_counter, ranked_keys};
+pub use ranking::{LISTED_FIELDS_MAX, UNIT_FIELD, is_housekeeping, is_named_like_counter, ranked_keys};
 
 /// The most captions, and the most among them whose topic is a pattern. Every series is tried against each pattern.
 pub const CAPTIONS_MAX: usize = 4096;
@@ -40,7 +40,8 @@ pub const FIELDS_MAX: usize = 64;
 pub const DECIMALS_MAX: u8 = 9;
 pub const NAME_CHARS_MAX: usize = 80;
 const SHARDS: u64 = 128;
-const UNIT_CHARS_MAX: usize = 16;
+/// The length of the longest unit.
+pub const UNIT_CHARS_MAX: usize = 16;
 const FIELD_BYTES_MAX: usize = 256;
 /// The field that a bare payload is.
 pub const DEFAULT_FIELD: &str = "value";

@@ -10,7 +10,8 @@ use crate::terms::value::Value;
 
 /// The field that has the unit of `value`, as in SenML.
 pub const UNIT_FIELD: &str = "unit";
-const LISTED_MAX: usize = 32;
+/// [`ranked_keys`] cuts a longer list.
+pub const LISTED_FIELDS_MAX: usize = 32;
 const DAY_MS: i64 = 86_400_000;
 /// The class of the fields that tell of the device itself.
 const OF_DEVICE: u8 = 4;
@@ -116,7 +117,7 @@ pub fn ranked_keys(
         }
     }
     ranked.compact_sort();
-    ranked.into_iter().take(LISTED_MAX).map(|(_, key)| key.to_owned()).collect()
+    ranked.into_iter().take(LISTED_FIELDS_MAX).map(|(_, key)| key.to_owned()).collect()
 }
 
 /// Whether a field is named like a counter.
