@@ -246,6 +246,8 @@ const RESERVED: [Reserved; 8] = [
             "src/daemon/",
             "src/cli/",
             "src/host/",
+            // It takes only the size of a type.
+            "src/year_2038.rs",
             "src/store/backend.rs",
             "src/store/exchange.rs",
             "src/config/source.rs",
