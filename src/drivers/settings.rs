@@ -53,7 +53,7 @@ impl Secrets {
             // Line by line, because a driver may quote a key with its line breaks escaped.
             for line in String::from_utf8_lossy(&secret.password.0).lines().filter(|line| !line.is_empty()) {
                 let json = quoted(line);
-                let escaped = &json[1..json.len() - 1];
+                let escaped = json.get(1..json.len() - 1).unwrap_or(line);
                 forms.extend((escaped != line).then(|| escaped.to_owned()));
                 forms.push(line.to_owned());
             }
