@@ -80,7 +80,8 @@ pub fn run(path: &Path, days: u32) -> Result<(), String> {
 
     let Identity { certificate, uri, .. } = Identity::from_file(path)?;
     let der = certificate.as_byte_string();
-    if is_new || !public_path.exists() {
+    // A transfer replaces the identity, but not the certificate beside it.
+    if !fs::read(&public_path).is_ok_and(|old| old == der.as_ref()) {
         fs::write(&public_path, &der).map_err(|error| cannot_write(&public_path, error))?;
     }
 
@@ -154,3 +155,23 @@ fn pem_block<'a>(pem: &'a str, label: &str) -> Option<&'a str> {
 }
 
 const YEAR_2000: Duration = Duration::from_secs(946_684_800);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_certificate_of_an_earlier_identity_is_replaced() {
+        let path = std::env::temp_dir().join(format!("gatewayd-opcua-{}.pem", std::process::id()));
+        let public_path = path.with_extension("der");
+        run(&path, 1).unwrap();
+        let certificate = fs::read(&public_path).unwrap();
+
+        fs::write(&public_path, "earlier").unwrap();
+        run(&path, 1).unwrap();
+        assert_eq!(fs::read(&public_path).unwrap(), certificate);
+
+        fs::remove_file(path).unwrap();
+        fs::remove_file(public_path).unwrap();
+    }
+}
