@@ -160,9 +160,13 @@ impl Driver {
             .known
             .values()
             .any(|topic| topic.error.is_some() && now < topic.seen_at + config.silence_max());
+        let mut topics = self.topics.known.values();
+        let has_working_device =
+            topics.any(|topic| topic.problem.is_none() && now < topic.seen_at + config.silence_max());
         let state = match &trouble {
             _ if !config.enabled => "disabled",
             Some(trouble) if trouble.kind < TroubleKind::Problem || tally.problem.is_some() => "down",
+            Some(trouble) if trouble.kind == TroubleKind::Problem && !has_working_device => "down",
             _ if trouble.is_some() || lacks_fields => "degraded",
             _ if tally.answered_at.is_none() => "starting",
             _ => "ok",

@@ -136,7 +136,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_poll_duration_seconds", Gauge, &["poll"], "Duration of the last poll cycle"),
     Family("gatewayd_poll_silent_units", Gauge, &["poll"], "Modbus devices that have not answered for three poll cycles"),
     Family("gatewayd_poll_failures_total", Counter, &["poll", "kind"], "Failed requests, and fields without a value"),
-    Family("gatewayd_driver_up", Gauge, &["driver"], "0 while a driver is disconnected or silent, or reports a problem"),
+    Family("gatewayd_driver_up", Gauge, &["driver"], "0 while a driver is disconnected or silent, or reports a problem for itself or all its devices"),
     Family("gatewayd_driver_messages_total", Counter, &["driver"], "Messages that a driver has published"),
     Family("gatewayd_driver_skipped_total", Counter, &["driver"], "Cycles of a driver that were skipped"),
     Family("gatewayd_driver_duration_seconds", Gauge, &["driver"], "Duration of a driver's last read"),

@@ -189,3 +189,10 @@ fn the_problem_of_one_device_outlasts_the_readings_of_another() {
         assert_eq!(site.status().state, "ok");
     }
 }
+
+#[test]
+fn a_driver_without_a_working_device_is_down() {
+    let mut site = Site::new("silent = '5s'");
+    site.print(r#"{"_problem":"no probe","_topic":"a"}"#);
+    assert_eq!(site.status().state, "down");
+}
