@@ -51,9 +51,10 @@ fn every_family_of_metrics_is_served_and_no_other() {
     daemon.configure(&format!(
         "[rule.warm]\nraise = 'value > 1'\npublish = 'alarms/{{topic}}'\n[uplink.off]\nenabled = false\nurl = 'amqp://localhost'\n[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n\
          [sites]\nenabled = true\n[bus.plant]\nurl = 'tcp://{}'\n[poll.meter]\nbus = 'plant'\nunits = [1]\nfields.volts = {{ holding = 0 }}\n\
-         [setpoint.volts]\ntopic = 'sensors/meter/1'\nfield = 'volts'\nvalues = [1]\nusers = []\n",
+         [setpoint.volts]\ntopic = 'sensors/meter/1'\nfield = 'volts'\nvalues = [1]\nusers = []\n[driver.probe]\nsocket = '{}'\n",
         free_address(),
-        free_address()
+        free_address(),
+        daemon.folder().join("d.sock").display()
     ));
     daemon.start_listening();
     let _client = subscribe(&daemon, &["-i", "c", "-c", "-q", "1", "-t", "a"]);
