@@ -106,6 +106,7 @@ pub use ledger::budget::FlashBudget;
 pub use ledger::gate::Gate;
 pub use ledger::held::Held;
 pub use ledger::ration::Ration;
+pub use queue::memory_share::COPIED_PAYLOAD_BYTES_MAX;
 pub use queue::named::{DeadLetter, QueueFacts, QueueOptions, QueueSettings, ReadyOverflow};
 pub use queue::spool::{SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues};
 pub use queue::table::STREAM_PREFIX;

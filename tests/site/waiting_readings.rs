@@ -58,7 +58,7 @@ fn readings_that_cannot_be_stored_stay_within_memory_max_also_at_the_next_start(
         let memory_max = (10 + random.below(3)) * MIB;
         let padding_bytes = [10, 200, 2000][usize::try_from(seed % 3).unwrap()];
         let uplink = if seed % 2 == 1 { UPLINK } else { "" };
-        let count = memory_max * 5 / 4 / (700 + 2 * padding_bytes);
+        let count = memory_max * 5 / 4 / (700 + padding_bytes);
 
         let mut world = world(&format!("[limits]\nmemory_max = {memory_max}\n{uplink}"));
         world.refuse_flushes(true);
@@ -82,7 +82,7 @@ fn readings_that_cannot_be_stored_stay_within_memory_max_also_at_the_next_start(
         let (_old_disk, disk) = (world.disk.clone(), world.disk.reboot());
         let gateway = std::mem::replace(&mut world.gateway, World::default().gateway);
         let broker_bytes = allocation_counter::measure(|| drop(gateway)).bytes_current.unsigned_abs();
-        assert!(broker_bytes < memory_max * 3 / 4, "the broker alone holds {broker_bytes} bytes");
+        assert!(broker_bytes < memory_max, "the broker alone holds {broker_bytes} bytes");
         let run_bytes =
             broker_bytes + allocation_counter::measure(|| drop(world)).bytes_current.unsigned_abs();
 
@@ -103,38 +103,38 @@ fn a_collection_that_has_filled_the_memory_leaves_another_its_part() {
     let route = |name| format!("[ingest.{name}]\ntopics = [\"{name}/#\"]\ncollection = \"{name}\"\n");
     let mut world = world(&format!("[limits]\nmemory_max = \"10MiB\"\n{}{}", route("loud"), route("quiet")));
     world.refuse_flushes(true);
-    publish(&mut world, "loud", 3000, 1200);
+    publish(&mut world, "loud", 5000, 1200);
     publish(&mut world, "quiet", 1000, 1200);
     world.pass(Duration::from_secs(2));
     assert_eq!(numbers(&world, "quiet").len(), 1000);
-    assert!((1200..1700).contains(&numbers(&world, "loud").len()));
+    assert!((3100..3500).contains(&numbers(&world, "loud").len()));
 }
 
 #[test]
 fn small_readings_push_out_no_more_large_ones_than_they_need_room_for() {
     let mut world = world("[limits]\nmemory_max = \"10MiB\"\n");
     world.refuse_flushes(true);
-    publish(&mut world, "sensors", 100, 40_000);
+    publish(&mut world, "sensors", 200, 40_000);
     let lost = world.gateway.broker().counters().lost;
     assert!(lost > 0, "the memory is full");
 
-    // They take as much as two large ones.
+    // They take as much as four large ones.
     publish(&mut world, "sensors", 240, 0);
-    assert!((1..=3).contains(&(world.gateway.broker().counters().lost - lost)));
+    assert!((3..=5).contains(&(world.gateway.broker().counters().lost - lost)));
 }
 
 #[test]
 fn idle_readings_give_back_the_memory_that_they_have_borrowed() {
     let mut world = world("[limits]\nmemory_max = \"10MiB\"\n");
     world.refuse_flushes(true);
-    publish(&mut world, "sensors", 100, 40_000);
+    publish(&mut world, "sensors", 200, 40_000);
 
     // A session that is not persistent keeps its messages in memory.
     world.send("s", "CONNECT client=s clean=1 keep_alive=0");
     world.send("s", "SUBSCRIBE id=1 filter=logs/# qos=1");
     publish(&mut world, "logs", 500, 8000);
     assert!(world.gateway.broker().loss_receipts().all(|receipt| &*receipt.queue == "readings"));
-    assert!((60..70).contains(&numbers(&world, "readings").len()));
+    assert!((125..135).contains(&numbers(&world, "readings").len()));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use gatewayd_base::message::Assurance;
 
 use super::entry::Entry;
+use super::memory_share::copied_bytes;
 use super::{Offered, Queue};
 use crate::context::QueueContext;
 use crate::context::event::{Delivery, Event};
@@ -96,6 +97,7 @@ impl Queue {
         if let Some(collection) = self.role.collection_mut() {
             entry.order = collection.next;
             collection.next += 1;
+            collection.copied_bytes += copied_bytes(&entry);
         }
         self.charge(&entry);
         self.waiting.readings_mut().push_back(entry);

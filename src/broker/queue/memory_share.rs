@@ -1,11 +1,13 @@
 //! A collection's share of `memory_max`, which acts by lowering its `messages_max`.
 
 use super::Queue;
-use super::entry::ENTRY_BYTES;
+use super::entry::{ENTRY_BYTES, Entry};
 use crate::ledger::held::HELD_BYTES;
 
-/// What the series store holds for a waiting reading, beside a copy of its bytes.
+/// What the series store holds for a waiting reading, beside its payload.
 const TAIL_BYTES: u64 = 256;
+/// The series store gets a copy of a payload of up to this size. It shares a larger one with the broker.
+pub const COPIED_PAYLOAD_BYTES_MAX: usize = 256;
 /// The memory of a waiting reading without any bytes.
 const READING_BYTES_MIN: u64 = HELD_BYTES + ENTRY_BYTES + TAIL_BYTES;
 
@@ -16,15 +18,21 @@ pub(crate) struct MemoryShare {
     planned_messages_max: u32,
 }
 
+/// The bytes of a reading's payload that the series store holds a second time.
+pub(super) fn copied_bytes(reading: &Entry) -> u64 {
+    let payload_bytes = reading.held.message.body.len();
+    if payload_bytes <= COPIED_PAYLOAD_BYTES_MAX { payload_bytes as u64 } else { 0 }
+}
+
 impl Queue {
     /// The memory that a collection's readings take in the series store.
     pub fn tails_bytes(&self) -> u64 {
-        u64::from(self.messages) * TAIL_BYTES + self.bytes
+        u64::from(self.messages) * TAIL_BYTES + self.collection().map_or(0, |it| it.copied_bytes)
     }
 
     /// The same together with what they take in the broker.
     pub fn readings_memory_bytes(&self) -> u64 {
-        u64::from(self.messages) * READING_BYTES_MIN + 2 * self.bytes
+        u64::from(self.messages) * (HELD_BYTES + ENTRY_BYTES) + self.bytes + self.tails_bytes()
     }
 
     pub fn set_memory_share(&mut self, bytes: u64) {

@@ -14,7 +14,7 @@ pub(crate) mod exits;
 mod in_flight;
 pub(crate) mod lazy_box;
 mod limits;
-mod memory_share;
+pub(crate) mod memory_share;
 pub(crate) mod named;
 pub(crate) mod outage;
 mod retention;
@@ -79,6 +79,8 @@ pub(crate) struct Collection {
     pub popped_key: RowKey,
     /// `None` from a change of its bounds until memory is shared again.
     pub memory_share: Option<memory_share::MemoryShare>,
+    /// The sum of [`memory_share::copied_bytes`] over its readings.
+    pub copied_bytes: u64,
     pub outage: outage::CollectionOutage,
 }
 
@@ -222,6 +224,9 @@ impl Queue {
     }
 
     pub fn discharge(&mut self, entry: &Entry) {
+        if let Some(collection) = self.role.collection_mut() {
+            collection.copied_bytes -= memory_share::copied_bytes(entry);
+        }
         self.messages -= 1;
         self.bytes -= entry.charge();
         if !entry.is_durable(self.durable) {

@@ -9,13 +9,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use gatewayd_base::freshness::Freshness;
+use gatewayd_broker::COPIED_PAYLOAD_BYTES_MAX;
 use gatewayd_ingest::{Forwarded, Taken};
 use gatewayd_series::EstimatedBy;
 
 use super::SeriesRequest;
-
-/// A larger payload is shared with the broker, so that memory does not hold it twice.
-const COPIED_BYTES_MAX: usize = 256;
 
 /// Requests to the series store, in order.
 #[derive(Debug, Default)]
@@ -128,7 +126,7 @@ impl SeriesBatch {
 
     /// Adds a [`SeriesRequest::Take`].
     pub(super) fn push_message(&mut self, collection: &Arc<str>, message: Lent<'_>) {
-        if message.tag.is_some() || message.payload.len() > COPIED_BYTES_MAX {
+        if message.tag.is_some() || message.payload.len() > COPIED_PAYLOAD_BYTES_MAX {
             let request = SeriesRequest::Take(message.into_taken(Arc::clone(collection)));
             self.push(request);
             return;
