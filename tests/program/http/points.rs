@@ -98,14 +98,16 @@ fn a_unit_takes_a_level_of_the_topic_and_a_lamp_shows_its_state() {
         "sensors/spot",
         r#"{"state": "ON", "color_temp_startup": 454, "level_config": {"on_level": 9}}"#,
     );
-    tiles(&daemon, 3);
+    publish(&daemon, "sensors/wall", r#"{"config": {"temperature": 21}, "humidity": 40}"#);
+    tiles(&daemon, 4);
     verb(&daemon, "caption set --topic sensors/flow/+unit --unit {unit}/h");
     assert_eq!(
-        faces(&daemon, 3),
+        faces(&daemon, 4),
         json!([
             ["sensors/flow/m³", 7.0, "m³/h"],
             ["sensors/lamp", "OFF", null],
-            ["sensors/spot", "ON", null]
+            ["sensors/spot", "ON", null],
+            ["sensors/wall", 21.0, null]
         ])
     );
 }

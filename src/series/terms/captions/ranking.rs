@@ -24,7 +24,9 @@ const HOUSEKEEPING: &str = "battery batt bat vbat batv vcc vdd rssi snr lqi link
     serial seq sequence fcnt channel mic model version firmware fw update device cpu outage tamper calibration \
     sensitivity behavior memory interval quality";
 /// Words that make a name one of a setting or an extreme, such as `max_temperature` or a lamp's `color_temp`.
-const BOUNDS: &str = "min max setpoint target threshold limit offset color colour config";
+const BOUNDS: &str = "min max setpoint target threshold limit offset color colour";
+/// Zigbee2MQTT puts the settings of a lamp's brightness below this.
+const LAMP_SETTINGS: &str = "level_config.";
 /// Last words of the names that only describe a quantity, such as `power_source`.
 const DESCRIPTIONS: &str = "unit units scale source type mode";
 /// The temperature of the device's own processor.
@@ -77,10 +79,11 @@ fn rank(key: &str, value: &Value, time_ms: i64, has_battery: bool) -> Option<(u8
     }
     let is_of_device =
         position(HOUSEKEEPING, &words).is_some() || has_battery && key == "voltage" || key == TASMOTA_CHIP;
+    let is_setting = position(BOUNDS, &words).is_some() || key.starts_with(LAMP_SETTINGS);
     Some(match (position(MEASURED, &words), value) {
         _ if is_of_device => (OF_DEVICE, [0, 0]),
         (Some(_), _) if ends_in(DESCRIPTIONS, &words) => (3, [1, 0]),
-        (Some(at), _) if position(BOUNDS, &words).is_some() => (1, [1, at]),
+        (Some(at), _) if is_setting => (1, [1, at]),
         // Of names of one length, the total of a meter comes before its phases.
         (Some(at), _) => (0, [at, 2 * words.len() - usize::from(words[0] == "total")]),
         (None, Value::Number(_)) => (1, [0, 0]),
