@@ -186,6 +186,7 @@ pub fn questions() -> Vec<Vec<u8>> {
         (2, b"a LIKE 'x%_' AND (b + 1) * 2 > 3 OR d IN ('p', 'q') OR c IS NOT NULL"),
         (3, b"topic=m/%2Bplace&name={place}+{room}&group=Cold&main=o.p[0]&tile_hidden=no&states=true=on,false=off"),
         (3, b"topic=m/a&field=t&point=Fish&unit=%C2%B0C&decimals=1&counter=no&low=-25&high=-1.5&delay=10m&no_data=1h"),
+        (3, b"topic=m/a&field=v&counter=yes&rate_max=22/h"),
         (3, b"tile=m/a&name=Meat&field_name=air&calibration=-0.4&calibrated_at=2h"),
         (3, b"topic=m/%23&in_group=Cold&field=v&high=8&hysteresis=1&remind=1h&hours=mon-fri+18:00-06:00;sat&time_zone=UTC"),
         (3, br#"tile=m/a&exempt=yes&fields={"v":{"stands_for":"t","valid_min":-60,"severity":"info"},"s":{"unit":null}}"#),
@@ -210,6 +211,23 @@ pub fn files() -> Vec<Vec<u8>> {
         low = { t = -25 }\nhigh = { t = -1.5 }\ndelay = { t = '10m' }\nno_data = { t = '1h' }\n\
         calibrations = [{ field = 't', offset = -0.4, since = '2023-11-01T10:00:00Z' }]\n\
         replaces = [{ topic = 's/old', until = '2023-10-01T10:00:00Z' }]\n";
+    let meter = b"[caption.m]\ntopic = 's/m'\nrate_max = { kwh = '22/h' }\n\
+        meter_changes = [{ at = '2023-10-01T10:00:00Z', field = 'kwh' }]\n\
+        [rule.day]\nevery = '1d'\nfields = { per_m3 = 'increase(kwh) / increase(m3)', on = 'time_in(r, true)' }\n";
+    let computed = b"[rule.loop]\ninputs.a = { topic = 'sensors/+line/a', field = 't', age_max = '1m', otherwise = 0 }\n\
+        inputs.b = { topic = 'sensors/+line/b/+', field = 't', combine = 'sum', members = 2 }\n\
+        fields = { d = '(a - b) * 1.163' }\nunits = { d = 'K' }\npublish = 'sensors/{line}/loop'\n";
+    let setpoints = b"[bus.b]\nurl = 'tcp://h'\n[poll.p]\nbus = 'b'\nunits = [3, 4]\n\
+        fields.t = { holding = 100, type = 'i16', scale = 0.1 }\n\
+        [setpoint.s]\ntopic = 'sensors/p/+unit'\nfield = 't'\nmin = -3.5\nmax = 55\nusers = ['a']\n\
+        [setpoint.r]\ntopic = 's/+name'\nfield = 'on'\nvalues = [true, false]\nusers = ['a']\n\
+        send = { topic = 'c/{name}', payloads = { true = 'on', false = 'off' } }\n";
+    let driver = b"[driver.d]\nsocket = '/run/d.sock'\nevery = '5s'\n\
+        settings = { port = 1, nodes = { a = ['ns=2;i=1'] }, key = { file = '/gateway.toml' } }\n";
+    let forwarding = b"[bridge.b]\nurl = 'mqtts://h'\ntls_name = 'n.invalid'\ntopics = ['w/# out']\n\
+        connected_only = ['w/a/#']\nresend_retained = true\n\
+        [uplink.m]\nurl = 'smtp://h'\nfrom = 'Cold store <g@h.invalid>'\nto = ['a@h.invalid']\n\
+        ehlo_name = 'g.invalid'\nsource = ['alarms/#']\nescalate_after = '15m'\n";
     let database = b"\0\xb5\0mosquitto db\0\0\0\0\0\0\0\x06\
         \0\0\0\x02\0\0\0\x22\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\0\0\x01\x01tm\
         \0\0\0\x04\0\0\0\x08\x01\0\0\0\0\0\0\0";
@@ -220,6 +238,11 @@ pub fn files() -> Vec<Vec<u8>> {
         (0, placeholders),
         (0, mail),
         (0, caption),
+        (0, meter),
+        (0, computed),
+        (0, setpoints),
+        (0, driver),
+        (0, forwarding),
         (1, b"topic read $SYS/#\npattern write d/%u/%c/+\nuser a\ntopic deny x/#\n"),
         (2, users.as_bytes()),
         (3, database),

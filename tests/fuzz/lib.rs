@@ -3,6 +3,7 @@
 //!
 //! The usual tests run each target on its examples and on the inputs in `found/`, which once made it fail.
 
+mod aggregates;
 mod captions;
 mod conversation;
 mod drivers;
@@ -34,6 +35,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "redis", run: conversation::redis, examples: examples::redis },
     Target { name: "payloads", run: parsers::payload, examples: examples::payloads },
     Target { name: "questions", run: parsers::question, examples: examples::questions },
+    Target { name: "aggregates", run: aggregates::list, examples: aggregates::examples },
     Target { name: "files", run: parsers::file, examples: examples::files },
     Target { name: "sites", run: sites::report, examples: sites::examples },
     Target { name: "uplinks", run: uplinks::answers, examples: uplinks::examples },

@@ -3,15 +3,20 @@
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
+use gatewayd_base::write::{WriteEvent, WriteId, WriteTerms};
 use gatewayd_codec::modbus::crc;
-use gatewayd_modbus::{BusOutput, Buses, Context, LinkEvent, TestRequest};
+use gatewayd_ingest::binary::Scalar;
+use gatewayd_modbus::{BusOutput, Buses, Context, LinkEvent, RegisterWrite, TestRequest};
 use gatewayd_test_support::setup::parse_config;
 
 const URLS: [&str; 3] = ["tcp://h", "rtu:/dev/ttyS0", "rtu+tcp://h:1"];
 const POLL: &str = "[poll.p]\nbus = 'b'\nunits = [1, 2]\nevery = '3s'\nfields.a.coil = 0\nfields.b.coil = 1\n\
                     fields.c = { holding = 0, type = 'f32' }\nfields.d = { holding = 1, type = 'i64', scale = 0.1 }\n";
+/// The action that begins a write. Its bytes are the letter of a field, and the value.
+const WRITE: u8 = 255;
 
 /// The first byte chooses the kind of bus. Each step is a byte for its action, a length, and so many bytes.
+/// True if a poll gave a reading, and all writes succeeded.
 pub fn answers(input: &[u8]) -> bool {
     let Some((choice, mut steps)) = input.split_first() else { return false };
     let url = URLS[usize::from(*choice) % URLS.len()];
@@ -22,6 +27,7 @@ pub fn answers(input: &[u8]) -> bool {
     buses.configure(context, &config, "gw");
     context.now = buses.poll_timeout(|| false).expect("there is a poll") + Duration::from_secs(2);
     let mut open = None;
+    let mut writes = Writes::default();
     while let [action, length, rest @ ..] = steps {
         let (bytes, later) = rest.split_at(rest.len().min(usize::from(*length)));
         steps = later;
@@ -34,13 +40,18 @@ pub fn answers(input: &[u8]) -> bool {
                 }
                 BusOutput::Send { frame, .. } => {
                     let function = frame[if url.starts_with("rtu") { 1 } else { 7 }];
-                    assert!((1..=4).contains(&function), "only functions that read leave the gateway");
+                    writes.sent += u64::from(!(1..=4).contains(&function));
+                    assert!(
+                        writes.sent <= writes.released,
+                        "a write leaves only after its release, and once"
+                    );
                 }
                 BusOutput::Close { .. } | BusOutput::Tested { .. } => {}
             }
         }
         let Some(link) = open else { continue };
         match action % 5 {
+            _ if *action == WRITE => writes.begin(&mut buses, context, bytes),
             0 => buses.handle(context, link, LinkEvent::Received(bytes)),
             1 => {
                 buses.handle(context, link, LinkEvent::Received(&[bytes, &crc(bytes).to_le_bytes()].concat()))
@@ -54,11 +65,52 @@ pub fn answers(input: &[u8]) -> bool {
             }
             _ => context.now = context.now + Duration::from_millis(20 * u64::from(*action)),
         }
+        writes.take_events(&mut buses, context);
         context.now = context.now + Duration::from_millis(10);
     }
     drop((buses.status(context.now), buses.troubles(context.now)));
     buses.shut_down();
-    buses.poll_reading().is_some()
+    buses.poll_reading().is_some() && writes.succeeded == writes.begun
+}
+
+/// Stands in for the set-points, and counts their writes.
+#[derive(Default)]
+struct Writes {
+    begun: u64,
+    released: u64,
+    sent: u64,
+    succeeded: u64,
+}
+
+impl Writes {
+    fn begin(&mut self, buses: &mut Buses, context: Context, bytes: &[u8]) {
+        let text = String::from_utf8_lossy(bytes);
+        let Some((field, value)) = text.split_at_checked(1) else { return };
+        let timeout = Duration::from_secs(5);
+        let terms = WriteTerms { expires_at: context.now + timeout, verify: timeout, always: false };
+        let order = RegisterWrite {
+            topic: "sensors/p/1",
+            field,
+            value: &Scalar::parse(value),
+            function: None,
+            terms,
+        };
+        self.begun += 1;
+        drop(buses.begin_write(context, WriteId(self.begun), order));
+    }
+
+    fn take_events(&mut self, buses: &mut Buses, context: Context) {
+        while let Some((id, event)) = buses.poll_write_event() {
+            match event {
+                WriteEvent::Ready { .. } => {
+                    self.released += 1;
+                    buses.release_write(context, id);
+                }
+                WriteEvent::Ended(end) => self.succeeded += u64::from(end.result.is_success()),
+                WriteEvent::Previous(_) => {}
+            }
+        }
+    }
 }
 
 pub fn examples() -> Vec<Vec<u8>> {
@@ -66,5 +118,10 @@ pub fn examples() -> Vec<Vec<u8>> {
     let registers: &[u8] = &[1, 3, 10, 0x43, 0x66, 0x19, 0x9a, 0, 0, 0, 0, 0, 1];
     let tcp = [&[0, 0, 10, 0, 1, 0, 0, 0, 4], coils, &[0, 19, 0, 2, 0, 0, 0, 13], registers].concat();
     let rtu = |choice| [&[choice, 1, 4], coils, &[1, 13], registers].concat();
-    vec![tcp, rtu(1), rtu(2)]
+
+    // Both units answer their poll. Then a coil is read, switched on, and read back.
+    let second_unit = [&[1, 4, 2], &coils[1..], &[1, 13, 2], &registers[1..]].concat();
+    let answers = [1, 4, 1, 1, 1, 0, 1, 6, 1, 5, 0, 0, 0xff, 0, 1, 4, 1, 1, 1, 1];
+    let write = [&rtu(2)[..], &second_unit, &[WRITE, 5], b"atrue", &answers].concat();
+    vec![tcp, rtu(1), rtu(2), write]
 }

@@ -131,7 +131,13 @@ fn influxql(text: &str, mut store: &SeriesStore, now: Now) -> bool {
     answered.is_ok() && String::from_utf8_lossy(&answer).contains("\"values\"")
 }
 
-fn matches_a_reading(condition: Condition, mut store: &SeriesStore) -> bool {
+fn matches_a_reading(condition: Condition, store: &SeriesStore) -> bool {
+    let query = Query { collection: "r".into(), condition: Some(condition), ..Query::default() };
+    count_results(&query, store) > 0
+}
+
+/// A query that fails has none.
+pub fn count_results(query: &Query, mut store: &SeriesStore) -> usize {
     struct Count(usize);
     impl Sink for Count {
         fn item(&mut self, _: &Item<'_>) -> bool {
@@ -139,12 +145,12 @@ fn matches_a_reading(condition: Condition, mut store: &SeriesStore) -> bool {
             true
         }
         fn bucket(&mut self, _: &Bucket<'_>) -> bool {
+            self.0 += 1;
             true
         }
     }
-    let query = Query { collection: "r".into(), condition: Some(condition), ..Query::default() };
     let mut count = Count(0);
-    gatewayd_series::run(&query, &mut store, &mut count).is_ok() && count.0 > 0
+    gatewayd_series::run(query, &mut store, &mut count).map_or(0, |_| count.0)
 }
 
 pub fn file(input: &[u8]) -> bool {
