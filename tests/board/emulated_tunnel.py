@@ -1,7 +1,8 @@
 """The tunnel of the PC image under qemu, with the kernel's WireGuard: SSH, --url, an update, and wrong clocks.
 
-usage: emulated_tunnel.py FOLDER PROGRAM      FOLDER has the image and its update; PROGRAM is gatewayd for this machine
+usage: emulated_tunnel.py FOLDER PROGRAM [STEP...]
 
+FOLDER has the image and its update, and PROGRAM is gatewayd for this machine. Steps that are named follow the first one.
 qemu is the site's NAT, and takes the board's packets for 10.0.2.2 to the hub. Every SSH command goes through the tunnel.
 """
 
@@ -14,9 +15,11 @@ import time
 from pathlib import Path
 
 from qemu_board import PATIENCE_S, Board, run, wait
+from wireguard_handshake import shake_hands
 from wireguard_hub import BOARD, Hub, isolate
 
 FOLDER, PROGRAM = Path(sys.argv[1]), sys.argv[2]
+DAY_S = 86400
 UPLINK = '[uplink.cloud]\nurl = "amqp://10.0.2.2"\ninsecure = true\nsource = ["sensors/#"]\nconnect_interval = "1h"\n'
 
 
@@ -24,13 +27,6 @@ def await_handshake(hub):
     """Sends nothing meanwhile, so that the handshake is the board's."""
     began = time.time()
     wait(lambda: hub.latest_handshake() > began, "the hub accepts no handshake", pause_s=1)
-
-
-def restart_tunnel(board, shift):
-    """With the clock shifted, and no record of that on the card."""
-    script = f'sleep 2; systemctl stop gateway-tunnel; date -s "{shift}"; systemctl start gateway-tunnel'
-    board.ssh(f"systemctl stop systemd-timesyncd; sync; systemd-run -q sh -c '{script}'")
-    time.sleep(15)
 
 
 def the_guide_leads_to_ssh_and_the_api(board, hub):
@@ -67,9 +63,11 @@ def an_update_stays_after_a_power_cut_that_resets_the_clock(board, hub):
 
 
 def a_boot_a_day_behind_the_last_handshake_waits_for_the_time_server(board, hub):
-    restart_tunnel(board, "+1 day")
-    await_handshake(hub)
+    # Shifting the board's clock would not do: the hub may begin the next handshake, and then learns no date.
+    private_key = board.ssh("sync; cat /etc/gateway-board/wireguard.key")
+    slot = board.starts()[-1]
     board.pull_plug()
+    shake_hands(("127.0.0.1", 51820), hub.public_key, private_key, int(time.time()) + DAY_S)
     before = hub.latest_handshake()
 
     # The console can lag by ten minutes, so the board's own requests set the pace. After the fourth, a timesyncd
@@ -81,28 +79,32 @@ def a_boot_a_day_behind_the_last_handshake_waits_for_the_time_server(board, hub)
         for _ in range(4):
             silent.recv(512)
     assert hub.latest_handshake() == before, "the hub has accepted an old date, so this step shows nothing"
-    subprocess.Popen([sys.executable, Path(__file__).with_name("time_server.py"), "86400"])
+    subprocess.Popen([sys.executable, Path(__file__).with_name("time_server.py"), str(DAY_S)])
     returned = time.time()
     await_handshake(hub)
     delay_s = hub.latest_handshake() - returned
-    assert delay_s <= 120, f"the tunnel came {delay_s:.0f} s after the time server"
-    board.await_slot("B")
+    board.tell(f"the tunnel came {delay_s:.0f} s after the time server")
+    assert delay_s <= 120
+    board.await_slot(slot)
     assert "no answer from" in board.ssh("journalctl -b -u gateway-tunnel")
     ask_limit = "timedatectl show-timesync --property PollIntervalMaxUSec | grep -q 34min"
     wait(lambda: board.holds(ask_limit), "timesyncd goes on asking every minute")
 
 
+LATER_STEPS = (
+    an_update_stays_after_a_power_cut_that_resets_the_clock,
+    a_boot_a_day_behind_the_last_handshake_waits_for_the_time_server,
+)
+
+
 def main(folder):
+    steps = [{step.__name__: step for step in LATER_STEPS}[name] for name in sys.argv[3:]] or LATER_STEPS
     Path("/run/centre.toml").write_text('storage.path = "/run/centre"\nlog.level = "error"\n')
     subprocess.Popen([PROGRAM, "run", "--config", "/run/centre.toml"])
     board, hub = Board(folder, "x86-64"), Hub()
     board.ssh_host, board.ssh_port = BOARD, 22
     try:
-        for step in (
-            the_guide_leads_to_ssh_and_the_api,
-            an_update_stays_after_a_power_cut_that_resets_the_clock,
-            a_boot_a_day_behind_the_last_handshake_waits_for_the_time_server,
-        ):
+        for step in (the_guide_leads_to_ssh_and_the_api, *steps):
             began = time.monotonic()
             step(board, hub)
             board.tell(f"ok {step.__name__}, {time.monotonic() - began:.0f} s")
