@@ -7,35 +7,46 @@ use gatewayd_base::random::Random;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::Seeds;
-use gatewayd_uplink::{Context, Order, Uplinks};
+use gatewayd_uplink::{Context, Order, UplinkControl, Uplinks};
 
 use super::cloud::Answer;
 use super::site::{AMQP, HTTP, MQTT5, MQTT311, Site};
 
-fn alarm(device: u64, sequence: u64) -> String {
+pub fn alarm(device: u64, sequence: u64) -> String {
     format!(r#"{{"rule":"warm","device":{device},"state":"any","sequence":{sequence}}}"#)
 }
 
-fn change(site: &mut Site, device: u64, sequence: u64) {
+pub fn change(site: &mut Site, device: u64, sequence: u64) {
     site.publish_to(&format!("sensors/{device}"), [alarm(device, sequence)]);
 }
 
 /// The changes of one alarm as a far end that drops repeats has heard them.
-fn heard(site: &Site, device: u64) -> Vec<u64> {
+pub fn heard(site: &Site, device: u64) -> Vec<u64> {
     let mut ids = BTreeSet::new();
     let fresh = site.cloud.stored.iter().filter(|one| one.id.is_empty() || ids.insert(&one.id));
     let bodies = fresh.filter_map(|one| one.body.parse::<serde_json::Value>().ok());
     bodies.filter(|body| body["device"] == device).map(|body| body["sequence"].as_u64().unwrap()).collect()
 }
 
+/// A site whose alarms wait among the readings, as they also do in the spool of an earlier version.
+fn strict_site(table: &str) -> Site {
+    Site::offline(table, "rate = 1\ndrain = 'fifo'")
+}
+
+/// Ends the outage of such a site. Later alarms pass those that wait.
+fn go_online_and_interleave(site: &mut Site, table: &str) {
+    site.pass(60);
+    site.reload(&format!("{table}rate = 1"));
+    site.go_online();
+}
+
 #[test]
 fn a_live_change_goes_at_once_and_is_restated_after_the_backlog_even_across_a_power_cut() {
     for (table, cuts_power) in [(AMQP, false), (HTTP, false), (AMQP, true), (HTTP, true)] {
-        let mut site = Site::offline(table, "rate = 1");
+        let mut site = strict_site(table);
         site.publish(0..20);
         (1..=3).for_each(|sequence| change(&mut site, 7, sequence));
-        site.pass(60);
-        site.go_online();
+        go_online_and_interleave(&mut site, table);
         change(&mut site, 7, 4);
         change(&mut site, 8, 1);
         site.pass(8);
@@ -83,7 +94,7 @@ fn moved_messages_get_identifiers_of_their_own_and_leave_no_old_state() {
 }
 
 #[test]
-fn when_too_many_alarms_overtake_the_backlog_further_ones_wait_behind_it() {
+fn more_alarms_than_the_saved_state_holds_end_in_their_present_state() {
     // Together they are longer than the saved state.
     let change_all = |site: &mut Site, sequence| {
         for device in 0..200 {
@@ -149,8 +160,7 @@ fn under_seeded_misfortune_every_change_arrives_and_the_last_is_the_present_one(
 }
 
 fn park_oldest(site: &mut Site) {
-    let park =
-        |uplinks: &mut Uplinks, context: &mut Context<'_>| uplinks.park_oldest(context, "cloud").is_ok();
+    let park = |uplinks: &mut Uplinks, context: &mut Context<'_>| uplinks.park_next(context, "cloud").is_ok();
     assert!(site.world.gateway.with_uplinks(site.world.now, park));
 }
 
@@ -201,11 +211,10 @@ fn a_parked_message_of_another_topic_keeps_no_alarm_in_the_saved_state() {
 #[test]
 fn the_last_state_is_restated_before_the_deletion_that_has_followed_it() {
     for cuts_power in [false, true] {
-        let mut site = Site::offline(AMQP, "rate = 1");
+        let mut site = strict_site(AMQP);
         site.publish(0..20);
         change(&mut site, 7, 1);
-        site.pass(60);
-        site.go_online();
+        go_online_and_interleave(&mut site, AMQP);
         change(&mut site, 7, 2);
         site.world.send("sensor", "PUBLISH topic=sensors/7 qos=1 id=1 retain=1");
         site.pass(12);
@@ -356,7 +365,7 @@ fn under_seeded_drops_and_refusals_the_last_change_is_the_present_one() {
 
 #[test]
 fn a_change_that_a_full_spool_has_refused_goes_before_the_backlog_and_again_behind_an_older_one() {
-    let mut site = Site::offline(AMQP, "messages_max = 20\noverflow = 'reject'\nrate = 1");
+    let mut site = Site::offline(AMQP, "messages_max = 20\noverflow = 'reject'\nrate = 1\ndrain = 'fifo'");
     site.publish(0..19);
     (1..=2).for_each(|sequence| change(&mut site, 7, sequence));
     site.go_online();
@@ -427,11 +436,10 @@ fn the_last_change_is_restated_and_never_the_report_of_a_past_spell() {
             let members = format!(r#","past":{}}}"#, number == past);
             site.publish_to("sensors/7", [alarm(7, number).replace('}', &members)]);
         };
-        let mut site = Site::offline(AMQP, "rate = 1");
+        let mut site = strict_site(AMQP);
         site.publish(0..20);
         publish(&mut site, 1);
-        site.pass(60);
-        site.go_online();
+        go_online_and_interleave(&mut site, AMQP);
         (2..=3).for_each(|number| publish(&mut site, number));
         site.pass(60);
         assert_eq!(heard(&site, 7), [2, 3, 1, if past == 3 { 2 } else { 3 }]);
