@@ -14,7 +14,7 @@ use gatewayd_series::Aggregate;
 use gatewayd_series::captions::RateMax;
 
 use super::rules::{Computing, OnCall, Rule};
-use super::uplink::{BatchForm, Forwarding, Transport, Uplink};
+use super::uplink::{BatchForm, Forwarding, Transport, Uplink, UplinkOptions};
 use super::{Bind, ClientCert, FieldNames, Listener, ListenerProtocol, SiteConfig, UsernameFromCert};
 
 /// A listener that is served. [`Listener`] describes the keys. It is not a part of this structure, because its `kind`
@@ -51,6 +51,9 @@ pub struct UplinkSettings {
     pub tls_name: Option<String>,
     pub escalate_after: Option<Duration>,
     pub forwarding: Forwarding,
+    /// It is a bridge of a gateway that has set-points.
+    pub serves_setpoints: bool,
+    pub options: UplinkOptions,
 }
 
 /// A rule. It dereferences to its released keys.
@@ -100,6 +103,8 @@ impl SiteConfig {
             tls_name: self.tls_name(uplink).map(str::to_owned),
             escalate_after: self.escalate_after(uplink),
             forwarding: self.forwarding_of(uplink, gateway_id),
+            serves_setpoints: uplink.protocol.is_mqtt() && self.setpoints.iter().next().is_some(),
+            options: self.options_of(uplink).clone(),
         })
     }
 
@@ -165,10 +170,12 @@ impl From<Uplink> for UplinkSettings {
             retry_delay: Duration::ZERO,
             field_names: FieldNames::Export,
             batch_form: BatchForm::Lines,
+            serves_setpoints: false,
             report: None,
             tls_name: None,
             escalate_after: None,
             forwarding: Forwarding::default(),
+            options: UplinkOptions::default(),
         }
     }
 }

@@ -25,7 +25,7 @@ use super::rules::{self, OnCall};
 use super::setpoints::{self, Setpoint};
 use super::sites::{self, Reporting, SitesSettings};
 use super::table::{Entry, SectionOf, Table, entries, harmless_part};
-use super::uplink::{self, Batching, Escalation, Forwarding, TlsName, Webhook};
+use super::uplink::{self, Batching, Escalation, Forwarding, TlsName, UplinkOptions, Webhook};
 
 /// Declares [`SiteConfig`]: a row for each later table, with the name of its section and its [`LaterShape`]. A row's
 /// comment introduces the section in the manuals, unless [`Config`] has that section too.
@@ -128,6 +128,10 @@ later_sections! {
     bridge_escalation as "bridge": ByName<Escalation>;
     /// What each bridge forwards after an outage.
     forwarding as "bridge": ByName<Forwarding>;
+    /// All further keys of each uplink.
+    uplink_options as "uplink": ByName<UplinkOptions>;
+    /// All further keys of each bridge.
+    bridge_options as "bridge": ByName<UplinkOptions>;
     /// Messages whose age is not known.
     ages as "limits": Ages;
     /// How publishers share a sync.
@@ -163,6 +167,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     uplink::check_tls_names,
     uplink::check_escalation,
     uplink::check_forwarding,
+    uplink::check_options,
     super::old_timestamps::check,
     super::binary::check,
     listener_protocols::resolve,

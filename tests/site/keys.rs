@@ -14,7 +14,7 @@ const TUNED_SECTIONS: [&str; 9] =
     ["mqtt", "gateway", "auth", "limits", "storage", "collection", "uplink", "bridge", "log"];
 
 /// Keys and whole sections that are not drawn here, by their reason.
-const NOT_TUNED: [(&str, &[&str]); 12] = [
+const NOT_TUNED: [(&str, &[&str]); 13] = [
     (
         "the story's settings choose it, because the books depend on it",
         &[
@@ -50,6 +50,7 @@ const NOT_TUNED: [(&str, &[&str]); 12] = [
     ("it takes a program on a socket, which tests/sim/drivers has", &["driver"]),
     ("it takes commands and devices, which tests/sim/modbus/setpoints has", &["setpoint"]),
     ("it withholds alarms, which tests/sim/uplink/escalation has an oracle for", &["escalate_after"]),
+    ("it sends readings that have a receipt, which `backfill` has an oracle for", &["backfill"]),
     ("it takes several gateways, which tests/sim/uplink/fleet.rs has", &["sites", "report"]),
     (
         "it names the site, a user, or something at the far end",

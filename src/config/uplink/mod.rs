@@ -9,6 +9,7 @@ mod forms;
 mod forwarding;
 mod http;
 mod mail;
+mod options;
 mod placeholders;
 mod shape;
 mod tls_name;
@@ -33,6 +34,8 @@ pub use forwarding::Forwarding;
 pub(super) use forwarding::check as check_forwarding;
 pub use http::is_free_http_header;
 pub use mail::{Address, Mailbox, is_free_mail_header, uses_starttls};
+pub use options::UplinkOptions;
+pub(super) use options::check as check_options;
 pub(super) use placeholders::expand_paths;
 pub(super) use shape::SettingsForm;
 pub use shape::{Field, OTHER_CASE, Piece, ReadSecret, Shape, Style};
@@ -341,6 +344,7 @@ pub struct Credential {
 
 pub(super) fn warnings(config: &SiteConfig, warn: &mut dyn FnMut(&str, String)) {
     batching::warnings(config, warn);
+    options::warnings(config, warn);
     placeholders::warnings(config, warn);
 }
 

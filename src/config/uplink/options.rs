@@ -1,0 +1,119 @@
+//! The open table of `[uplink.NAME]` and `[bridge.NAME]`. A new key of both sections is one row here.
+
+use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
+use gatewayd_ingest::DATABASE_TOPICS;
+
+use super::{Drain, Transport, Uplink};
+use crate::findings::Findings;
+use crate::form::Flag;
+use crate::futile_keys::table_of;
+use crate::table::table;
+use crate::{SiteConfig, UplinkSettings};
+
+table! {
+    /// Further keys that uplinks and bridges share.
+    pub struct UplinkOptions {
+        /// Replays the readings that a full spool has dropped from their collection, behind all other messages.
+        backfill: bool = false, Flag;
+        /// With `drain = "fifo"`, lets an alarm pass older readings once it has waited a second. The other orders
+        /// always do.
+        alarms_first: bool = false, Flag;
+    }
+}
+
+impl SiteConfig {
+    pub(crate) fn options_of(&self, uplink: &Uplink) -> &UplinkOptions {
+        let section = if uplink.protocol.is_mqtt() { &self.bridge_options } else { &self.uplink_options };
+        section.of(&uplink.name)
+    }
+}
+
+impl UplinkSettings {
+    /// Why this uplink must not have `backfill`: its receiver would take an old reading for news.
+    #[must_use]
+    pub fn backfill_refusal(&self) -> Option<&'static str> {
+        if self.transport.is_shaped() || self.escalate_after.is_some() {
+            Some(
+                "does not work with e-mail, json or escalate_after, since old readings would arrive as \
+                 notifications; give the readings an uplink of their own",
+            )
+        } else if self.transport == Transport::Mqtt311 && self.batch.messages == 1 {
+            Some(
+                "does not work over MQTT 3.1.1, which cannot mark a reading as old; use protocol = \"mqtt5\", or \
+                 batches",
+            )
+        } else {
+            None
+        }
+    }
+
+    /// The local filters that a backfill skips. Such messages were never spooled, or may have come from the remote
+    /// broker.
+    #[must_use]
+    pub fn filters_without_backfill(&self) -> Vec<String> {
+        let mut filters = self.forwarding.connected_only.clone();
+        let inbound = self.topics.iter().filter(|topic| topic.inbound);
+        filters.extend(inbound.map(|topic| topic.local.filter.clone()));
+        if let Some(downlink) = &self.downlink {
+            let whole_levels = downlink.topic_prefix.trim_end_matches(|c| c != '/');
+            filters.push(format!("{whole_levels}#"));
+        }
+        filters
+    }
+}
+
+fn settings(config: &SiteConfig) -> impl Iterator<Item = UplinkSettings> {
+    config.uplink_settings(match &config.gateway.id {
+        crate::GatewayId::Fixed(id) => id.as_str(),
+        crate::GatewayId::Auto => "id",
+    })
+}
+
+pub(crate) fn check(config: &mut SiteConfig, findings: &mut Findings) {
+    for uplink in settings(config).filter(|uplink| uplink.options.backfill) {
+        if let Some(refusal) = uplink.backfill_refusal() {
+            findings.refuse(&format!("{}.backfill", table_of(&uplink)), refusal);
+        }
+    }
+}
+
+/// These are no errors, so that the removal of a route cannot keep the gateway from starting.
+pub(super) fn warnings(config: &SiteConfig, warn: &mut dyn FnMut(&str, String)) {
+    for uplink in settings(config).filter(|uplink| uplink.enabled) {
+        let table = table_of(&uplink);
+        if uplink.options.backfill
+            && let Some(why) = why_nothing_is_backfilled(config, &uplink)
+        {
+            warn(&format!("{table}.backfill"), format!("has no effect: {why}"));
+        }
+        if uplink.options.alarms_first && uplink.drain != Drain::Fifo {
+            let text = "has no effect: alarms always pass readings unless drain is \"fifo\"";
+            warn(&format!("{table}.alarms_first"), text.to_owned());
+        }
+    }
+}
+
+fn why_nothing_is_backfilled(config: &SiteConfig, uplink: &UplinkSettings) -> Option<&'static str> {
+    let parse = |filter| TopicFilter::parse(filter).ok();
+    let skipped = uplink.filters_without_backfill();
+    let written = format!("{DATABASE_TOPICS}+");
+
+    let mut sent: Vec<_> = uplink.filters().filter_map(parse).collect();
+    if sent.is_empty() {
+        return Some("no topic filter feeds the spool, and what a source queue drops is not backfilled");
+    }
+
+    for skipped in skipped.iter().map(String::as_str).filter_map(parse) {
+        sent.retain(|sent| !covers(skipped, *sent));
+    }
+    if sent.is_empty() {
+        return Some("all outbound topics are connected_only or also inbound, and a backfill skips those");
+    }
+
+    let of_routes = config.routes.iter().flat_map(|route| &route.filters).map(|filter| &*filter.plain);
+    let mut stored = of_routes.chain([written.as_str()]).filter_map(parse);
+    if !stored.any(|stored| sent.iter().any(|sent| filters_overlap(stored, *sent))) {
+        return Some("no route stores the topics that it forwards; add them to a table [ingest.NAME]");
+    }
+    None
+}
