@@ -91,6 +91,7 @@ pub use calls::reading_memory::bound_reading_memory;
 pub use calls::service_subscriptions::{
     ServiceMessage, ServiceSubscription, ServiceSubscriptions, SubscribingService, SubscriptionMode,
 };
+pub use calls::spool_alarms::SpoolAlarmQueue;
 pub use calls::timekeeping::TimelineWaits;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
@@ -109,6 +110,7 @@ pub use ledger::ration::Ration;
 pub use queue::memory_share::COPIED_PAYLOAD_BYTES_MAX;
 pub use queue::named::{DeadLetter, QueueFacts, QueueOptions, QueueSettings, ReadyOverflow};
 pub use queue::spool::{SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues};
+pub use queue::spool_alarms::SpoolOrder;
 pub use queue::table::STREAM_PREFIX;
 pub use recovery::{Recovered, RecoverySummary};
 pub use routing::Envelope;
@@ -126,7 +128,7 @@ pub use terms::policy::{Policy, QueuePolicy};
 pub use terms::queue::{
     CollectionPlan, Flushable, Overflow, QueueBounds, QueueIndex, QueueKind, TopologyRefused,
 };
-pub use terms::source::{Sent, Source, Traffic};
+pub use terms::source::{ReadingKey, Sent, Source, Traffic};
 pub use terms::stream::{StreamFacts, StreamLimits, StreamNews, StreamRun};
 pub use terms::subscription::{
     EXPIRY_NEVER, Replay, SEVERAL_IDENTIFIERS, SessionRefused, SessionTerms, SubscribeOptions, WillNumber,

@@ -18,6 +18,7 @@ pub(crate) mod reading_memory;
 mod room;
 pub(crate) mod service_subscriptions;
 mod sessions;
+pub(crate) mod spool_alarms;
 mod spools;
 mod streams;
 mod subscribers;

@@ -50,9 +50,7 @@ impl Broker {
         let bytes: u64 = charges.iter().sum();
         if let Some(plan) = queue.spool().and_then(|spool| spool.plan.as_ref()) {
             let spool = SpoolIndex(index);
-            let segments = self.spool_queues(spool).segments.iter();
-            let waiting: u64 =
-                segments.map(|segment| u64::from(self.queues.spool_queue(*segment).messages)).sum();
+            let (waiting, _) = self.queues.spool_load(spool);
             return waiting + count <= u64::from(plan.bounds.messages_max)
                 && self.spool_has_room(spool, bytes + count * SERIAL_BYTES);
         }

@@ -12,6 +12,7 @@ pub(crate) mod records;
 mod room;
 mod spool;
 mod spool_accounts;
+mod spool_alarms;
 mod sweep;
 
 use std::rc::Rc;

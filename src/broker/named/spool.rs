@@ -4,12 +4,13 @@
 //! |---|---|
 //! | `amq.uplink.NAME`, the head | the spool's filters and record; loss receipts on their way up |
 //! | `amq.uplink.NAME/1` to `/8`, the segments | the messages; the youngest segment takes newcomers |
+//! | one of these names, as a rule `/8` | the alarms, if they may pass the other messages |
 //! | `amq.uplink.NAME/0`, the oldest segment | messages that the uplink has set aside to reach later ones |
 //! | `amq.uplink.NAME/replay` | readings that are sent again |
 //!
 //! A spool takes its own copy of a message, which shares the body in memory and carries the serial number.
 //! Collections take that copy too, so a reading that is stored and forwarded has one row.
-//! Bounds hold for the sum of the segments. Which segment is drained when is the uplink's business.
+//! Bounds hold for the sum of the segments and the alarm queue. Which of them is drained when is the uplink's business.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -34,6 +35,7 @@ use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::{
     PARKING_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues,
 };
+use crate::queue::spool_alarms::SpoolAlarms;
 use crate::queue::{Crowding, DURABLE, Offered, Queue};
 use crate::routing::exchange::Target;
 use crate::routing::topic_index::mqtt_levels;
@@ -104,7 +106,9 @@ impl NamedContext<'_> {
             watched: Vec::new(),
             bypass: Bypass::default(),
             diversion: Diversion::default(),
+            alarms: SpoolAlarms::default(),
         }));
+        self.find_alarm_queue(SpoolIndex(head));
         SpoolIndex(head)
     }
 
@@ -121,7 +125,7 @@ impl NamedContext<'_> {
             );
         }
         self.queues.spool_mut(spool).plan = plan;
-        for segment in self.queues.spool_queues(spool).segments.clone() {
+        for segment in self.queues.spool(spool).bounded_queues().collect::<Vec<_>>() {
             self.configure_segment(spool, segment);
         }
         self.keep_spool_bounds(spool);
@@ -140,7 +144,7 @@ impl NamedContext<'_> {
             });
         }
         let discarded = self.context.counters.discarded;
-        for index in self.queues.spool_queues(spool).all().collect::<Vec<_>>() {
+        for index in self.queues.spool(spool).all_queues().collect::<Vec<_>>() {
             self.end_queue(index);
         }
         self.context.counters.discarded = discarded;
@@ -151,15 +155,21 @@ impl NamedContext<'_> {
         if oldest.is_none_or(|at| Duration::from_millis(self.context.now.wall.0.abs_diff(at.0)) < age) {
             return;
         }
-        let free = slot_names(&self.queues.spool_queue(spool.0).name)
-            .find(|slot| self.queues.named_queue(slot).is_none());
-        let Some(name) = free else { return };
-        let segment = self.open_spool_queue(&name);
+        let free: Vec<_> = slot_names(&self.queues.spool_queue(spool.0).name)
+            .filter(|slot| self.queues.named_queue(slot).is_none())
+            .collect();
+        let alarms = &self.queues.spool(spool).alarms;
+        let kept_for_alarms = usize::from(alarms.is_wanted && alarms.queue.is_none());
+        if free.len() <= kept_for_alarms {
+            return;
+        }
+        let segment = self.open_spool_queue(&free[0]);
         self.configure_segment(spool, segment);
         self.queues.spool_mut(spool).queues.segments.push(segment);
     }
 
     pub fn end_empty_segments(&mut self, spool: SpoolIndex) {
+        self.end_unwanted_alarm_queue(spool);
         loop {
             let mut old = self.queues.spool_queues(spool).segments.iter().rev().skip(1).copied();
             let Some(empty) = old.find(|segment| self.queues.spool_queue(*segment).messages == 0) else {
@@ -308,16 +318,22 @@ impl NamedContext<'_> {
         if !is_awaited {
             held.acknowledgement.set(Acknowledgement::Optional);
         }
+
+        let is_alarm = lane == SpoolLane::Live && self.queues.spool_mut(spool).alarms.selects(&held.message);
+        let alarm_queue = if is_alarm { self.open_alarm_queue(spool) } else { None };
         let Spool { plan, queues, .. } = self.queues.spool(spool);
         let rejects = plan.as_ref().is_some_and(|plan| plan.bounds.overflow == Overflow::Reject);
         let index = match lane {
             SpoolLane::Receipts => queues.receipts,
-            SpoolLane::Live => queues.live(),
+            SpoolLane::Live => alarm_queue.unwrap_or_else(|| queues.live()),
             SpoolLane::Replay => queues.replay,
         };
-        let is_refused = lane == SpoolLane::Live
-            && rejects
-            && !self.queues.spool_has_room(spool, held.charge() as u64, self.context.usage());
+        let has_room = || {
+            let (bytes, usage) = (held.charge() as u64, self.context.usage());
+            self.queues.spool_has_room(spool, bytes, usage)
+                && alarm_queue.is_none_or(|queue| self.queues.crowding(queue, bytes, usage) == Crowding::None)
+        };
+        let is_refused = lane == SpoolLane::Live && rejects && !has_room();
         let state = self.queues.spool_mut(spool);
         if state.is_watched.is_some_and(|is_watched| is_watched(&held.message)) {
             state.watched.push(((!is_refused).then_some(lane), held.message.clone()));
@@ -327,6 +343,12 @@ impl NamedContext<'_> {
             return None;
         }
 
+        if lane == SpoolLane::Live
+            && let Spool { plan: Some(SpoolPlan { bounds, .. }), .. } = *state
+        {
+            // The queue must not make room by itself, since another one may hold an older message.
+            self.queues.spool_queue_mut(index).bounds = bounds;
+        }
         let offered = self.offer_named(index, &held);
         debug_assert!(matches!(offered, Some(Offered::TakenDurably { .. })), "the spool had room");
 
@@ -353,7 +375,8 @@ impl NamedContext<'_> {
     /// Gives each segment what the younger ones leave of the bounds, so that the oldest loses first.
     fn keep_spool_bounds(&mut self, spool: SpoolIndex) {
         let bounds = self.queues.spool(spool).plan.as_ref().map(|plan| plan.bounds);
-        let Some(mut left) = bounds.filter(|bounds| bounds.overflow == Overflow::DropOldest) else { return };
+        let Some(bounds) = bounds.filter(|bounds| bounds.overflow == Overflow::DropOldest) else { return };
+        let mut left = self.keep_alarm_bounds(spool, bounds);
         for at in (0..self.queues.spool_queues(spool).segments.len()).rev() {
             let index = self.queues.spool_queues(spool).segments[at];
             let queue = self.queues.spool_queue_mut(index);
@@ -365,7 +388,7 @@ impl NamedContext<'_> {
     }
 
     /// Age and overflow go into the segment's record: recovery needs them before the configuration is known.
-    fn configure_segment(&mut self, spool: SpoolIndex, segment: QueueIndex) {
+    pub(super) fn configure_segment(&mut self, spool: SpoolIndex, segment: QueueIndex) {
         let Some(SpoolPlan { bounds, age_max, .. }) = self.queues.spool(spool).plan else { return };
         let age_max_ms = age_max.and_then(|age| u64::try_from(age.as_millis()).ok());
         let overflow = (bounds.overflow == Overflow::Reject).then_some(ReadyOverflow::Reject);
@@ -385,6 +408,7 @@ impl NamedContext<'_> {
         if serial + SERIALS_RESERVED / 2 > state.reserved {
             state.reserved = serial + SERIALS_RESERVED;
             self.write_spool_record(spool);
+            self.mark_alarm_queue(spool);
         }
         serial
     }
@@ -394,18 +418,22 @@ impl NamedContext<'_> {
         let mut record = Vec::new();
         put_integer(&mut record, self.queues.spool(spool).reserved);
         record.extend_from_slice(&self.queues.spool(spool).memo);
-        let name = self.queues.spool_queue(spool.0).name.clone();
-        let options = &mut self.queues.spool_named(spool.0).options;
+        self.write_arguments(spool.0, record);
+    }
+
+    pub(super) fn write_arguments(&mut self, index: QueueIndex, record: Vec<u8>) {
+        let name = self.queues.spool_queue(index).name.clone();
+        let options = &mut self.queues.spool_named(index).options;
         let before = queue_bytes(&name, options);
         options.arguments = record.into();
         let after = queue_bytes(&name, options);
         self.allowance.refund(before);
         self.allowance.charge(after);
-        self.touch_spool_queue(spool.0);
+        self.touch_spool_queue(index);
     }
 
     /// Finds or creates a queue of a spool and hides it from publishers and consumers.
-    fn open_spool_queue(&mut self, name: &str) -> QueueIndex {
+    pub(super) fn open_spool_queue(&mut self, name: &str) -> QueueIndex {
         let index = self.queues.named_queue(name).unwrap_or_else(|| self.create_durable(name));
         self.queues.spool_named(index).owner = Some(Service::Uplink.into());
         self.unbind_target(Target::Queue(index));
@@ -431,6 +459,6 @@ impl NamedContext<'_> {
     }
 }
 
-fn slot_names(head: &str) -> impl Iterator<Item = String> {
+pub(super) fn slot_names(head: &str) -> impl DoubleEndedIterator<Item = String> {
     (1..=SEGMENTS_MAX).map(move |slot| format!("{head}/{slot}"))
 }

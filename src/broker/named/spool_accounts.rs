@@ -20,10 +20,18 @@ impl Queues {
     /// True when a message of `bytes` fits without a loss.
     pub fn spool_has_room(&self, spool: SpoolIndex, bytes: u64, usage: Usage<'_>) -> bool {
         let Spool { plan: Some(plan), queues, .. } = self.spool(spool) else { return false };
-        let segments = || queues.segments.iter().map(|segment| self.spool_queue(*segment));
-        segments().map(|queue| u64::from(queue.messages)).sum::<u64>() < u64::from(plan.bounds.messages_max)
-            && segments().map(|queue| queue.bytes).sum::<u64>() + bytes <= plan.bounds.bytes_max
+        let (waiting, waiting_bytes) = self.spool_load(spool);
+        waiting < u64::from(plan.bounds.messages_max)
+            && waiting_bytes + bytes <= plan.bounds.bytes_max
             && self.crowding(queues.live(), bytes, usage) == Crowding::None
+    }
+
+    /// The messages and the bytes that count against the spool's bounds.
+    pub fn spool_load(&self, spool: SpoolIndex) -> (u64, u64) {
+        let queues = self.spool(spool).bounded_queues().map(|index| self.spool_queue(index));
+        queues.fold((0, 0), |(messages, bytes), queue| {
+            (messages + u64::from(queue.messages), bytes + queue.bytes)
+        })
     }
 
     /// The segment for messages that were set aside, if the spool has one.
@@ -56,14 +64,15 @@ impl Queues {
     /// The spool's figures.
     pub fn spool_account(&self, spool: SpoolIndex) -> SpoolAccount {
         let state = self.spool(spool);
-        let queues = || state.queues.all().map(|index| self.spool_queue(index));
+        let queues = || state.all_queues().map(|index| self.spool_queue(index));
         let mut segments = state.queues.segments.iter().map(|index| self.spool_queue(*index));
+        let oldest_alarm = state.alarms.queue.and_then(|index| oldest_received_at(self.spool_queue(index)));
         SpoolAccount {
             entered: state.entered,
             dropped: state.dropped_by_ended + queues().map(|queue| queue.dropped).sum::<u64>(),
             waiting: queues().map(|queue| u64::from(queue.messages)).sum(),
             waiting_bytes: queues().map(|queue| queue.bytes).sum(),
-            oldest_received_at: segments.find_map(oldest_received_at),
+            oldest_received_at: segments.find_map(oldest_received_at).into_iter().chain(oldest_alarm).min(),
         }
     }
 

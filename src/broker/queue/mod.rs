@@ -21,6 +21,7 @@ mod retention;
 pub(crate) mod session;
 pub(crate) mod settlements;
 pub(crate) mod spool;
+pub(crate) mod spool_alarms;
 pub(crate) mod stream;
 pub(crate) mod table;
 pub(crate) mod waiting;

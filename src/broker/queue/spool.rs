@@ -9,6 +9,7 @@ use super::Queue;
 use super::bypass::Bypass;
 use super::diversion::Diversion;
 use super::named::NamedKind;
+use super::spool_alarms::SpoolAlarms;
 use crate::terms::queue::{QueueBounds, QueueIndex};
 
 /// Starts the name of every queue of a spool. Clients cannot declare such names.
@@ -35,7 +36,7 @@ pub struct SpoolPlan {
     pub flush_interval: Option<Duration>,
 }
 
-/// The queues of a spool.
+/// The queues of a spool, apart from its alarm queue.
 #[derive(Clone, Debug)]
 pub struct SpoolQueues {
     pub receipts: QueueIndex,
@@ -97,6 +98,18 @@ pub(crate) struct Spool {
     pub watched: Vec<(Option<SpoolLane>, Message)>,
     pub bypass: Bypass,
     pub diversion: Diversion,
+    pub alarms: SpoolAlarms,
+}
+
+impl Spool {
+    /// The queues for whose sum the bounds hold.
+    pub fn bounded_queues(&self) -> impl Iterator<Item = QueueIndex> {
+        self.queues.segments.iter().copied().chain(self.alarms.queue)
+    }
+
+    pub fn all_queues(&self) -> impl Iterator<Item = QueueIndex> {
+        self.queues.all().chain(self.alarms.queue)
+    }
 }
 
 impl Queue {
