@@ -1,7 +1,7 @@
 //! Sees to it that the last message about an alarm is its present state.
 //!
-//! A change can overtake an earlier one in many ways: as a live message beside a backlog, or because the earlier
-//! one was throttled, deferred, parked or moved. So the uplink remembers the newest confirmed message of each
+//! Alarms leave their queue in order. A change still overtakes one that was throttled, deferred, parked or moved, or
+//! that entered a segment before the spool had an alarm queue. So the uplink remembers the newest confirmed message of each
 //! alarm, and *restates* it after the far end has confirmed an older one. A deletion of the retained message that
 //! has followed is remembered beside it, since many far ends show nothing for a deletion. `unconfirmed`
 //! restates a newest message that was dropped or parked.
@@ -20,11 +20,13 @@ use gatewayd_base::message::Message;
 use gatewayd_base::message::rank::is_resent;
 use gatewayd_base::message::record::{Reader, put_message, read_message};
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, Settlement, SpoolIndex, SpoolLane};
+use gatewayd_broker::{Broker, Settlement, SpoolAlarmQueue, SpoolIndex, SpoolLane, SpoolOrder};
+use gatewayd_config::UplinkSettings;
+use gatewayd_config::uplink::Drain;
 use gatewayd_documents::{AlarmEvent, AlarmMessage};
 use serde::{Deserialize, Serialize};
 
-use super::parcel::{Item, Parcel};
+use super::parcel::{Item, Parcel, REPLAY_MARK};
 use super::{Protocols, UplinkContext, Uplinks};
 pub(super) use open::{open_alarms, send_open_alarms};
 use unconfirmed::Unconfirmed;
@@ -68,7 +70,8 @@ pub(super) struct Alarms {
     unconfirmed: Unconfirmed,
     /// The newest confirmed message of each alarm.
     newest: BTreeMap<Key, Newest>,
-    /// The checksums of the topics of which an alarm was parked since the parking queue was last empty.
+    /// The checksums of the topics of which an alarm was parked, or left in a segment, since the spool and the parking
+    /// queue were last empty.
     parked_topics: BTreeSet<u32>,
     /// Some saved alarms may be needless once the spool is drained.
     may_forget: bool,
@@ -158,6 +161,9 @@ impl Alarms {
     pub fn open(&mut self, now: Now, broker: &mut Broker, spool: SpoolIndex, name: &str) {
         self.unconfirmed = Unconfirmed::load(now, broker, name, self.keys);
         broker.watch_spool(spool, is_alarm);
+        for topic in self.unconfirmed.topics() {
+            broker.add_alarm_topic(spool, topic);
+        }
     }
 
     /// Deletes the memos, because the spool ends.
@@ -166,6 +172,13 @@ impl Alarms {
     }
 
     fn note_entered(&mut self, now: Now, broker: &mut Broker, spool: SpoolIndex) {
+        if broker.take_alarm_queue_created(spool) {
+            // Later changes will pass the alarms in the segments, as they pass parked ones.
+            for topic in self.unconfirmed.topics() {
+                self.has_changed |= add_parked_topic(&mut self.parked_topics, topic);
+            }
+        }
+
         for (lane, message) in broker.take_watched(spool) {
             let is_outdated =
                 self.newest.get(&self.keys.of(&message)).is_some_and(|one| one.rank > rank_of(&message));
@@ -203,9 +216,7 @@ impl Alarms {
         self.note_entered(context.now, context.broker, context.spool);
         for message in alarms {
             self.unconfirmed.parked(context.now, context.broker, message);
-            let topic = crc32fast::hash(message.address.as_bytes());
-            self.has_changed |=
-                self.parked_topics.len() < PARKED_TOPICS_MAX && self.parked_topics.insert(topic);
+            self.has_changed |= add_parked_topic(&mut self.parked_topics, &message.address);
         }
     }
 
@@ -241,11 +252,6 @@ impl Alarms {
         let key = self.keys.of(message);
         let confirmed = self.newest.get(&key).map(|newest| newest.rank);
         confirmed.max(self.unconfirmed.rank(&key)) > Some(rank_of(message))
-    }
-
-    /// True when the saved state has little room for further alarms, so that none should overtake the backlog.
-    pub const fn is_crowded(&self) -> bool {
-        self.saved_bytes > SAVED_BYTES_MAX / 2
     }
 
     pub fn poll_timeout(&self) -> Option<Mono> {
@@ -363,6 +369,19 @@ impl Alarms {
     }
 }
 
+/// True when alarms may pass older messages.
+pub(super) fn alarms_pass(config: &UplinkSettings) -> bool {
+    config.drain != Drain::Fifo || config.options.alarms_first
+}
+
+/// Gives the spool an alarm queue if alarms may pass.
+pub(super) fn plan_queue(broker: &mut Broker, spool: SpoolIndex, config: &UplinkSettings) {
+    let is_change = |message: &Message| {
+        AlarmMessage::is_alarm(&message.body) && message.exchange.as_deref() != Some(REPLAY_MARK)
+    };
+    broker.plan_alarm_queue(spool, is_change, alarms_pass(config));
+}
+
 /// A message of another spool as it enters this one, where it gets a new serial number.
 pub(super) fn moved(message: &Message) -> Message {
     if is_alarm(message) {
@@ -375,6 +394,11 @@ pub(super) fn moved(message: &Message) -> Message {
 pub(super) fn of_parcel(parcel: &Parcel) -> Vec<Message> {
     let alarms = parcel.items.iter().filter(|item| item.is_alarm);
     alarms.map(|item| item.held.message.clone()).collect()
+}
+
+/// True when the set has changed.
+fn add_parked_topic(parked_topics: &mut BTreeSet<u32>, topic: &str) -> bool {
+    parked_topics.len() < PARKED_TOPICS_MAX && parked_topics.insert(crc32fast::hash(topic.as_bytes()))
 }
 
 fn may_be_parked(parked_topics: &BTreeSet<u32>, topic: &str) -> bool {
@@ -421,11 +445,21 @@ fn without_serial(message: &Message) -> Message {
     copy
 }
 
-/// True when a message that is older than this one may still wait in the spool.
+/// True when an alarm that is older than this one may still wait in the spool.
 fn may_have_overtaken(context: &UplinkContext<'_>, message: &Message) -> bool {
-    let oldest = context.broker.spool_account(context.spool).oldest_received_at;
-    let has_backlog = context.broker.spool_queues(context.spool).segments.len() > 1;
-    has_backlog || oldest.is_some_and(|at| at <= message.received_at)
+    let UplinkContext { broker, spool, .. } = context;
+    let Some(queue) = broker.alarm_queue(*spool) else {
+        let oldest = broker.spool_account(*spool).oldest_received_at;
+        let has_backlog = broker.spool_queues(*spool).segments.len() > 1;
+        return has_backlog || oldest.is_some_and(|at| at <= message.received_at);
+    };
+
+    // A moved alarm has a new serial number and its old time.
+    let own = SpoolOrder::of(message);
+    let is_older = |other: SpoolOrder| other.is_before(own) || other.received_at < own.received_at;
+    broker.set_aside_segment(*spool).is_some()
+        || broker.first_unsettled_in_spool(queue).is_some_and(is_older)
+        || broker.next_in_spool(queue).is_some_and(is_older)
 }
 
 pub(super) fn has_parked(context: &UplinkContext<'_>) -> bool {

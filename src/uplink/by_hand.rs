@@ -4,11 +4,12 @@ use std::borrow::Cow;
 
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
-use gatewayd_broker::Settlement;
+use gatewayd_broker::{Settlement, SpoolAlarmQueue};
 use gatewayd_config::UplinkSettings;
 use gatewayd_config::uplink::Uplink;
 use gatewayd_documents::{AlarmMessage, AlarmSubject, UplinkStatus};
 
+use super::lanes::earlier_queue;
 use super::link::{HeaderValue, Offer, Outgoing};
 use super::objections::{can_park, park};
 use super::packing::short_id;
@@ -46,7 +47,11 @@ impl Uplinks {
         machine.wake(Some(context.now.mono));
         let queues = context.broker.spool_queues(context.spool);
         let has_ready = |queue: &_| context.broker.queue_facts(*queue).is_some_and(|facts| facts.ready > 0);
-        let queue = queues.all().find(has_ready).ok_or(ParkRefused::NothingWaits)?;
+        let alarms = context.broker.alarm_queue(context.spool);
+        let mut in_order =
+            queues.segments.iter().copied().chain(alarms).chain([queues.receipts, queues.replay]);
+        let first = in_order.find(has_ready).ok_or(ParkRefused::NothingWaits)?;
+        let queue = earlier_queue(context.broker, alarms, first);
         let item = Item::take(context.now, context.broker, queue).ok_or(ParkRefused::NotInMemory)?;
         let parcel = Parcel::of(item, context.now.mono);
         if !can_park(context, Load::of(&parcel)) {

@@ -534,6 +534,7 @@ impl Entry {
 
         machine.wake(Some(now.mono));
         context.broker.plan_spool(now, context.spool, config.enabled.then(|| spool_plan(&config)));
+        alarms::plan_queue(context.broker, context.spool, &config);
         let connected_only = config.forwarding.connected_only.iter().map(|filter| filter.as_str().into());
         context.broker.set_bypass_filters(context.spool, connected_only.collect());
         self.config = config;
@@ -628,6 +629,7 @@ pub fn open_spools_of(
     for uplink in uplinks.filter(|uplink| uplink.enabled) {
         let spool = saved_state::open_spool(now, broker, &uplink.name, random.next());
         broker.plan_spool(now, spool, Some(spool_plan(&uplink)));
+        alarms::plan_queue(broker, spool, &uplink);
         escalation::set_diversion(broker, spool, &uplink);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use gatewayd_base::ids::BatchNumber;
-use gatewayd_broker::{Broker, QueueIndex, Settlement, SpoolIndex, SpoolLane};
+use gatewayd_broker::{Broker, QueueIndex, Settlement, SpoolAlarmQueue, SpoolIndex, SpoolLane};
 
 use super::parcel::{Item, Parcel};
 use super::sources::{MOVES_MAX, fits};
@@ -114,6 +114,7 @@ impl Uplinks {
             let sources: Vec<QueueIndex> = parking
                 .into_iter()
                 .chain([queues.receipts])
+                .chain(context.broker.alarm_queue(old.spool))
                 .chain(queues.segments.iter().copied())
                 .chain([queues.replay])
                 .collect();

@@ -10,6 +10,8 @@ use gatewayd_base::time::Mono;
 use gatewayd_base::units::SECOND;
 use gatewayd_config::uplink::Uplink;
 
+use super::sender::SendLimit;
+
 /// Timers fire late, so a sender with a bandwidth cap may make up for this much lost time.
 const BANDWIDTH_SLACK: Duration = Duration::from_millis(50);
 /// The same under a rate. It is short, since the far end counts a burst against its limit.
@@ -76,6 +78,20 @@ impl Meter {
 impl Pace {
     pub fn not_before(&self) -> Mono {
         self.bandwidth_until.max(self.rate_until).max(self.held_until)
+    }
+
+    /// The limit that decides [`Pace::not_before`].
+    pub fn send_limit(&self, config: &Uplink) -> SendLimit {
+        let configured_rate = config.messages_per_s.map_or(f64::INFINITY, f64::from);
+        if self.not_before() == self.held_until {
+            SendLimit::Pause
+        } else if self.not_before() == self.bandwidth_until {
+            SendLimit::Bandwidth
+        } else if self.limit.as_ref().is_some_and(|found| found.rate < configured_rate) {
+            SendLimit::RemoteRate
+        } else {
+            SendLimit::Rate
+        }
     }
 
     /// Lets no parcel leave before `until`, for the key `retry_delay`.

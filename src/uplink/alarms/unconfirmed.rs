@@ -34,7 +34,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// Where the message is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Place {
-    /// In a segment, unless it was dropped.
+    /// In a segment or the alarm queue, unless it was dropped.
     Segment,
     /// A copy is in the lane that goes first.
     FirstLane,
@@ -156,6 +156,10 @@ impl Unconfirmed {
     /// True when this change of an alarm is in the parking queue.
     pub fn is_parked(&self, message: &Message) -> bool {
         self.entry_of(message).is_some_and(|entry| matches!(entry.place, Place::Parked { .. }))
+    }
+
+    pub fn topics(&self) -> impl Iterator<Item = &str> {
+        self.entries.keys().map(|(topic, ..)| &**topic)
     }
 
     /// The rank of the newest unconfirmed message with this key.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use gatewayd_broker::Settlement;
 use gatewayd_config::uplink::Uplink;
 
+use super::line_window::LineWindow;
 use super::meaning::{Meaning, meaning};
 use super::{CUTS_MAX, Failures, Sender, Throttle, Unsynced};
 use crate::alarms;
@@ -45,6 +46,7 @@ impl Sender {
             self.reset_watchdog(now);
         }
         let Some(parcel) = self.sent.remove(position) else { return };
+        self.line_window.answered(parcel.items.len());
         let outcome = line_protocol::review(context, &parcel, outcome);
         self.window.remove(&parcel);
         self.singles_left = self.singles_left.saturating_sub(parcel.items.len());
@@ -201,6 +203,7 @@ impl Sender {
             self.tally.confirmed += messages as u64;
         }
         self.tally.add_round_trip(now.since(parcel.since));
+        self.line_window.confirmed(now, context.config, messages, now.since(parcel.since));
         self.cuts.fruitless = 0;
         self.failures = Failures::default();
         self.batch_messages_max = self
@@ -356,6 +359,7 @@ impl Sender {
         self.staged = halves.into();
         self.objections.resume(context);
         self.pace.disconnected(false);
+        self.line_window = LineWindow::default();
         self.unwritten_bytes = 0;
         self.resume_at = None;
     }

@@ -11,6 +11,8 @@
 
 mod answers;
 mod connected_only;
+mod limit;
+mod line_window;
 mod meaning;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -21,9 +23,9 @@ use gatewayd_base::message::Message;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, earliest};
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{QueueIndex, Settlement};
+use gatewayd_broker::{QueueIndex, Settlement, SpoolAlarmQueue};
 use gatewayd_config::UplinkSettings;
-use gatewayd_config::uplink::{Body, BridgeTopic, Drain, Uplink};
+use gatewayd_config::uplink::{Body, BridgeTopic, Uplink};
 
 use super::alarms::{Alarms, is_deletion};
 use super::connector::Connection;
@@ -37,6 +39,8 @@ use super::parcel::{Item, Load, Parcel, find_key};
 use super::resend::is_outdated_copy;
 use super::{Reason, Shared, UplinkContext};
 pub(super) use connected_only::is_too_late;
+pub(super) use limit::SendLimit;
+use line_window::LineWindow;
 
 /// No further message is encoded while this much output waits for the socket.
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
@@ -136,6 +140,9 @@ pub(super) struct Sender {
     /// The earlier lines of a bridge's `topics`.
     pub former_topics: Vec<BridgeTopic>,
     pace: Pace,
+    line_window: LineWindow,
+    /// Why [`Sender::send`] has last stopped.
+    limit: Option<SendLimit>,
     lanes: Lanes,
     /// The last message that was taken came from the bypass.
     is_spools_turn: bool,
@@ -351,34 +358,57 @@ impl Sender {
         let in_flight_max = usize::from(context.config.in_flight);
         let unsynced = self.await_settlements(context);
         let window_max = if takes_more { in_flight_max.saturating_sub(unsynced) } else { 0 };
+        self.limit = self.fill_window(context, connection, window_max);
+    }
+
+    /// Sends parcels until a limit is met, and returns that limit.
+    fn fill_window(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        connection: &mut Connection,
+        window_max: usize,
+    ) -> Option<SendLimit> {
+        let now = context.now.mono;
         let mut unsent = 0;
         while connection.wire.output.len() < OUTPUT_BYTES_MAX {
             let not_before = self.not_before();
             if now < not_before {
                 self.resume_at = Some(not_before);
-                return;
+                return Some(self.limit_of_wait(now, context.config));
             }
+            // This comes before the next message is chosen, since an alarm may arrive in the meantime.
+            if self.line_window.is_full(context.config) {
+                let is_all_used = self.window.messages >= usize::from(context.config.in_flight);
+                return Some(if is_all_used { SendLimit::InFlight } else { SendLimit::Line });
+            }
+
             self.stage_next(context, window_max);
             if self.withhold_staged(context) {
                 unsent += 1;
                 if unsent == UNSENT_PER_TURN_MAX {
                     self.resume_at = Some(now);
-                    return;
+                    return None;
                 }
                 continue;
             }
-            if self.sent.len() >= in_flight_max || self.awaits_answer() {
-                return;
+            if self.sent.len() >= usize::from(context.config.in_flight) {
+                return Some(SendLimit::InFlight);
             }
-            if self.staged.front().is_some_and(|parcel| self.unsynced_serials.delay(context, parcel)) {
-                return;
+            if self.awaits_answer()
+                || self.staged.front().is_some_and(|parcel| self.unsynced_serials.delay(context, parcel))
+            {
+                return None;
             }
-            let Some(parcel) = self.offer_staged(context, connection) else { return };
+
+            let Some(parcel) = self.offer_staged(context, connection) else {
+                return self.limit_of_offer(window_max);
+            };
             if self.sent.is_empty() {
                 self.unwritten_bytes = connection.wire.output.len();
             }
             self.record_sent(context, parcel);
         }
+        Some(SendLimit::Line)
     }
 
     /// Takes the first staged parcel out of the window if it is not to be sent. True if so.
@@ -450,10 +480,9 @@ impl Sender {
 
     /// Takes messages from the spool until a parcel is staged or the window holds `window_max` messages.
     fn stage_next(&mut self, context: &mut UplinkContext<'_>, window_max: usize) {
-        let drain = if self.alarms.is_crowded() { Drain::Fifo } else { context.config.drain };
         let mut unsent = 0;
         while self.staged.is_empty() && self.has_room(context, window_max) {
-            let Some(item) = self.take_next(context, drain) else {
+            let Some(item) = self.take_next(context, context.config.drain) else {
                 if self.has_waited && !self.gathering.is_empty() {
                     self.has_waited = false;
                     self.stage_gathered();
@@ -510,6 +539,7 @@ impl Sender {
     fn gather(&mut self, context: &UplinkContext<'_>, mut item: Item) {
         let now = context.now.mono;
         let batch = context.config.batch;
+        let is_urgent = std::mem::take(&mut self.lanes.has_alarm_passed);
         item.key = find_key(&item.held.message.address, context.config, &self.former_topics);
         let mut parcel = Parcel::of(item, now);
         if context.broker.set_aside_segment(context.spool) == Some(parcel.first().queue) {
@@ -527,7 +557,12 @@ impl Sender {
 
         parcel.spans_topics = context.config.batches_span_topics();
         let key = if parcel.spans_topics { String::new() } else { parcel.key().to_owned() };
-        let group = (parcel.first().queue, key);
+        let mut queue = parcel.first().queue;
+        if context.broker.alarm_queue(context.spool) == Some(queue) {
+            // An alarm keeps its place in the batches of the live messages.
+            queue = context.broker.spool_queues(context.spool).live();
+        }
+        let group = (queue, key);
         match self.gathering.remove(&group) {
             Some(mut open) if open.bytes + parcel.bytes <= batch.bytes => {
                 open.bytes += parcel.bytes;
@@ -539,7 +574,9 @@ impl Sender {
         }
         if parcel.items.len() < self.batch_messages_max.unwrap_or_else(|| usize::from(batch.messages)) {
             self.gathering.insert(group, parcel);
-            self.gather_until.get_or_insert(now + batch.wait);
+            // Full batches of readings would pass an overdue alarm again while its own batch waits.
+            let until = if is_urgent { now } else { now + batch.wait };
+            self.gather_until = earliest(&[self.gather_until, Some(until)]);
             return;
         }
         self.staged.push_back(parcel);
@@ -613,6 +650,7 @@ impl Sender {
         parcel.packed = None;
         parcel.since = now;
         parcel.number = self.next_token + 1;
+        self.line_window.sent(parcel.items.len());
         self.sent.push_back(parcel);
         self.next_token += 1;
     }

@@ -4,6 +4,7 @@
 //! `seeds` brings misfortune at random; the other files each show a group of rules.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod alarm_queue;
 mod alarms;
 mod amqp10;
 mod answers;
@@ -32,6 +33,8 @@ mod room;
 mod seeds;
 mod shapes;
 pub mod site;
+mod slow_line;
 mod spool;
 mod trial;
 mod web;
+mod window;

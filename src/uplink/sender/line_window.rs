@@ -1,0 +1,87 @@
+//! How much of a large `in_flight` a connection uses.
+//!
+//! Messages beyond what the line holds wait in its buffers, where no alarm can pass them. So only as many may be
+//! unanswered as were confirmed within the shortest round trip and half a second. That number grows while the line has
+//! room, and stops at a queue of half a second.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use gatewayd_base::time::Mono;
+use gatewayd_config::uplink::Uplink;
+
+/// So many messages or batches are always allowed. The default of `in_flight` is no more, and so is always used whole.
+const MESSAGES_MIN: usize = 200;
+const BATCHES_MIN: usize = 16;
+/// The time for which a message may queue in front of the line.
+const QUEUE_TIME: Duration = Duration::from_millis(500);
+/// A longer time without a confirm counts as this long. So the window of a broker that confirms rarely and in bulk
+/// spans several of its answers, and grows too.
+const SILENCE_MAX: Duration = Duration::from_millis(125);
+
+/// The measurements of one connection.
+#[derive(Debug, Default)]
+pub(super) struct LineWindow {
+    unanswered: usize,
+    /// The mean would include the time in the queue.
+    shortest_round_trip: Option<Duration>,
+    last_confirm_at: Mono,
+    /// The time of that confirm on a clock that skips long silences.
+    clock: Duration,
+    /// The recent confirms: their time on that clock, and the number of messages. `confirmed` is the sum.
+    recent: VecDeque<(Duration, usize)>,
+    confirmed: usize,
+}
+
+impl LineWindow {
+    /// True when the next message must wait for an answer.
+    pub fn is_full(&self, config: &Uplink) -> bool {
+        applies(config) && self.unanswered >= self.confirmed.max(floor(config))
+    }
+
+    /// True when a round trip of this length was spent in a queue for longer than it takes to fill the line.
+    pub fn is_queueing(&self, round_trip: Duration) -> bool {
+        self.shortest_round_trip.is_some_and(|shortest| round_trip > shortest + QUEUE_TIME)
+    }
+
+    pub const fn sent(&mut self, messages: usize) {
+        self.unanswered += messages;
+    }
+
+    pub const fn answered(&mut self, messages: usize) {
+        self.unanswered -= messages;
+    }
+
+    pub fn confirmed(&mut self, now: Mono, config: &Uplink, messages: usize, round_trip: Duration) {
+        let shortest = self.shortest_round_trip.map_or(round_trip, |shortest| shortest.min(round_trip));
+        self.shortest_round_trip = Some(shortest);
+        if !applies(config) {
+            return;
+        }
+
+        self.clock += now.since(self.last_confirm_at).min(SILENCE_MAX);
+        self.last_confirm_at = now;
+        self.confirmed += messages;
+        match self.recent.back_mut() {
+            Some((at, count)) if *at == self.clock => *count += messages,
+            _ => self.recent.push_back((self.clock, messages)),
+        }
+
+        // Confirms beyond `in_flight` allow nothing more, which bounds the list.
+        while let Some(&(at, count)) = self.recent.front()
+            && (at + shortest + QUEUE_TIME < self.clock
+                || self.confirmed - count >= usize::from(config.in_flight))
+        {
+            self.recent.pop_front();
+            self.confirmed -= count;
+        }
+    }
+}
+
+fn applies(config: &Uplink) -> bool {
+    usize::from(config.in_flight) > floor(config)
+}
+
+fn floor(config: &Uplink) -> usize {
+    MESSAGES_MIN.max(BATCHES_MIN * usize::from(config.batch.messages))
+}
