@@ -47,6 +47,7 @@ pub use query::{
     Bucket, CounterReport, Query, QueryError, Report, Scan, Sink, Source, Succession, condition, run,
     times_stored_before, wants,
 };
+pub use storage::arrivals::{ArrivalSpan, offset_of};
 pub use storage::clock::Start;
 pub use storage::copies::replayed_fraction_ns;
 pub use storage::copy;

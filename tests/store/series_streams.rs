@@ -3,8 +3,8 @@
 
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::copy::{self, Restoring, SeriesEntry};
+use gatewayd_series::{ExactTime, Intake, StreamPages, Timestamp};
 use gatewayd_series::{FlushTo, Query, Reading, SeriesStore, StreamStart, Twins};
-use gatewayd_series::{Intake, StreamPages, Timestamp};
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
@@ -27,6 +27,33 @@ fn each_start_finds_its_reading() {
     ] {
         assert_eq!(stream(&mut store, start), all[from..], "{start:?}");
     }
+}
+
+#[test]
+fn a_start_by_time_is_at_the_first_reading_to_arrive_from_that_time_on() {
+    Seeds::new(0..4).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut store = open(&SimDisk::new(seed), None);
+        let mut times = Vec::new();
+        for n in 0..3000 {
+            let late_ms =
+                if random.below(20) == 0 { random.below(500_000).cast_signed() - 50_000 } else { 0 };
+            let arrived = reading(NOW + n * 1000, random.below(seed + 1), n);
+            times.push(arrived.received_at - late_ms);
+            let timestamp = Timestamp::Device(ExactTime::of_ms(arrived.received_at - late_ms));
+            store.add(Reading { timestamp, ..arrived });
+            if random.below(400) == 0 {
+                flush(&mut store, None);
+            }
+        }
+
+        let first_only = Query { limit: Some(1), ..everything() };
+        for since in (NOW - 600_000..NOW + 3_100_000).step_by(37_001) {
+            let page = store.read_page(&first_only, StreamStart::Time(since)).unwrap();
+            let expected = times.iter().position(|time| *time >= since).map(|n| n.to_string().into());
+            assert_eq!(page.readings.first().map(|first| first.payload.clone()), expected, "since {since}");
+        }
+    });
 }
 
 #[test]

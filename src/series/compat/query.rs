@@ -187,7 +187,7 @@ impl Query {
 }
 
 macro_rules! convert_query {
-    ($from:ty => $to:ty) => {
+    ($from:ty => $to:ty $(, $later:ident)*) => {
         impl From<$from> for $to {
             fn from(query: $from) -> Self {
                 Self {
@@ -206,13 +206,14 @@ macro_rules! convert_query {
                     newest_first: query.newest_first,
                     limit: query.limit,
                     time_limit: query.time_limit,
+                    $($later: None,)*
                 }
             }
         }
     };
 }
 
-convert_query!(Query => crate::Query);
+convert_query!(Query => crate::Query, arrived);
 convert_query!(crate::Query => Query);
 
 /// Why a query ended early.

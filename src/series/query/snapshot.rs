@@ -17,6 +17,7 @@ use crate::query::condition::TagFilter;
 use crate::query::gaps::{GapBounds, GapCause, Gaps};
 use crate::query::meters::Meters;
 use crate::query::{Query, QueryError, Scan};
+use crate::storage::arrivals::Arrivals;
 use crate::storage::database::{ReadView, SeriesFile};
 use crate::storage::registry::{Registered, Series, SeriesId};
 use crate::storage::retention::Expiry;
@@ -48,6 +49,8 @@ pub(crate) struct FileState {
     pub watchers: Vec<Gaps>,
     /// Of the query's collection.
     expiry: Option<Expiry>,
+    /// Of that collection too, if the query selects by arrival.
+    pub arrivals: Arrivals,
     /// See [`Succession`](super::Succession).
     pub is_succession: bool,
     /// See [`MeteredSource`](super::meters::MeteredSource).
@@ -260,6 +263,7 @@ impl SeriesStore {
             corrections_before,
             watchers: Vec::new(),
             expiry: None,
+            arrivals: Arrivals::default(),
             is_succession: false,
             meters: None,
         })
@@ -273,6 +277,9 @@ impl SeriesStore {
         }
         let mut file = self.file_state().ok_or(StoreError::NotOpen)?;
         file.expiry = self.expiry(&query.collection);
+        if query.arrived.is_some() {
+            file.arrivals = self.arrivals(&query.collection);
+        }
         let with_retention = |name: Box<str>| {
             let retention_ms = self.rules(&name).retention_ms;
             (name, retention_ms)

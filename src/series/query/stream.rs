@@ -7,13 +7,16 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use crate::encoding::chunk;
 use crate::encoding::slots::Slots;
 use crate::query::batch::{Batch, Projection};
 use crate::query::merge::Merge;
 use crate::query::order::Order;
-use crate::query::snapshot::{Member, Snapshot};
+use crate::query::snapshot::{FileState, Member, Snapshot};
 use crate::query::walk::{Context, Walk};
 use crate::query::{Query, QueryError, Scan, wants};
+use crate::storage::arrivals::ArrivalSpan;
+use crate::storage::keys;
 use crate::storage::registry::Series;
 use crate::storage::store::SeriesStore;
 use crate::terms::reading::{Item, StreamPage, StreamReading};
@@ -32,14 +35,14 @@ pub enum StreamStart {
     /// The next reading to come.
     Next,
     Offset(u64),
-    /// The first reading at or after this time, milliseconds since 1970. Older readings that came later
-    /// follow.
+    /// Of the readings at or after this time, milliseconds since 1970, the one that came first. Older readings that
+    /// came later follow too.
     Time(i64),
 }
 
 /// Reading a collection as a stream.
 pub trait StreamPages {
-    /// The page that begins at `start`. Only the query's collection, topic, ACL, condition and limit apply.
+    /// The page that begins at `start`. Only the query's collection, topic, ACL, condition, arrivals and limit apply.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -62,8 +65,10 @@ impl StreamPages for SeriesStore {
     fn follow_page(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
         self.migrate()?;
         let is_provisional = !self.sync_ceiling(&query.collection)?;
-        let (Range { start: from, end }, skipped) = self.offsets_from(query, start)?;
+        let (offsets, skipped) = self.offsets_from(query, start)?;
+        let (Range { start: from, end }, is_last) = self.narrow_to_arrivals(query, offsets);
         let takes_all = query.topic.is_none()
+            && query.arrived.is_none()
             && query.allowed.is_none()
             && query.origins.is_none()
             && query.condition.is_none();
@@ -78,9 +83,13 @@ impl StreamPages for SeriesStore {
         }
 
         // A page ends before a hole, so that the mark goes to the reading that follows it.
-        let page_end = hole.as_ref().map(|hole| hole.start).filter(|start| *start > from).unwrap_or(end);
+        let page_end = hole
+            .as_ref()
+            .map(|hole| hole.start)
+            .filter(|start| (from + 1..end).contains(start))
+            .unwrap_or(end);
         let mut page = self.page(query, from, page_end)?;
-        page.caught_up &= page_end == end;
+        page.caught_up &= page_end == end && is_last;
         page.skipped |= hole.is_some_and(|hole| hole.contains(&from));
         if takes_all && page.caught_up {
             self.keep_recent(&query.collection, end);
@@ -108,11 +117,21 @@ impl SeriesStore {
         Ok((from.unwrap_or(end)..end, skipped))
     }
 
+    /// The first stretch of `offsets` that may have the query's arrivals, and whether it is the last.
+    fn narrow_to_arrivals(&self, query: &Query, offsets: Range<u64>) -> (Range<u64>, bool) {
+        let Some(span) = &query.arrived else { return (offsets, true) };
+        let arrivals = self.arrivals(&query.collection);
+        let end = offsets.end;
+        let first = arrivals.next_offsets(span, offsets).unwrap_or(end..end);
+        let is_last = arrivals.next_offsets(span, first.end..end).is_none();
+        (first, is_last)
+    }
+
     fn stream_snapshot(&self, query: &Query, from: u64) -> Result<Snapshot, QueryError> {
         self.snapshot_from(query, from)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))
     }
 
-    /// The offset of the first reading from `time` on, or else `end`, and whether an earlier one may be missing.
+    /// The lowest offset of the readings from `time` on, or else `end`, and whether an earlier one may be missing.
     fn offset_at(&self, query: &Query, time: i64, end: u64) -> Result<(u64, bool), QueryError> {
         let snapshot = self.stream_snapshot(query, 0)?;
         let mut source = self;
@@ -120,14 +139,18 @@ impl SeriesStore {
         let mut from = end;
         let mut first_missing = u64::MAX;
         for member in &snapshot.members {
-            let mut walk =
-                Walk::new(member, Order::Oldest, Order::Oldest.keys(ExactTime::span(time..i64::MAX)));
+            let lowest = offset_bound_at(&snapshot.file, member, time, from)?;
+            let offsets = ExactTime::span(lowest.cast_signed()..from.cast_signed());
+            let mut walk = Walk::new(member, Order::Offset, Order::Offset.keys(offsets));
             loop {
                 if let Some((chunk, rows)) = walk.peek(&mut context, &Slots::all)? {
-                    from = from.min(chunk.stamps.offsets[rows[0]]);
-                    break;
-                }
-                if !walk.pass_gap(&mut context) {
+                    if let Some(row) = rows.iter().find(|row| chunk.times[**row] >= time) {
+                        from = from.min(chunk.stamps.offsets[*row]);
+                        break;
+                    }
+                    let count = rows.len();
+                    walk.advance(count);
+                } else if !walk.pass_gap(&mut context) {
                     break;
                 }
             }
@@ -167,7 +190,9 @@ impl SeriesStore {
             }
             seen += 1;
             bytes += item.payload.len() + item.origin.bytes();
-            page.readings.extend(wants(query, &item).then(|| StreamReading {
+            let has_arrived =
+                query.arrived.as_ref().is_none_or(|span| snapshot.file.arrivals.selects(span, offset, &item));
+            page.readings.extend((has_arrived && wants(query, &item)).then(|| StreamReading {
                 offset,
                 time: batch.time(row),
                 estimated: item.estimated,
@@ -191,6 +216,30 @@ impl SeriesStore {
 }
 
 impl Scan<'_> {
+    /// Calls `each` with every reading that has arrived within the span of the snapshot's query, until it returns false.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    #[doc(hidden)]
+    pub fn by_arrival(
+        &mut self,
+        members: &[&Member],
+        span: &ArrivalSpan,
+        each: &mut dyn FnMut(&Item<'_>) -> bool,
+    ) -> Result<(), QueryError> {
+        let arrivals = &self.0.file.arrivals;
+        let mut from = 0;
+        let mut goes_on = true;
+        while goes_on && let Some(offsets) = arrivals.next_offsets(span, from..i64::MAX.cast_unsigned()) {
+            from = offsets.end;
+            self.by_offset(members, offsets.start.cast_signed()..from.cast_signed(), &mut |offset, item| {
+                goes_on = !arrivals.selects(span, offset, item) || each(item);
+                goes_on
+            })?;
+        }
+        Ok(())
+    }
+
     /// Calls `each` with the offset and the reading, without its payload, of each reading within `offsets`.
     ///
     /// # Errors
@@ -206,6 +255,41 @@ impl Scan<'_> {
         Merge::new(members, projection, Order::Offset, ExactTime::span(offsets))
             .each_reading(&mut self.0, |batch, row| each(batch.stamps.offsets[row], &batch.item(row)))
     }
+}
+
+/// A lower bound on the offsets of a series' readings from `time` on, which is at most `end`. It decodes no chunk.
+fn offset_bound_at(file: &FileState, member: &Member, time: i64, end: u64) -> Result<u64, QueryError> {
+    let Series { staged, extent, .. } = &*member.series;
+    let in_tail = member.tail().iter().filter(|pending| pending.row.time >= time);
+    let mut lowest = in_tail.map(|pending| pending.row.offset).fold(end, u64::min);
+    if !staged.is_empty() && staged.times.1 >= time {
+        lowest = lowest.min(staged.offsets.0);
+    }
+    if extent.chunks == 0 || extent.last < time {
+        return Ok(lowest);
+    }
+
+    // The index is in the order of offsets, so the first chunk that reaches the time decides.
+    file.read(|view| {
+        view.range(&keys::index(member.id, 0), &keys::index(member.id, lowest), |key, value| {
+            let Some((offsets, key)) = keys::read_index(key, value) else { return Ok(true) };
+            let Some((_, start, _)) = keys::read_chunk(&key) else { return Ok(true) };
+            if start.saturating_add(extent.span_max) < time {
+                return Ok(true);
+            }
+            let summary = view.get(&key)?.and_then(|bytes| chunk::peek(&bytes));
+            let is_earlier = summary.is_some_and(|summary| start.saturating_add(summary.span) < time);
+            if !is_earlier {
+                lowest = lowest.min(offsets.start);
+            }
+            Ok(is_earlier)
+        })?;
+        if view.has_skipped() {
+            lowest = 0;
+        }
+        Ok(())
+    })?;
+    Ok(lowest)
 }
 
 /// Marks an empty page if a gap was passed. A page with readings ends there instead, so that the mark goes to the

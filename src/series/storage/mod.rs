@@ -1,6 +1,7 @@
 //! The storage of readings in `series.redb`: tails in memory, the staging log, transactions, bounds, recovery,
 //! salvage, migration and copies.
 
+pub(crate) mod arrivals;
 pub(crate) mod audit;
 pub(crate) mod backend;
 pub(crate) mod bounds;

@@ -15,6 +15,7 @@ use std::ops::Range;
 use gatewayd_base::message::record::{Reader, put_integer};
 
 use crate::encoding::stamps::RANK_BITS;
+use crate::storage::arrivals::Arrivals;
 use crate::storage::recent::Recent;
 use crate::storage::retention::Expiry;
 
@@ -24,6 +25,8 @@ pub(crate) const OFFSET_FIRST: u64 = 1 << 40;
 const ARRIVAL_MS_MAX: i64 = 1 << 42;
 /// No offset is as high. It ends the part of the stored form that version 0.5.0 reads.
 const SEPARATOR: u64 = 1 << 60;
+/// Stands in place of the expiry. It is no integer, so versions up to 0.7.0 do not take the arrivals for one.
+const NO_EXPIRY: [u8; 10] = [0xff; 10];
 /// A ceiling lasts for ten minutes of arrivals.
 const LEASE: u64 = 600_000 << RANK_BITS;
 /// A ceiling that has failed is tried again after a minute of arrivals, since each failure closes the file.
@@ -50,6 +53,7 @@ pub(crate) struct Marks {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Offsets {
     pub marks: Marks,
+    pub arrivals: Arrivals,
     /// The readings that wait for a reader at the end of the stream, while there is one.
     pub recent: Option<Recent>,
     /// The oldest unflushed readings were dropped up to this offset.
@@ -93,6 +97,10 @@ impl Offsets {
 
     /// Notes that the file has offsets up to this end, in case their marks were lost.
     pub fn raise_to(&mut self, end: u64) {
+        if end > self.next {
+            // The last block would claim readings that it has never seen.
+            self.arrivals = Arrivals::default();
+        }
         self.marks.stored = self.marks.stored.max(end);
         self.next = self.next.max(end);
     }
@@ -135,7 +143,7 @@ impl Offsets {
     }
 
     /// The stored form: the three marks, then each jump that a replay may need, then the ceiling's start
-    /// (LEB128 each). [`SEPARATOR`] and the two times of the expiry may follow.
+    /// (LEB128 each). [`SEPARATOR`], the two times of the expiry or [`NO_EXPIRY`], and the arrivals follow.
     pub fn record(&self, marks: Marks) -> Vec<u8> {
         let jumps =
             self.jumps.iter().filter(|(_, to)| *to > marks.stored).flat_map(|(from, to)| [*from, *to]);
@@ -145,11 +153,14 @@ impl Offsets {
         {
             put_integer(&mut out, number);
         }
+        put_integer(&mut out, SEPARATOR);
         if let Some(Expiry { last_ms, removed_at_ms }) = marks.expiry {
-            for number in [SEPARATOR, last_ms.cast_unsigned(), removed_at_ms.cast_unsigned()] {
-                put_integer(&mut out, number);
-            }
+            put_integer(&mut out, last_ms.cast_unsigned());
+            put_integer(&mut out, removed_at_ms.cast_unsigned());
+        } else {
+            out.extend(NO_EXPIRY);
         }
+        self.arrivals.put(&mut out, marks.stored);
         out
     }
 
@@ -162,13 +173,14 @@ impl Offsets {
         let rest: Vec<u64> = std::iter::from_fn(next).collect();
         let (jumps, last) = rest.as_chunks();
         let mut time = || reader.integer().map(u64::cast_signed);
-        let expiry = time().zip(time()).map(|(last_ms, removed_at_ms)| Expiry { last_ms, removed_at_ms });
+        let expiry = time().and_then(|last_ms| Some(Expiry { last_ms, removed_at_ms: time()? }));
         let marks =
             Marks { stored, ceiling, removed, expiry, ceiling_start: last.first().copied().unwrap_or(0) };
         let lacks_jump = marks.ceiling_start + 1 < u64::from(start);
         let jumps = jumps.iter().map(|[from, to]| (*from, *to)).collect();
         Some(Self {
             marks,
+            arrivals: Arrivals::read(reader.remaining()).unwrap_or_default(),
             recent: None,
             dropped_end: 0,
             holes: Vec::new(),

@@ -233,6 +233,7 @@ impl SeriesStore {
             None => self.offsets.entry(Box::from(&*reading.collection)).or_default(),
         };
         row.offset = offsets.assign(reading.received_at, reading.replayed);
+        offsets.arrivals.add(row.offset, reading.received_at, measured, reading.estimated.is_some());
         if let Some(recent) = &mut offsets.recent {
             let copy = StreamReading {
                 offset: row.offset,

@@ -3,9 +3,15 @@
 use gatewayd_store::StoreError;
 
 use super::SeriesStore;
+use crate::storage::arrivals::Arrivals;
 use crate::storage::offsets::Offsets;
 
 impl SeriesStore {
+    /// The index that tells arrivals from the offsets, which a ceiling puts ahead of the clock.
+    pub(crate) fn arrivals(&self, collection: &str) -> Arrivals {
+        self.offsets.get(collection).map(|offsets| offsets.arrivals.clone()).unwrap_or_default()
+    }
+
     /// Ends the pause after a ceiling that has failed.
     pub(crate) fn retry_ceiling(&mut self, collection: &str) {
         self.offsets.get_mut(collection).into_iter().for_each(Offsets::resume_ceiling);
