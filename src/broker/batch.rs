@@ -17,6 +17,7 @@ use super::session::records::{SessionRecord, put_will};
 use super::session::replay_records::REPLAY_MEMOS;
 use super::session::state::Sessions;
 use super::session::wills::Wills;
+use super::terms::memo_groups::MemoGroup;
 use super::terms::queue::QueueIndex;
 
 /// The parts of the broker from which records and settlement rows are written.
@@ -62,6 +63,9 @@ impl LedgerView for BrokerView<'_> {
             }
             RecordKey::Memo(number) if REPLAY_MEMOS.contains(&number) => {
                 self.sessions.replay_record(self.queues, number)
+            }
+            RecordKey::Memo(number) if MemoGroup::LOSS_SPANS.contains(&number) => {
+                self.losses.spans.record(number)
             }
             RecordKey::Memo(number) => self.memos.contents.get(&number).map(|content| content.to_vec()),
             RecordKey::Queue(id) => {

@@ -95,6 +95,7 @@ pub use calls::spool_alarms::SpoolAlarmQueue;
 pub use calls::timekeeping::TimelineWaits;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
+pub use context::loss_spans::{LossSpan, LossSpans, SpanCause};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
 pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;

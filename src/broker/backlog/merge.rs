@@ -130,13 +130,17 @@ impl BacklogContext<'_> {
             return 1;
         }
         let span_ms_max = self.span_ms_max(first);
+        let taker = first.takers.borrow().first().and_then(|taker| self.queues.by_id(taker.queue));
+        let is_of_segment = taker.is_some_and(|queue| queue.is_segment());
         let mut bytes = rows_bytes(first);
         let joins = |pair: &&[&Rc<Chunk>]| {
             let next = pair[1];
             bytes += rows_bytes(next);
             let span_ms = next.last_received_at.0.abs_diff(first.first_received_at.0);
             let fits = bytes <= CHUNK_BYTES as u64 && span_ms <= span_ms_max;
-            fits && may_merge(next) && continues(pair[0], next) && has_same_clock(first, next)
+            // The first and the last time of a spool's chunk must bound all others, for its loss span.
+            let is_in_order = !is_of_segment || pair[0].last_received_at <= next.first_received_at;
+            fits && is_in_order && may_merge(next) && continues(pair[0], next) && has_same_clock(first, next)
         };
         1 + chunks.windows(2).take(SOURCES_MAX - 1).take_while(joins).count()
     }

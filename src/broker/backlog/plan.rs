@@ -67,7 +67,11 @@ impl BacklogContext<'_> {
     pub fn plan(&self, until: BatchNumber, budget: u64) -> Vec<MovingChunk> {
         let now = self.context.now;
         let until = until.min(self.context.ledger.persisted());
-        let queues = || self.queues.iter().filter(|queue| queue.has_movable_rows());
+        // A collection has the replayed readings too, so they must not push other messages out of the backlog.
+        let backlog = &self.context.backlog;
+        let may_move =
+            |queue: &Queue| !queue.is_replay_queue() || backlog.bytes + queue.bytes < backlog.quota / 2;
+        let queues = || self.queues.iter().filter(|queue| queue.has_movable_rows() && may_move(queue));
         let levels = || queues().flat_map(|queue| queue.waiting.levels().map(move |level| (queue, level)));
         // One row must not push all others out of a very small backlog.
         let fits = |one: &Movable<'_>| one.entry.charge() <= self.context.backlog.quota / 2;
@@ -213,12 +217,25 @@ fn chunk_len(rows: &[Candidate<'_>]) -> usize {
         filled <= CHUNK_BYTES as u64
     };
     let rows = &rows[..rows.iter().take_while(fits).count().max(1)];
+    if rows[0].claims.iter().any(|claim| claim.queue.is_segment()) {
+        return bounded_by_ends(rows);
+    }
     let Some(first_offset) = rows[0].offset() else { return rows.len() };
     let is_trusted = |row: &Candidate<'_>| row.held().message.received_trusted;
     let alike = rows.iter().take_while(|row| is_trusted(row) == is_trusted(&rows[0])).count();
     let is_consecutive = |at: &usize| rows[*at].offset() == first_offset.checked_add(*at as u64);
     // Offsets rise with keys, so the last row mostly spares a look at all others.
     if is_consecutive(&(alike - 1)) { alike } else { (0..alike).take_while(is_consecutive).count() }
+}
+
+/// How many of the first rows have times of one clock, between those of the first and the last of them. These two
+/// are the loss span of a chunk that is dropped unread.
+fn bounded_by_ends(rows: &[Candidate<'_>]) -> usize {
+    let first = &rows[0].held().message;
+    let messages = rows.iter().map(|row| &row.held().message).take_while(|message| {
+        message.received_trusted == first.received_trusted && message.received_at >= first.received_at
+    });
+    messages.zip(1..).max_by_key(|(message, _)| message.received_at).map_or(1, |(_, len)| len)
 }
 
 fn moving_of(now: Now, group: &Group, rows: &[Candidate<'_>]) -> Option<MovingChunk> {

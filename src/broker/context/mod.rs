@@ -7,6 +7,7 @@ pub(crate) mod ages;
 pub(crate) mod chunks;
 pub(crate) mod deferrals;
 pub(crate) mod event;
+pub(crate) mod loss_spans;
 pub(crate) mod receipt;
 mod shared_bodies;
 pub(crate) mod usage;
@@ -29,6 +30,7 @@ use agenda::Agenda;
 use ages::Ages;
 use chunks::Backlog;
 use event::{Delivery, Event};
+use loss_spans::LossSpans;
 use receipt::{Losses, LostRun};
 use usage::{InFlightTotals, Usage};
 
@@ -69,6 +71,13 @@ impl QueueContext<'_> {
         for record in self.losses.add_run(queue, Some(kind), reason, run) {
             self.ledger.touch_soon(self.now.mono, record);
         }
+    }
+
+    /// The loss spans of the spool that has this queue, for a change that the open batch stores.
+    pub fn edit_loss_spans(&mut self, queue: &str) -> &mut LossSpans {
+        let (spans, record) = self.losses.spans.edit(queue);
+        self.ledger.touch_soon(self.now.mono, record);
+        spans
     }
 
     #[inline]

@@ -8,6 +8,7 @@ use gatewayd_base::message::Message;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_base::time::Wall;
 
+use super::loss_spans::SpansBySpool;
 use crate::ledger::rows::RecordKey;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::QueueKind;
@@ -48,6 +49,7 @@ pub(crate) struct Losses {
     receipts: BTreeMap<u32, LossReceipt>,
     numbers: BTreeMap<(Box<str>, LossReason), u32>,
     next: u32,
+    pub spans: SpansBySpool,
     pub totals: BTreeMap<(LossReason, Option<QueueKind>), u64>,
     /// Some receipt has changed since subscribers were last told.
     pub untold: bool,
@@ -134,7 +136,7 @@ impl Losses {
 
     /// Acknowledges the receipts of one queue, or all; answers the records that changed.
     pub fn acknowledge(&mut self, queue: Option<&str>) -> Vec<RecordKey> {
-        let mut changed = Vec::new();
+        let mut changed = self.spans.acknowledge(queue);
         for (number, receipt) in &mut self.receipts {
             if receipt.unacknowledged > 0 && queue.is_none_or(|queue| *queue == *receipt.queue) {
                 receipt.unacknowledged = 0;

@@ -79,6 +79,11 @@ impl Usage<'_> {
         self.ledger.bytes_needed() > self.policy.flash_quota_bytes / 2 || self.is_memory_busy()
     }
 
+    /// The most that a backfill puts into its spool at once.
+    pub fn replay_bytes_max(self) -> u64 {
+        (self.policy.flash_quota_bytes.min(self.policy.memory_max) / 8).max(1)
+    }
+
     pub const fn has_many_dead_rows(self) -> bool {
         self.ledger.dead_bytes() > self.policy.flash_quota_bytes / WORTHWHILE_SHARE
     }

@@ -72,13 +72,19 @@ impl NamedContext<'_> {
             gate = Gate::Batch(context.ledger.open_batch());
         }
 
+        if count > 0 && queue.is_segment() {
+            context.edit_loss_spans(&queue.name).add_purge(oldest_at);
+        }
+
         // The caller has not waited for these. Nobody asked for their end, so they are lost and not purged.
         if owed.messages > 0 {
             count = count.saturating_sub(usize::try_from(owed.messages).unwrap_or(usize::MAX));
             context.counters.discarded = context.counters.discarded.saturating_sub(owed.messages);
             let (first, last) = ((RowKey(0), oldest_at), (RowKey(0), context.now.wall));
             let run = LostRun { messages: owed.messages, bytes: owed.bytes, first, last };
-            queue.count_lost(context, LossReason::QueueBound, run);
+            // These times include the purged messages, so they make no loss span.
+            queue.dropped += run.messages;
+            context.count_lost(&queue.name, queue.kind(), LossReason::QueueBound, run);
         }
 
         if gate.batch().is_some() {

@@ -24,6 +24,7 @@ use gatewayd_base::time::Now;
 use super::NamedContext;
 use super::charges::queue_bytes;
 use super::spool_accounts::oldest_received_at;
+use crate::context::loss_spans::{LossSpan, SpanCause};
 use crate::context::receipt::LostRun;
 use crate::ledger::held::{Acknowledgement, Held};
 use crate::ledger::rows::RecordKey;
@@ -33,7 +34,8 @@ use crate::queue::diversion::Diversion;
 use crate::queue::entry::Entry;
 use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::{
-    PARKING_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues,
+    PARKING_SUFFIX, REPLAY_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolIndex, SpoolLane, SpoolPlan,
+    SpoolQueues,
 };
 use crate::queue::spool_alarms::SpoolAlarms;
 use crate::queue::{Crowding, DURABLE, Offered, Queue};
@@ -86,7 +88,7 @@ impl NamedContext<'_> {
         if self.queues.named_queue(&set_aside).is_some() {
             segments.insert(0, self.open_spool_queue(&set_aside));
         }
-        let replay = self.open_spool_queue(&format!("{name}/replay"));
+        let replay = self.open_spool_queue(&format!("{name}{REPLAY_SUFFIX}"));
         let queues = SpoolQueues { receipts: head, segments, replay };
         let found = queues.all().map(|index| self.queues.spool_queue(index));
         let entered = found.map(|queue| u64::from(queue.messages) + queue.dropped).sum();
@@ -109,7 +111,31 @@ impl NamedContext<'_> {
             alarms: SpoolAlarms::default(),
         }));
         self.find_alarm_queue(SpoolIndex(head));
+        self.open_loss_spans(SpoolIndex(head), &name);
         SpoolIndex(head)
+    }
+
+    /// Takes over what an earlier version has left. It had only receipts, whose times may cover much that has arrived.
+    fn open_loss_spans(&mut self, spool: SpoolIndex, head: &str) {
+        for segment in self.queues.spool_queues(spool).segments.clone() {
+            // After a rollback, the alarm queue is a segment with an outdated mark.
+            if !self.queues.spool_queue(segment).is_segment() {
+                self.write_arguments(segment, Vec::new());
+            }
+        }
+        if self.context.losses.spans.get(head).is_some() {
+            return;
+        }
+
+        let mut old = Vec::new();
+        for receipt in self.context.losses.receipts().filter(|receipt| receipt.unacknowledged > 0) {
+            if receipt.queue.strip_prefix(head).is_some_and(|rest| rest.starts_with('/')) {
+                let (first, last) = (receipt.first_received_at, receipt.last_received_at);
+                old.push(LossSpan::new(SpanCause::Other, first, last, receipt.unacknowledged));
+            }
+        }
+        let spans = self.context.edit_loss_spans(head);
+        old.into_iter().for_each(|span| spans.insert(span));
     }
 
     pub fn plan_spool(&mut self, spool: SpoolIndex, plan: Option<SpoolPlan>) {
@@ -142,6 +168,9 @@ impl NamedContext<'_> {
             self.queues.act(spool.0, &mut self.context, |queue, context| {
                 queue.count_lost(context, LossReason::Expired, run)
             });
+        }
+        if let Some(record) = self.context.losses.spans.remove(&self.queues.spool_queue(spool.0).name) {
+            self.context.ledger.touch_soon(now.mono, record);
         }
         let discarded = self.context.counters.discarded;
         for index in self.queues.spool(spool).all_queues().collect::<Vec<_>>() {

@@ -84,6 +84,7 @@ impl Queue {
     pub fn count_lost(&mut self, context: &mut QueueContext<'_>, reason: LossReason, run: LostRun) {
         self.dropped += run.messages;
         context.count_lost(&self.name, self.kind(), reason, run);
+        self.note_loss_span(context, reason, run);
         // Retention removes the oldest messages of a stream. Any other loss may take its newest.
         if self.messages == 0 || !matches!(reason, LossReason::Expired | LossReason::QueueBound) {
             self.write_floor(context);

@@ -22,6 +22,7 @@ pub(crate) mod session;
 pub(crate) mod settlements;
 pub(crate) mod spool;
 pub(crate) mod spool_alarms;
+mod spool_losses;
 pub(crate) mod stream;
 pub(crate) mod table;
 pub(crate) mod waiting;

@@ -18,6 +18,9 @@ pub(crate) const SPOOL_PREFIX: &str = "amq.uplink.";
 /// Ends the name of the segment for messages that were set aside.
 pub(crate) const SET_ASIDE_SUFFIX: &str = "/0";
 
+/// Ends the name of the queue for replayed readings.
+pub(crate) const REPLAY_SUFFIX: &str = "/replay";
+
 /// Follows the name of a spool in that of its parking queue.
 pub(crate) const PARKING_SUFFIX: &str = ".unroutable";
 

@@ -42,6 +42,7 @@ use super::session::publisher_window::window_bytes;
 use super::session::records::{SessionRecord, read_will};
 use super::session::wills::Will;
 use super::terms::counters::LossReason;
+use super::terms::memo_groups::MemoGroup;
 use super::terms::policy::Policy;
 use super::terms::queue::{QueueIndex, QueueKind, UNBOUNDED};
 use super::terms::subscription::SEVERAL_IDENTIFIERS;
@@ -277,6 +278,9 @@ impl Recovered {
                 RecordKey::Backlog => Adopted::read(content).map(|adopted| self.cold.adopted = adopted),
                 RecordKey::Cold(id) => self.cold.take_cold_record(*id, content),
                 RecordKey::Series => series::recover(broker, content),
+                RecordKey::Memo(number) if MemoGroup::LOSS_SPANS.contains(number) => {
+                    broker.losses.spans.recover(*number, content)
+                }
                 RecordKey::Memo(number) => {
                     broker.hold_memo(*number, Some(content));
                     Some(())

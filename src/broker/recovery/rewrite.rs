@@ -66,6 +66,7 @@ impl Broker {
         let mut records = self.topology_records();
         records.extend(self.wills.by_number.keys().map(|number| RecordKey::Will(*number)));
         records.extend(self.losses.numbers().map(RecordKey::Loss));
+        records.extend(self.losses.spans.records());
         records.extend(self.memos.contents.keys().copied().map(RecordKey::Memo));
         records.extend(self.queues.sessions.values().copied().map(replay_memo));
         records.extend([RecordKey::Backlog, RecordKey::Series]);

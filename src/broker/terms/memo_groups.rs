@@ -46,6 +46,8 @@ impl MemoGroup {
     /// The recent commands to set-points, and the writes and problems of their devices.
     pub const SETPOINT_COMMANDS: RangeInclusive<u64> = Self::of_service(2);
     pub const SETPOINT_DEVICES: RangeInclusive<u64> = Self::of_service(3);
+    /// The loss spans of each spool. The broker keeps them itself.
+    pub(crate) const LOSS_SPANS: RangeInclusive<u64> = Self::of_service(254);
 
     /// The numbers of the memos of one service in [`Self::Services`]. The highest byte of an index names the service.
     /// The broker itself has 255, for unfinished replays of retained values.

@@ -1,0 +1,314 @@
+//! Loss spans: the arrival times of the messages that a spool has dropped, for as long as the remote broker misses them.
+//!
+//! A receipt sums up all losses that there ever were. A span covers one unbroken run of drops, so that a replay sends
+//! little else. The spans of a spool are one memo, which reaches flash in the batch of the drop.
+
+use std::collections::BTreeMap;
+
+use gatewayd_base::ids::QueueId;
+use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
+use gatewayd_base::time::Wall;
+
+use crate::ledger::rows::RecordKey;
+use crate::terms::memo_groups::MemoGroup;
+
+const SPANS_MAX: usize = 32;
+const PURGES_MAX: usize = 8;
+/// A span does not grow across a longer time. The clock may have been set, or the message before was an old one.
+const STEP_MS_MAX: u64 = 3_600_000;
+
+/// Why the messages of a span were dropped. The numbers are on flash.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SpanCause {
+    /// A bound on messages, bytes, flash or memory.
+    Size = 0,
+    /// They were replayed readings.
+    Replay = 1,
+    /// Age or damage, or the span is that of a whole receipt.
+    Other = 2,
+}
+
+/// One run of dropped messages.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LossSpan {
+    /// When the gateway received the first and the last of them.
+    pub first: Wall,
+    pub last: Wall,
+    pub messages: u64,
+    pub cause: SpanCause,
+    pub is_acknowledged: bool,
+    /// For each collection from which an operator has replayed the span, the time from which on that is still to do.
+    pub replayed_until: BTreeMap<String, Wall>,
+    /// The queue whose next drop extends the span.
+    growing_in: Option<QueueId>,
+}
+
+impl LossSpan {
+    #[must_use]
+    pub fn new(cause: SpanCause, first: Wall, last: Wall, messages: u64) -> Self {
+        Self {
+            first: first.min(last),
+            last: first.max(last),
+            messages,
+            cause,
+            is_acknowledged: false,
+            replayed_until: BTreeMap::new(),
+            growing_in: None,
+        }
+    }
+
+    /// Takes in a span that does not begin earlier.
+    fn join(&mut self, later: &Self) {
+        self.last = self.last.max(later.last);
+        self.messages = self.messages.saturating_add(later.messages);
+        self.is_acknowledged &= later.is_acknowledged;
+        self.growing_in = self.growing_in.or(later.growing_in);
+        for until in self.replayed_until.values_mut() {
+            *until = later.first.min(*until);
+        }
+    }
+}
+
+/// The open spans of one spool.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LossSpans {
+    /// In the order of their beginnings.
+    pub open: Vec<LossSpan>,
+    /// Messages of closed spans that nothing has made up for, until an operator acknowledges the loss.
+    pub unrecovered: u64,
+    /// Times around which messages were purged, each as its earliest and its latest.
+    purges: Vec<(Wall, Wall)>,
+}
+
+impl LossSpans {
+    /// Notes that `queue` has dropped these messages.
+    pub(crate) fn add_drop(&mut self, queue: QueueId, mut new: LossSpan) {
+        let is_continued = |span: &LossSpan| {
+            span.growing_in == Some(queue)
+                && span.cause == new.cause
+                && (span.first.0..=span.last.0.saturating_add(STEP_MS_MAX)).contains(&new.first.0)
+        };
+        if let Some(at) = self.open.iter().position(is_continued) {
+            self.open[at].join(&new);
+            self.join_overlaps();
+        } else {
+            self.stop_growth();
+            new.growing_in = Some(queue);
+            self.insert(new);
+        }
+    }
+
+    /// True while the next drop may extend a span.
+    #[must_use]
+    pub fn is_growing(&self) -> bool {
+        self.open.iter().any(|span| span.growing_in.is_some())
+    }
+
+    /// A message has left in another way, so the next drop begins a new span.
+    pub fn stop_growth(&mut self) {
+        self.open.iter_mut().for_each(|span| span.growing_in = None);
+    }
+
+    /// Notes that a message of this time was purged. No spans are joined across it.
+    pub(crate) fn add_purge(&mut self, at: Wall) {
+        self.stop_growth();
+        self.purges.push((at, at));
+        if self.purges.len() > PURGES_MAX {
+            let (oldest, next) = (self.purges.remove(0), self.purges[0]);
+            self.purges[0] = (oldest.0.min(next.0), oldest.1.max(next.1));
+        }
+    }
+
+    /// Adds a span, and joins the nearest two if there are too many.
+    pub fn insert(&mut self, span: LossSpan) {
+        let at = self.open.partition_point(|known| known.first <= span.first);
+        self.open.insert(at, span);
+        self.join_overlaps();
+        if self.open.len() <= SPANS_MAX {
+            return;
+        }
+
+        let nearest = self
+            .neighbours()
+            .filter(|(one, next)| !self.has_purge(self.open[*one].first, self.open[*next].last))
+            .min_by_key(|(one, next)| self.open[*next].first.0 - self.open[*one].last.0);
+        if let Some(pair) = nearest {
+            self.join(pair);
+        } else {
+            self.unrecovered = self.unrecovered.saturating_add(self.open.remove(0).messages);
+        }
+    }
+
+    pub(crate) fn acknowledge(&mut self) {
+        self.open.iter_mut().for_each(|span| span.is_acknowledged = true);
+        self.unrecovered = 0;
+    }
+
+    /// The position of each span, with that of the next one of the same cause.
+    fn neighbours(&self) -> impl Iterator<Item = (usize, usize)> {
+        self.open.iter().enumerate().filter_map(|(one, span)| {
+            let next = (one + 1..self.open.len()).find(|next| self.open[*next].cause == span.cause)?;
+            Some((one, next))
+        })
+    }
+
+    fn has_purge(&self, first: Wall, last: Wall) -> bool {
+        self.purges.iter().any(|(earliest, latest)| *earliest <= last && *latest >= first)
+    }
+
+    fn join_overlaps(&mut self) {
+        loop {
+            let overlap =
+                self.neighbours().find(|(one, next)| self.open[*next].first <= self.open[*one].last);
+            let Some(pair) = overlap else { return };
+            self.join(pair);
+        }
+    }
+
+    fn join(&mut self, (one, next): (usize, usize)) {
+        let later = self.open.remove(next);
+        self.open[one].join(&later);
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
+        put_integer(out, self.unrecovered);
+        put_integer(out, self.purges.len() as u64);
+        for (earliest, latest) in &self.purges {
+            put_integer(out, earliest.0);
+            put_integer(out, latest.0);
+        }
+        for span in &self.open {
+            out.extend([span.cause as u8, span.is_acknowledged.into()]);
+            let queue = span.growing_in.map_or(0, |queue| queue.0);
+            let replays = span.replayed_until.len() as u64;
+            for number in [span.first.0, span.last.0 - span.first.0, span.messages, queue, replays] {
+                put_integer(out, number);
+            }
+            for (collection, until) in &span.replayed_until {
+                put_bytes(out, collection.as_bytes());
+                put_integer(out, until.0);
+            }
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let mut spans = Self { unrecovered: reader.integer()?, ..Self::default() };
+        for _ in 0..reader.integer()? {
+            spans.purges.push((Wall(reader.integer()?), Wall(reader.integer()?)));
+        }
+        while let Some(code) = reader.byte() {
+            let cause = [SpanCause::Size, SpanCause::Replay, SpanCause::Other][usize::from(code).min(2)];
+            let is_acknowledged = reader.byte()? != 0;
+            let first = reader.integer()?;
+            let last = first.checked_add(reader.integer()?)?;
+            let mut span = LossSpan::new(cause, Wall(first), Wall(last), reader.integer()?);
+            span.is_acknowledged = is_acknowledged;
+            span.growing_in = Some(reader.integer()?).filter(|queue| *queue != 0).map(QueueId);
+            for _ in 0..reader.integer()? {
+                span.replayed_until.insert(reader.string()?.to_owned(), Wall(reader.integer()?));
+            }
+            spans.insert(span);
+        }
+        Some(spans)
+    }
+}
+
+/// The spans of all spools that have had any, by the name of the spool's head, each with the number of its memo.
+#[derive(Debug, Default)]
+pub(crate) struct SpansBySpool(BTreeMap<Box<str>, (u64, LossSpans)>);
+
+impl SpansBySpool {
+    pub fn get(&self, queue: &str) -> Option<&LossSpans> {
+        self.0.get(head_of(queue)).map(|(_, spans)| spans)
+    }
+
+    /// The spans of the spool that has this queue, and the record to write after a change.
+    pub fn edit(&mut self, queue: &str) -> (&mut LossSpans, RecordKey) {
+        let head = head_of(queue);
+        if !self.0.contains_key(head) {
+            let highest = self.0.values().map(|(memo, _)| *memo).max();
+            let memo = highest.map_or(*MemoGroup::LOSS_SPANS.start(), |highest| highest + 1);
+            self.0.insert(head.into(), (memo, LossSpans::default()));
+        }
+        let (memo, spans) = self.0.get_mut(head).expect("it was just inserted");
+        (spans, RecordKey::Memo(*memo))
+    }
+
+    pub fn remove(&mut self, head: &str) -> Option<RecordKey> {
+        self.0.remove(head).map(|(memo, _)| RecordKey::Memo(memo))
+    }
+
+    /// Acknowledges the spans of the spool that has this queue, or all. Returns the records that changed.
+    pub fn acknowledge(&mut self, queue: Option<&str>) -> Vec<RecordKey> {
+        let mut changed = Vec::new();
+        for (head, (memo, spans)) in &mut self.0 {
+            if queue.is_none_or(|queue| head_of(queue) == &**head) {
+                spans.acknowledge();
+                changed.push(RecordKey::Memo(*memo));
+            }
+        }
+        changed
+    }
+
+    pub fn records(&self) -> impl Iterator<Item = RecordKey> {
+        self.0.values().map(|(memo, _)| RecordKey::Memo(*memo))
+    }
+
+    pub fn record(&self, number: u64) -> Option<Vec<u8>> {
+        let (head, (_, spans)) = self.0.iter().find(|(_, (memo, _))| *memo == number)?;
+        let mut out = Vec::new();
+        put_bytes(&mut out, head.as_bytes());
+        spans.put(&mut out);
+        Some(out)
+    }
+
+    /// Takes a record that a start has found. `None` when it is unreadable.
+    pub fn recover(&mut self, number: u64, content: &[u8]) -> Option<()> {
+        let mut reader = Reader::new(content);
+        let head = reader.string()?;
+        self.0.insert(head.into(), (number, LossSpans::read(&mut reader)?));
+        Some(())
+    }
+}
+
+fn head_of(queue: &str) -> &str {
+    queue.split_once('/').map_or(queue, |(head, _)| head)
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::random::Random;
+
+    use super::*;
+
+    #[test]
+    fn bounded_spans_cover_every_drop_and_no_purge() {
+        for seed in 0..20 {
+            let mut random = Random::new(seed);
+            let mut spans = LossSpans::default();
+            let (mut dropped, mut purged) = (Vec::new(), Vec::new());
+            let mut at = Wall(0);
+            for _ in 0..1000 {
+                at.0 += 1 + random.below(5000);
+                if random.below(1000) < seed * seed {
+                    spans.add_purge(at);
+                    purged.push(at);
+                } else if random.below(4) == 0 {
+                    spans.stop_growth();
+                } else {
+                    spans.add_drop(QueueId(7), LossSpan::new(SpanCause::Size, at, at, 1));
+                    dropped.push(at);
+                }
+            }
+
+            let is_covered = |at: &Wall| spans.open.iter().any(|span| (span.first..=span.last).contains(at));
+            assert!(spans.open.len() <= SPANS_MAX && !purged.iter().any(is_covered), "seed {seed}");
+            assert_eq!(dropped.iter().filter(|at| !is_covered(at)).count() as u64, spans.unrecovered);
+            assert!(purged.len() > PURGES_MAX || spans.unrecovered == 0, "seed {seed}");
+
+            let mut stored = Vec::new();
+            spans.put(&mut stored);
+            assert_eq!(LossSpans::read(&mut Reader::new(&stored)), Some(spans));
+        }
+    }
+}
