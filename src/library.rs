@@ -207,18 +207,18 @@ pub mod config {
 }
 
 pub mod documents {
-    pub use gatewayd_documents::compat::{Alarm, Alarms};
+    pub use gatewayd_documents::compat::{Alarm, Alarms, Loss, Trace, UplinkStatus};
     pub use gatewayd_documents::compat::{Problem, Published, QueuedMessage, RuleRun, RuleStatus, Status};
     pub use gatewayd_documents::{
         Acknowledged, AclLines, Ban, BanAdded, Binding, Caller, Certificate, Cleared, Client, Clock,
         Collection, Configuration, Connections, Death, Declared, Deleted, Denial, Disconnect, Document,
         Error, ErrorLane, Example, Exchange, FailingRoute, Finding, Flash, FollowedMessage, Forgotten,
-        Kicked, LatestReading, Lifted, Listener, Login, Logout, Loss, Lost, MalformedPayload, Member,
-        NearMiss, Overview, Page, Pager, Publisher, Purged, Queue, QueueFill, QueueMinute, Readings,
-        Recovery, ReloadRefused, Reloaded, Remedy, Removals, Report, Retained, RetainedMessage,
-        RetainedValue, RuleMessage, Selection, Series, Session, SessionDetails, SessionRemoved, Sessions,
-        Settled, Shape, Step, Subscription, TakenMessage, Topic, TopicNode, Topology, Trace, TracedPayload,
-        TracedSeries, Traffic, TrafficPeriod, UplinkStatus, UplinkTest, UplinkTestStep, User,
+        Kicked, LatestReading, Lifted, Listener, Login, Logout, Lost, MalformedPayload, Member, NearMiss,
+        Overview, Page, Pager, Publisher, Purged, Queue, QueueFill, QueueMinute, Readings, Recovery,
+        ReloadRefused, Reloaded, Remedy, Removals, Report, Retained, RetainedMessage, RetainedValue,
+        RuleMessage, Selection, Series, Session, SessionDetails, SessionRemoved, Sessions, Settled, Shape,
+        Step, Subscription, TakenMessage, Topic, TopicNode, Topology, TracedPayload, TracedSeries, Traffic,
+        TrafficPeriod, UplinkTest, UplinkTestStep, User,
     };
     pub mod json {
         pub use gatewayd_documents::json::{Object, float, put_array, quoted};
@@ -233,15 +233,15 @@ pub mod gateway {
     #[doc(hidden)]
     pub use gatewayd_gateway::ConnectionInfo as Entrance;
     pub use gatewayd_gateway::compat::{
-        End, Figures, Output, Protocol, ProtocolFamily, SeriesRequest, Tally, recover_broker,
+        End, Figures, Output, Protocol, ProtocolFamily, SeriesRequest, Tally, add_series, recover_broker,
     };
     pub use gatewayd_gateway::{
         Accept, CertificateFacts, ClassFigures, ConnectionInfo, Declaration, DirectPublish, Facts, Gateway,
         GatewayCounters, GatewayPolicy, Inspector, ListenerFacts, Listing, LogState, LoginCheck, LoginPolicy,
         LossReport, PendingPeek, PublishRefused, RecoveredBroker, Refusal, ServiceEvent, StoreCondition,
-        StoreFigures, TakeId, Ticket, Undeclared, Verdict, WorkRefused, WorkSource, add_series, age_ms,
-        broker_policy, check_series_transaction, check_topology, collection_rules, default_limits, fill,
-        followed_json, full_in_s, reconcile_series, reconcile_series_age, series_options,
+        StoreFigures, TakeId, Ticket, Undeclared, Verdict, WorkRefused, WorkSource, age_ms, broker_policy,
+        check_series_transaction, check_topology, collection_rules, default_limits, fill, followed_json,
+        full_in_s, reconcile_series, reconcile_series_age, series_options,
     };
     pub mod mosquitto_db {
         pub use gatewayd_gateway::mosquitto_db::read;

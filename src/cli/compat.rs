@@ -263,6 +263,7 @@ impl Show {
                 let path = request.target.split('?').next().unwrap_or_default();
                 match find(request.method, path).map(|(route, _)| route.operation) {
                     Ok(Operation::Collections | Operation::Collection) => Self::Usage,
+                    Ok(Operation::Losses) => Self::Columns(crate::losses::LOSS_COLUMNS),
                     Ok(Operation::Trace) => Self::Trace,
                     Ok(Operation::PeekQueue) => Self::Columns(crate::peek::MESSAGE_COLUMNS),
                     Ok(Operation::Uplink(_)) => Self::Uplinks,
@@ -408,5 +409,5 @@ pub fn announce(request: &Request, now: Wall, get: &Get<'_>, io: &mut Io<'_>) ->
 /// The screen for `status`.
 #[must_use]
 pub fn render_status(status: &Status) -> String {
-    crate::status::status_screen(&reshaped(status), None)
+    crate::status::status_screen(&reshaped(status), gatewayd_host::doctor::Grouping::Problems, None)
 }

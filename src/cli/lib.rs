@@ -20,6 +20,7 @@ mod export;
 mod import;
 mod job;
 mod local_time;
+mod losses;
 mod manual;
 mod parser;
 mod peek;

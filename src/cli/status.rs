@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use jiff::tz::TimeZone;
 
+use crate::local_time;
 use crate::table::render_table;
 use gatewayd_documents::{
-    Certificate, Connections, Document, Listener, Recovery, Sessions, Status, Traffic, TrialStatus,
+    Certificate, Connections, Document, Incident, Listener, Recovery, Sessions, Status, Traffic, TrialStatus,
 };
 use gatewayd_host::display::{about_bytes, about_time, printable};
+use gatewayd_host::doctor::Grouping;
 
 /// Rows of a table that are shown on the screen.
 const ROWS_MAX: usize = 10;
@@ -35,7 +37,7 @@ pub(crate) fn trial_summary(trial: &TrialStatus) -> String {
 
 /// The screen for `status`.
 #[must_use]
-pub(crate) fn status_screen(status: &Status, zone: Option<&TimeZone>) -> String {
+pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&TimeZone>) -> String {
     let mut out = String::new();
     let health = match (status.healthy, status.lost.dropping, status.lost.unacknowledged) {
         (false, ..) => "NOT HEALTHY",
@@ -47,12 +49,7 @@ pub(crate) fn status_screen(status: &Status, zone: Option<&TimeZone>) -> String 
     let clock = if status.clock.trusted { "" } else { "   clock not trusted" };
     let up = about_time(status.uptime_s.saturating_mul(1000));
     push_line(&mut out, &format!("{}   gatewayd {}   {health}   up {up}{clock}", status.id, status.version));
-    for warning in &status.warnings {
-        push_line(&mut out, &format!("! {warning}"));
-        if let Some(problem) = status.problems.iter().find(|problem| problem.what == *warning) {
-            push_line(&mut out, &format!("  {}", problem.advice));
-        }
-    }
+    push_problems(&mut out, status, grouping, zone);
     out.push('\n');
     for (name, text) in [
         ("recovery", recovery(&status.recovery)),
@@ -83,6 +80,41 @@ pub(crate) fn status_screen(status: &Status, zone: Option<&TimeZone>) -> String 
     push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS, zone);
     push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS, zone);
     out
+}
+
+fn push_problems(out: &mut String, status: &Status, grouping: Grouping, zone: Option<&TimeZone>) {
+    let mut shown_uplinks = Vec::new();
+    for warning in &status.warnings {
+        let problem = status.problems.iter().find(|problem| problem.what == *warning);
+        let uplink = problem.and_then(|problem| problem.incident.as_ref());
+        let incident = status.incidents.iter().find(|incident| Some(&incident.uplink) == uplink);
+        let Some(incident) = incident.filter(|_| grouping == Grouping::Incidents) else {
+            push_line(out, &format!("! {warning}"));
+            if let Some(problem) = problem {
+                push_line(out, &format!("  {}", problem.advice));
+            }
+            continue;
+        };
+
+        // An incident takes the place of its most severe problem.
+        if !shown_uplinks.contains(&uplink) {
+            shown_uplinks.push(uplink);
+            push_incident(out, incident, status.clock.now_ms, zone);
+        }
+    }
+}
+
+fn push_incident(out: &mut String, incident: &Incident, now_ms: u64, zone: Option<&TimeZone>) {
+    let since = local_time::show((incident.since_ms / 1000 * 1000).cast_signed(), zone);
+    let age = about_time(now_ms.saturating_sub(incident.since_ms));
+    push_line(out, &format!("! {}", incident.what));
+    push_line(out, &format!("  since {since}, {age} ago"));
+    if !incident.spool.is_empty() {
+        push_line(out, &format!("  {}", incident.spool));
+    }
+    for step in &incident.advice {
+        push_line(out, &format!("  - {step}"));
+    }
 }
 
 fn recovery(recovery: &Recovery) -> String {
@@ -236,14 +268,17 @@ FULLEST QUEUES
 name  kind     fill percent  messages  bytes  oldest  full in
 c1    session  100%          12        900B   4s      -
 ";
-        assert_eq!(status_screen(&status, None), expected);
+        assert_eq!(status_screen(&status, Grouping::Problems, None), expected);
     }
 
     #[test]
     fn anything_is_rendered_and_long_tables_end() {
-        assert!(status_screen(&Status::default(), None).contains("NOT HEALTHY"));
-        let text =
-            status_screen(&Status { fullest: vec![Default::default(); 25], ..Status::default() }, None);
+        assert!(status_screen(&Status::default(), Grouping::Problems, None).contains("NOT HEALTHY"));
+        let text = status_screen(
+            &Status { fullest: vec![Default::default(); 25], ..Status::default() },
+            Grouping::Problems,
+            None,
+        );
         assert!(text.ends_with("and 15 more\n"), "{text}");
     }
 }

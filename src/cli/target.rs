@@ -25,7 +25,7 @@ use gatewayd_host::admin::AdminRequest;
 use gatewayd_host::client::{Client, Omissions, pause, refusal};
 use gatewayd_host::clock::Clock;
 use gatewayd_host::display::printable;
-use gatewayd_host::doctor::{self, Examples};
+use gatewayd_host::doctor::{self, Examples, Grouping};
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::routes::{Operation, Route};
 
@@ -112,7 +112,7 @@ impl Target {
         let Ok((200, body)) = &answer else { return self.failed(answer, io) };
         let Ok(status) = serde_json::from_str::<Status>(body) else { return self.failed(answer, io) };
         let zone = &zone.cloned().unwrap_or_else(zone_of_output);
-        let text = if json { body } else { &status_screen(&status, Some(zone)) };
+        let text = if json { body } else { &status_screen(&status, grouping_of_output(), Some(zone)) };
         io.out.write_all(text.as_bytes())?;
         Ok(if check.passes(&status) { Exit::Ok } else { Exit::Failed })
     }
@@ -126,14 +126,33 @@ impl Target {
         io: &mut Io<'_>,
     ) -> io::Result<Exit> {
         let show = if json { doctor::show_findings_as_json } else { doctor::show_findings };
-        let parameter = (examples == Examples::Withheld).then(|| ("no_payloads", true.to_string()));
-        let answer = self.send("GET", &Route::of(Operation::Doctor).target(&[], parameter.as_slice()), &[]);
+        let grouping = if json { Grouping::Problems } else { grouping_of_output() };
+        let examine = |grouping| {
+            let mut parameters = Vec::new();
+            parameters.extend((examples == Examples::Withheld).then(|| ("no_payloads", true.to_string())));
+            parameters.extend((grouping == Grouping::Incidents).then(|| ("incidents", true.to_string())));
+            self.send("GET", &Route::of(Operation::Doctor).target(&[], &parameters), &[])
+        };
+        let mut answer = examine(grouping);
+        if grouping == Grouping::Incidents && matches!(answer, Ok((400, _))) {
+            // A gateway of an earlier release refuses the parameter.
+            answer = examine(Grouping::Problems);
+        }
+
         if let Some(config) = &self.config
             && !matches!(answer, Ok((200, _)))
         {
             let ask = |path: &str| self.client.document(path);
             return show(
-                &doctor::findings_with(examples, config, file, Clock::start().now(), &ask, io.files),
+                &doctor::findings_with(
+                    examples,
+                    grouping,
+                    config,
+                    file,
+                    Clock::start().now(),
+                    &ask,
+                    io.files,
+                ),
                 io,
             );
         }
@@ -291,6 +310,11 @@ fn warn_of_gaps(incomplete: &Incomplete, zone: &TimeZone, err: &mut dyn Write) -
 /// Local time for a terminal. Scripts that read a table rely on UTC.
 fn zone_of_output() -> TimeZone {
     if io::stdout().is_terminal() { zone::local() } else { TimeZone::UTC }
+}
+
+/// A pipe gets a line for each problem, which scripts may count.
+fn grouping_of_output() -> Grouping {
+    if io::stdout().is_terminal() { Grouping::Incidents } else { Grouping::Problems }
 }
 
 fn path(operation: Operation) -> &'static str {

@@ -51,7 +51,9 @@ fn text(answer: &[u8]) -> serde_json::Result<String> {
 
 fn uplink_text(uplink: &Value) -> String {
     let lines = ["line", "url", "advice"].iter().filter_map(|member| uplink[member].as_str());
-    lines.filter(|line| !line.is_empty()).map(printable).collect::<Vec<_>>().join("\n    ") + "\n"
+    let notes = uplink["backfill"]["notes"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    lines.chain(notes).filter(|line| !line.is_empty()).map(printable).collect::<Vec<_>>().join("\n    ")
+        + "\n"
 }
 
 fn step_text(step: &Value) -> String {

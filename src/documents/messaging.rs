@@ -153,6 +153,9 @@ documents! {
         pub last_received_at_ms: u64,
         /// Messages whose loss no operator has acknowledged; expired messages need no acknowledgement.
         pub unacknowledged: u64,
+        /// The spans within the time of a spool's receipt that the remote server still misses. Left out if there are none.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub missed: Vec<super::MissedSpan>,
     }
 
     /// An operation that the password file or the ACL denied.

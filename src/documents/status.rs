@@ -65,6 +65,8 @@ documents! {
         pub collections: Vec<Collection>,
         /// All problems with what to do, the critical ones first.
         pub problems: Vec<Problem>,
+        /// For people, the problems of each uplink and its spool as one.
+        pub incidents: Vec<Incident>,
     }
 
     /// The gateway's wall clock.
@@ -289,6 +291,27 @@ documents! {
         /// What to do.
         pub advice: String,
         /// The actions of the API that mend it or tell more, the mildest first.
+        pub remedies: Vec<Remedy>,
+        /// The uplink whose incident includes it. Left out if there is none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub incident: Option<String>,
+    }
+
+    /// The outage of an uplink and what has come of it.
+    pub struct Incident {
+        /// The name of the uplink or bridge.
+        pub uplink: String,
+        /// When the gateway first noticed it.
+        pub since_ms: u64,
+        /// Messages were lost; otherwise it is a warning.
+        pub critical: bool,
+        /// The state of the uplink, its cause, and what was lost.
+        pub what: String,
+        /// What waits in the spool and when that will be full; empty if nothing waits.
+        pub spool: String,
+        /// What to do, in order.
+        pub advice: Vec<String>,
+        /// The actions of the API that fix it or tell more, the mildest first.
         pub remedies: Vec<Remedy>,
     }
 

@@ -36,9 +36,9 @@ documents! {
         pub returned: u64,
         /// Age of the oldest message in the spool.
         pub oldest_age_ms: Option<u64>,
-        /// How full the spool is by its nearer bound, from 0 to 1.
+        /// How full the spool is by its nearer bound, from 0 to 1. A replay does not count.
         pub fill: f64,
-        /// Time until the spool is full if nothing leaves it.
+        /// Time until the spool is full if nothing leaves it, or if it goes on falling behind.
         pub full_in_s: Option<u64>,
         /// Messages that entered the spool or were found in it at the start.
         pub entered: u64,
@@ -74,8 +74,36 @@ documents! {
         pub commands: BTreeMap<String, u64>,
         /// The collection that is being replayed.
         pub replaying: Option<String>,
+        /// The spans of dropped messages that the remote server still misses, the oldest first.
+        pub missed: Vec<MissedSpan>,
+        /// The progress of the backfill; null unless `backfill` is set.
+        pub backfill: Option<BackfillStatus>,
         /// The essentials as one line of text.
         pub line: String,
+    }
+
+    /// A time span whose messages a spool has dropped.
+    pub struct MissedSpan {
+        /// When the gateway received the first of them.
+        pub from_ms: u64,
+        /// The end of the span, just after the last of them.
+        pub to_ms: u64,
+        /// Messages dropped.
+        pub messages: u64,
+        /// The backfill sends this span by itself.
+        pub backfilled: bool,
+    }
+
+    /// How far an uplink has made up for dropped messages with stored readings.
+    pub struct BackfillStatus {
+        /// Dropped messages that the present backfill is to make up for; 0 if none is pending.
+        pub messages: u64,
+        /// Readings of it that have left the spool.
+        pub sent: u64,
+        /// Dropped messages that no collection had, until the loss is acknowledged.
+        pub not_stored: u64,
+        /// What cannot be made up for, a sentence each.
+        pub notes: Vec<String>,
     }
 
     /// The steps of a trial connection to each URL of an uplink.

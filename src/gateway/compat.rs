@@ -18,8 +18,8 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{BrokerStatus, Policy, QueueKind, RecoverySummary};
 use gatewayd_config::Config;
-use gatewayd_documents::compat::QueuedMessage;
-use gatewayd_documents::{self as documents, Page, Selection, UplinkStatus};
+use gatewayd_documents::compat::{Loss, QueuedMessage, Trace, UplinkStatus, reshaped};
+use gatewayd_documents::{self as documents, Page, Selection};
 use gatewayd_protocols::compat::PageRequest;
 use gatewayd_protocols::stream::ReaderId;
 use gatewayd_rules::{ReplayRefused, Trial};
@@ -183,7 +183,7 @@ impl Gateway {
     /// See [`View::status`](crate::View::status).
     #[must_use]
     pub fn status(&self, now: Now) -> documents::compat::Status {
-        documents::compat::reshaped(&self.view().status(now))
+        reshaped(&self.view().status(now))
     }
 
     /// See [`View::queues`](crate::View::queues).
@@ -206,8 +206,30 @@ impl Gateway {
 
     /// See [`View::losses`](crate::View::losses).
     #[must_use]
-    pub fn losses(&self) -> Vec<documents::Loss> {
-        self.view().losses()
+    pub fn losses(&self) -> Vec<Loss> {
+        reshaped(&self.view().losses())
+    }
+
+    /// Watches a topic or filter from now on, and reports what became of its messages.
+    ///
+    /// # Errors
+    /// `topic` is neither a topic name nor a filter.
+    pub fn trace(&mut self, now: Now, topic: &str) -> Result<Trace, String> {
+        self.trace_for(now, topic, None)
+    }
+
+    /// As [`Gateway::trace`]. With a `reader`, the examples are only of messages that the ACL lets that user read.
+    ///
+    /// # Errors
+    /// `topic` is neither a topic name nor a filter.
+    #[doc(hidden)]
+    pub fn trace_for(
+        &mut self,
+        now: Now,
+        topic: &str,
+        reader: Option<Identity<'_>>,
+    ) -> Result<Trace, String> {
+        Ok(reshaped(&crate::trace_topic(self, now, topic, reader)?))
     }
 
     /// See [`View::overview`](crate::View::overview).
@@ -284,7 +306,7 @@ impl Gateway {
     /// See [`View::uplink_status`](crate::View::uplink_status).
     #[must_use]
     pub fn uplink_status(&self, now: Now) -> Vec<UplinkStatus> {
-        self.view().uplink_status(now)
+        reshaped(&self.view().uplink_status(now))
     }
 
     /// See [`View::sessions`](crate::View::sessions).
@@ -321,7 +343,7 @@ impl Gateway {
         let index = self.broker.find_queue(name, kind_of(kind))?;
         let kind = self.broker.status_of_queue(index)?.kind;
         let messages = self.readable(name, kind, &self.broker.first_in_memory(index, limit), reader);
-        Some(documents::compat::reshaped(&messages))
+        Some(reshaped(&messages))
     }
 
     /// See [`end_peek`](crate::end_peek).
@@ -330,7 +352,7 @@ impl Gateway {
         peek: &crate::PendingPeek,
         reader: Option<Identity<'_>>,
     ) -> Option<Vec<QueuedMessage>> {
-        crate::end_peek(self, peek, reader).as_ref().map(documents::compat::reshaped)
+        crate::end_peek(self, peek, reader).as_ref().map(reshaped)
     }
 }
 
@@ -526,4 +548,11 @@ pub fn recover_broker(
     now: Now,
 ) -> Result<RecoveredBroker, StoreError> {
     recover_broker_on(None, store, found, policy, seed, now)
+}
+
+/// Adds the series of a collection to a trace.
+pub fn add_series(trace: &mut Trace, collection: documents::Collection) {
+    let mut current = reshaped(trace);
+    crate::add_series(&mut current, collection);
+    *trace = reshaped(&current);
 }

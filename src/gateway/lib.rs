@@ -67,6 +67,7 @@ pub use operator::followers::followed_json;
 pub use operator::moves::{MoveRequest, PendingMove};
 pub use operator::peek::{PendingPeek, end_peek};
 pub use operator::purge_awaits_rows;
+pub use operator::trace::trace_topic;
 pub use outputs::{GatewayOutput, Outputs};
 pub use policy::{GatewayPolicy, broker_policy};
 pub use problem::ProblemKind;

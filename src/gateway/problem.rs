@@ -97,6 +97,7 @@ problem_kinds! {
     SetpointLimit: "setpoint_limit", "setpoint", Warning;
 
     UplinkTroubled: "uplink_troubled", "uplink", Warning;
+    UplinkBehind: "uplink_behind", "uplink", Warning;
     UplinkUnrouted: "uplink_unrouted", "uplink", Warning;
     DownlinkRejecting: "downlink_rejecting", "uplink", Warning;
     SpoolFilling: "spool_filling", "uplink", Warning;
@@ -147,6 +148,7 @@ impl ProblemKind {
             what,
             advice: advice.to_owned(),
             remedies: Vec::new(),
+            incident: None,
         }
     }
 }

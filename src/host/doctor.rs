@@ -23,7 +23,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::display::{about_bytes, printable};
+use crate::display::{about_bytes, about_time, printable};
 use crate::service::{Service, Verdict};
 use crate::settings::{LoadedSettings, SecretDigests};
 use crate::terminal::{Exit, Io};
@@ -32,7 +32,7 @@ use gatewayd_base::time::Now;
 use gatewayd_base::topic::matches_text;
 use gatewayd_base::units::DAY;
 use gatewayd_config::{Config, ConfigSource, DEFAULT_PATH, SiteConfig, show_bytes};
-use gatewayd_documents::{Document, Finding, Problem, Status};
+use gatewayd_documents::{Document, Finding, Incident, Problem, Status};
 use gatewayd_gateway::ProblemKind;
 
 /// The uptime in seconds from which rates are extrapolated to a day or a month.
@@ -141,6 +141,14 @@ pub enum Examples {
     Withheld,
 }
 
+/// How the problems of an uplink's outage are listed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Grouping {
+    /// Each by itself, as scripts expect.
+    Problems,
+    Incidents,
+}
+
 /// Runs all checks on this machine, for a person who may read everything.
 pub fn findings(
     config: &Config,
@@ -149,12 +157,13 @@ pub fn findings(
     ask: &AskGateway<'_>,
     files: &dyn ConfigSource,
 ) -> Vec<Finding> {
-    findings_with(Examples::Shown, config, file, now, ask, files)
+    findings_with(Examples::Shown, Grouping::Problems, config, file, now, ask, files)
 }
 
 /// Runs all checks on this machine. The daemon calls it for the console and for `--url`.
 pub fn findings_with(
     examples: Examples,
+    grouping: Grouping,
     config: &Config,
     file: Option<&Path>,
     now: Now,
@@ -189,7 +198,7 @@ pub fn findings_with(
             collections::check_payloads(&status.collections, examples, ask, &mut found);
             rules::check(config, &status.rules, &mut found);
             uplinks::check(config, status, &mut found);
-            running(status, &mut found);
+            running(status, grouping, &mut found);
         }
         Err(why) => found.push((Level::Problem, format!("gateway: {why}"))),
     }
@@ -342,10 +351,23 @@ fn mode(file: &Path) -> Option<u32> {
 }
 
 /// Turns the running gateway's status into findings.
-fn running(status: &Status, found: &mut Findings) {
+fn running(status: &Status, grouping: Grouping, found: &mut Findings) {
     let text = if status.healthy { HEALTHY } else { "gateway: not healthy, see gatewayd status" };
     found.push((Level::problem_unless(status.healthy), text.to_owned()));
-    for Problem { name, about, subject, what, advice, .. } in &status.problems {
+    let is_grouped = grouping == Grouping::Incidents;
+    if is_grouped {
+        for Incident { what, since_ms, spool, advice, .. } in &status.incidents {
+            let age = about_time(status.clock.now_ms.saturating_sub(*since_ms));
+            let spool = if spool.is_empty() { String::new() } else { format!("; {spool}") };
+            found.push((
+                Level::Problem,
+                format!("{what} (began {age} ago){spool}. To do: {}", advice.join("; ")),
+            ));
+        }
+    }
+
+    let single = || status.problems.iter().filter(|problem| !is_grouped || problem.incident.is_none());
+    for Problem { name, about, subject, what, advice, .. } in single() {
         let is_shown = found.problems.iter().any(|shown| (&shown.name, &shown.about) == (name, about));
         if !is_shown && subject != ProblemKind::ClockUntrusted.subject() {
             // The sentences about a collection begin like the other findings about it.
@@ -365,7 +387,13 @@ fn running(status: &Status, found: &mut Findings) {
         count => format!(", {count} unacknowledged: see gatewayd losses ls"),
     };
     let text = format!("losses: {} messages since the start{then}", status.lost.messages);
-    found.push((Level::problem_unless(then.is_empty()), text));
+    let is_in_incidents = is_grouped && single().all(|problem| problem.name != ProblemKind::Loss.name());
+    let level = if is_in_incidents && !then.is_empty() {
+        Level::Note
+    } else {
+        Level::problem_unless(then.is_empty())
+    };
+    found.push((level, text));
 }
 
 /// Compares the bytes written to flash, extrapolated to a day, with the daily budget.

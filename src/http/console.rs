@@ -80,7 +80,10 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         access: Access::Operator,
-        parameters: &[text("no_payloads", "Leave out the examples of malformed payloads").of(Kind::Flag)],
+        parameters: &[
+            text("no_payloads", "Leave out the examples of malformed payloads").of(Kind::Flag),
+            text("incidents", "Join the problems of an uplink's outage into one finding").of(Kind::Flag),
+        ],
         ..json::<Vec<Finding>>(
             Operation::Doctor,
             "/api/v1/doctor",

@@ -1,9 +1,10 @@
-//! What an operator should check when an uplink fails, for each transport.
+//! What an operator should check when an uplink fails or falls behind, for each transport.
 
 use gatewayd_config::UplinkSettings;
 use gatewayd_config::uplink::{Transport, Uplink};
 
 use super::link::{Step, http, smtp};
+use super::sender::SendLimit;
 
 /// The advice of one transport.
 #[derive(Clone, Copy, Debug)]
@@ -67,4 +68,58 @@ impl Advice {
 pub fn test_advice(step: Step, config: &UplinkSettings) -> &'static str {
     let advice = Advice::of(&config.transport);
     if step == Step::Transfer { advice.test_refused } else { advice.for_step(step, config) }
+}
+
+/// The uplink's table in the configuration.
+pub(crate) fn table_of(config: &Uplink) -> String {
+    format!("{}.{}", if config.protocol.is_mqtt() { "bridge" } else { "uplink" }, config.name)
+}
+
+/// Reason and advice for an uplink that falls behind at this limit. A pause is meant to hold messages back.
+pub(crate) fn explain_limit(limit: SendLimit, config: &UplinkSettings) -> Option<(String, String)> {
+    let table = table_of(config);
+    let (cause, fix) = match (limit, &config.transport) {
+        (SendLimit::Pause, _) => return None,
+        (SendLimit::RemoteWindow(window), Transport::Mqtt5) => (
+            format!("the remote broker's window of {window} unconfirmed messages"),
+            "raise its Receive Maximum (max_inflight_messages in Mosquitto)".to_owned(),
+        ),
+        (SendLimit::RemoteWindow(window), Transport::Mqtt311) => (
+            format!("the fixed window of {window} unconfirmed messages with MQTT 3.1.1"),
+            format!("set {table}.protocol = \"mqtt5\" and give the remote broker a larger Receive Maximum"),
+        ),
+        (SendLimit::RemoteWindow(_), Transport::Amqp091 | Transport::Amqp10) => (
+            "the remote broker's window".to_owned(),
+            "check the link credit that it grants, and its load".to_owned(),
+        ),
+        (SendLimit::RemoteWindow(_), Transport::Http(_) | Transport::Smtp(_)) => {
+            ("the wait for each answer of the remote server".to_owned(), "forward fewer messages".to_owned())
+        }
+        (SendLimit::InFlight, _) => (
+            format!("in_flight = {}", config.in_flight),
+            format!("raise {table}.in_flight, which allows more repeats after a disconnect"),
+        ),
+        (SendLimit::Rate, _) => ("the configured rate".to_owned(), format!("raise {table}.rate")),
+        (SendLimit::RemoteRate, _) => {
+            ("the remote server's rate limit".to_owned(), "raise that quota".to_owned())
+        }
+        (SendLimit::Bandwidth, _) => {
+            ("the configured bandwidth".to_owned(), format!("raise {table}.bandwidth"))
+        }
+        (SendLimit::Line, _) => (
+            "the speed of the line or of the remote server".to_owned(),
+            "forward fewer messages, or get a faster line".to_owned(),
+        ),
+    };
+
+    // `in_flight` counts the messages in batches too.
+    let batches = match limit {
+        SendLimit::InFlight => String::new(),
+        _ if matches!(config.transport, Transport::Smtp(_)) => String::new(),
+        SendLimit::Bandwidth | SendLimit::Line if !config.gzips => {
+            format!("; or, if the receiver can unpack batches, set {table}.batch.messages and compress")
+        }
+        _ => format!("; or, if the receiver can unpack batches, raise {table}.batch.messages"),
+    };
+    Some((format!("it is limited by {cause}"), fix + &batches))
 }

@@ -28,12 +28,8 @@ pub enum ParkRefused {
 }
 
 impl Uplinks {
-    /// Parks the oldest waiting message. The uplink reconnects, since that message may be in flight.
-    ///
-    /// # Errors
-    /// Why it cannot.
-    #[doc(hidden)]
-    pub fn park_oldest(
+    /// See [`crate::UplinkControl::park_next`].
+    pub(crate) fn park_by_hand(
         &mut self,
         context: &mut Context<'_>,
         name: &str,

@@ -14,7 +14,7 @@ pub use link::{Command, Link, LinkEvent, Wire};
 use crate::advice::Advice;
 use crate::link::smtp::SmtpLink;
 use crate::link::{LinkFactory, LinkSetup, Offer, Step, Token, http};
-use crate::{Arrival, Context, ProbeKind, Replay, UplinkControl, Uplinks};
+use crate::{Arrival, Context, Order, ParkRefused, ProbeKind, Replay, UplinkControl, Uplinks};
 
 /// The functions that depend on a protocol. The gateway supplies them.
 #[derive(Clone, Copy, Debug)]
@@ -162,5 +162,63 @@ impl Uplinks {
     #[must_use]
     pub fn hungry_replay(&self, broker: &Broker) -> Option<(String, Replay)> {
         self.replay_needing_page(broker)
+    }
+
+    /// A replay that has room for its next page, with the name of its uplink.
+    #[must_use]
+    pub fn replay_needing_page(&self, broker: &Broker) -> Option<(String, Replay)> {
+        crate::replay::next_page(self, broker).map(|request| (request.uplink, request.replay))
+    }
+
+    /// Spools a page of a replay: readings with their offsets, and the offset of the next page if there is one.
+    pub fn feed_replay(
+        &mut self,
+        context: &mut Context<'_>,
+        replay: (String, Replay),
+        page: Vec<(u64, Message)>,
+        next: Option<u64>,
+    ) {
+        let (name, asked) = replay;
+        let entry =
+            self.entries.get_mut(&name).filter(|entry| entry.machine.saved.replay.as_ref() == Some(&asked));
+        let Some(entry) = entry else { return };
+        let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+        let readings = asked.readings + page.len() as u64;
+        for (offset, message) in page {
+            crate::replay::spool_message(context, &asked.collection, offset, message);
+        }
+        machine.advance_replay(context, Replay { offset: next, readings, ..asked });
+    }
+}
+
+#[cfg_attr(clippy, expect(deprecated, reason = "they return the old shape"))]
+impl Uplinks {
+    /// The status of each uplink, by name.
+    #[must_use]
+    pub fn status(&self, now: Now, broker: &Broker) -> Vec<gatewayd_documents::compat::UplinkStatus> {
+        gatewayd_documents::compat::reshaped(&self.statuses(now, broker))
+    }
+
+    /// Carries out an operator's order. `None` when there is no such uplink.
+    pub fn order(
+        &mut self,
+        context: &mut Context<'_>,
+        name: &str,
+        order: Order,
+    ) -> Option<gatewayd_documents::compat::UplinkStatus> {
+        self.apply_order(context, name, order).as_ref().map(gatewayd_documents::compat::reshaped)
+    }
+
+    /// Parks the oldest waiting message.
+    ///
+    /// # Errors
+    /// Why it cannot.
+    #[doc(hidden)]
+    pub fn park_oldest(
+        &mut self,
+        context: &mut Context<'_>,
+        name: &str,
+    ) -> Result<gatewayd_documents::compat::UplinkStatus, ParkRefused> {
+        Ok(gatewayd_documents::compat::reshaped(&self.park_next(context, name)?))
     }
 }

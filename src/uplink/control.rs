@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, VecDeque};
 use gatewayd_base::message::Message;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::Now;
+use gatewayd_broker::Broker;
 use gatewayd_config::uplink::{Transport, Uplink, Url};
 use gatewayd_config::{SiteConfig, UplinkSettings};
+use gatewayd_documents::UplinkStatus;
 
 use super::by_hand::test_topic;
 use super::line_protocol::{Lines, Take};
 use super::link::{Link, LinkFactory, Offer, Token, Wire};
-use super::{Context, Protocols, Reason, Shared, Uplinks};
+use super::{Context, Order, ParkRefused, Protocols, Reason, Shared, Uplinks};
 
 /// How far a test of an uplink goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,6 +33,19 @@ pub trait UplinkControl {
     /// Puts `config` in force. An uplink whose connection it concerns reconnects; every spool stays. `take` is the
     /// collections' own, so that line protocol has the readings that they have.
     fn apply_settings(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take);
+
+    /// The status of each uplink, by name.
+    #[must_use]
+    fn statuses(&self, now: Now, broker: &Broker) -> Vec<UplinkStatus>;
+
+    /// Carries out an operator's order. `None` when there is no such uplink.
+    fn apply_order(&mut self, context: &mut Context<'_>, name: &str, order: Order) -> Option<UplinkStatus>;
+
+    /// Parks the oldest waiting message. The uplink reconnects, since that message may be in flight.
+    ///
+    /// # Errors
+    /// Why it cannot.
+    fn park_next(&mut self, context: &mut Context<'_>, name: &str) -> Result<UplinkStatus, ParkRefused>;
 
     /// A link for a test. It consumes nothing.
     #[must_use]
@@ -80,7 +95,22 @@ impl UplinkControl for Uplinks {
         let wanted: Vec<_> = config.uplink_settings(&self.shared.gateway_id).collect();
         self.configure_entries(context, config, &wanted);
         self.prepare_lines(context, config, take);
-        self.note_carried_collections();
+        self.note_carried_collections(config);
+    }
+
+    fn statuses(&self, now: Now, broker: &Broker) -> Vec<UplinkStatus> {
+        self.entries
+            .values()
+            .map(|entry| entry.machine.status(now, broker, entry.spool, &entry.config))
+            .collect()
+    }
+
+    fn apply_order(&mut self, context: &mut Context<'_>, name: &str, order: Order) -> Option<UplinkStatus> {
+        self.execute_order(context, name, order)
+    }
+
+    fn park_next(&mut self, context: &mut Context<'_>, name: &str) -> Result<UplinkStatus, ParkRefused> {
+        self.park_by_hand(context, name)
     }
 
     fn open_probe(&self, config: &UplinkSettings, url: &Url, probe: ProbeKind) -> Box<dyn Link> {

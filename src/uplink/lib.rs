@@ -7,25 +7,30 @@
 //! backs off, `receiver` publishes what the far end sends, `sources` feeds the spool from named queues, and
 //! `machine` joins them for one uplink. `shaping` makes the bodies of webhooks, and `alarms` restates an alarm
 //! that an older message has followed. `resend` gives a remote broker the retained values again. `escalation` holds
-//! alarms back for a second person.
+//! alarms back for a second person. `missed` tells what the spool has dropped, and `replay` and `backfill` send it from
+//! a collection.
 //!
 //! The driver reports what happens to a connection with [`Uplinks::handle`], calls [`Uplinks::poll`] in every
 //! round, and does what [`Uplinks::poll_output`] says.
 
 mod advice;
 mod alarms;
+mod backfill;
 mod by_hand;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod connector;
 mod control;
+mod diagnosis;
 mod discards;
 mod escalation;
 mod forwarded;
+mod lag;
 mod lanes;
 mod line_protocol;
 pub mod link;
 mod machine;
+mod missed;
 mod moving;
 mod objections;
 mod pace;
@@ -49,9 +54,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 pub use advice::test_advice;
+pub use backfill::backfill_awaits_flush;
 pub use by_hand::ParkRefused;
 pub use connector::{STEP_TIMEOUT, printable};
 pub use control::{ProbeKind, UplinkControl};
+pub use diagnosis::{Diagnosis, diagnoses};
 pub use discards::{DiscardKind, Discards, discards};
 use escalation::Escalation;
 pub use escalation::{EscalationCounts, MuteLookup, UplinkEscalation};
@@ -77,8 +84,7 @@ use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{
-    self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolBypass, SpoolIndex,
-    SpoolLane, SpoolPlan,
+    self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolBypass, SpoolIndex, SpoolPlan,
 };
 use gatewayd_config::uplink::{BridgeTopic, Markup, Transport, Uplink, Url};
 use gatewayd_config::{Config, Overflow, UplinkSettings};
@@ -87,10 +93,6 @@ use gatewayd_documents::UplinkStatus;
 /// The spool of an uplink that is no longer configured is kept for this long.
 const REMOVED_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// A replay reads its next page when its lane holds fewer messages than this, and fewer bytes than
-/// [`REPLAY_LOW_BYTES`].
-const REPLAY_LOW_MESSAGES: u32 = 500;
-const REPLAY_LOW_BYTES: u64 = 256 * 1024;
 /// A connection is not read while its unsent output has the size of this many of the largest messages, plus
 /// [`UNSENT_SPARE_BYTES`].
 const UNSENT_MESSAGES_MAX: usize = 8;
@@ -299,8 +301,8 @@ impl Uplinks {
         }
     }
 
-    /// Carries out an operator's order. `None` when there is no such uplink.
-    pub fn order(&mut self, context: &mut Context<'_>, name: &str, order: Order) -> Option<UplinkStatus> {
+    /// See [`UplinkControl::apply_order`].
+    fn execute_order(&mut self, context: &mut Context<'_>, name: &str, order: Order) -> Option<UplinkStatus> {
         let (machine, context) =
             &mut self.entries.get_mut(name)?.machine_and_context(context, &mut self.shared);
         match order {
@@ -324,50 +326,6 @@ impl Uplinks {
         machine.saved.write(context);
         machine.poll(context);
         Some(machine.status(context.now, context.broker, context.spool, context.config))
-    }
-
-    /// A replay that has room for its next page, with the name of its uplink.
-    #[must_use]
-    pub fn replay_needing_page(&self, broker: &Broker) -> Option<(String, Replay)> {
-        self.entries.iter().find_map(|(name, entry)| {
-            if !entry.config.enabled || broker.is_congested() {
-                return None;
-            }
-            let replay = entry.machine.saved.replay.as_ref()?;
-            let lane = broker.status_of_queue(broker.spool_queues(entry.spool).replay)?;
-            (lane.messages < REPLAY_LOW_MESSAGES && lane.bytes < REPLAY_LOW_BYTES)
-                .then(|| (name.clone(), replay.clone()))
-        })
-    }
-
-    /// Spools a page of the replay `asked`: readings with their offsets, and the offset of the next page if
-    /// there is one.
-    pub fn feed_replay(
-        &mut self,
-        context: &mut Context<'_>,
-        replay: (String, Replay),
-        page: Vec<(u64, Message)>,
-        next: Option<u64>,
-    ) {
-        let (name, asked) = replay;
-        let entry =
-            self.entries.get_mut(&name).filter(|entry| entry.machine.saved.replay.as_ref() == Some(&asked));
-        let Some(entry) = entry else { return };
-        let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
-        let readings = asked.readings + page.len() as u64;
-        for (offset, mut message) in page {
-            message.exchange = Some(parcel::REPLAY_MARK.into());
-            message.annotations.get_or_insert_default().serial =
-                Some(format!("{}/{offset}", asked.collection).into());
-            context.broker.add_to_spool(context.now, context.spool, SpoolLane::Replay, message);
-        }
-        if next.is_none() {
-            let line =
-                format!("{name}  the replay of {} has spooled its {readings} readings", asked.collection);
-            context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
-        }
-        machine.saved.replay = next.map(|offset| Replay { offset: Some(offset), readings, ..asked });
-        machine.saved.write(context);
     }
 
     /// Takes a message that a source queue delivered.
@@ -454,15 +412,6 @@ impl Uplinks {
     pub fn objection(&self, now: Now, name: &str) -> Option<(String, String)> {
         let Entry { machine, config, .. } = self.entries.get(name)?;
         machine.explain_objection(now.mono, config)
-    }
-
-    /// The status of each uplink, sorted by name.
-    #[must_use]
-    pub fn status(&self, now: Now, broker: &Broker) -> Vec<UplinkStatus> {
-        self.entries
-            .values()
-            .map(|entry| entry.machine.status(now, broker, entry.spool, &entry.config))
-            .collect()
     }
 
     fn machine(&self, dial: Dial) -> Option<&Machine> {

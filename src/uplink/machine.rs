@@ -12,6 +12,7 @@ use gatewayd_config::uplink::{Drain, Transport, uses_starttls};
 use super::alarms::Alarms;
 use super::connector::{Connection, Connector, STEP_TIMEOUT};
 use super::escalation::Escalation;
+use super::lag::Lag;
 use super::link::{Failure, FailureKind, LinkEvent, MissedRecipient, NO_ANSWER, Outcome, Step, Token, smtp};
 use super::postponed::{copy_for, recipient_key};
 use super::receiver::Receiver;
@@ -46,6 +47,7 @@ pub(super) struct Machine {
     pub sources: Sources,
     pub saved: SavedState,
     pub logged: LoggedState,
+    pub lag: Lag,
     /// The value of the uplink's topic under `$SYS`.
     pub is_announced_up: bool,
     /// The recipients that the last mail will never reach, although others got it.
@@ -61,6 +63,8 @@ pub(super) struct Machine {
     /// The spool's count of dropped messages at the last report; `None` before the first.
     reported_drops: Option<u64>,
     report_not_before: Mono,
+    /// How many messages had been confirmed or parked at the last poll.
+    pub settled_seen: u64,
     /// When [`Machine::poll`] has something to do without any input.
     pub wake_at: Option<Mono>,
 }
@@ -114,12 +118,17 @@ impl Machine {
                 self.fail(context, failure);
             }
             self.poll_resend(context);
+            self.poll_backfill(context);
             self.poll_leaving(context);
             self.poll_interval(context);
             self.poll_connector(context);
             self.wake(self.sender.objections.blocked_at().filter(|at| *at > context.now.mono));
+        } else {
+            self.poll_backfill(context);
         }
+        self.poll_loss_spans(context);
         context.broker.set_bypass_open(context.spool, self.can_send());
+        self.watch_lag(context);
         self.log_changes(context);
         self.announce_state(context);
     }
@@ -356,6 +365,7 @@ impl Machine {
             && self.connector.rests_at.is_none()
             && self.sender.has_caught_up(waiting)
             && !self.resend.is_busy
+            && !self.is_backfilling(context)
         {
             let least = if config.receives() { COMMANDS_WAIT } else { Duration::ZERO };
             self.connector.rests_at = Some(now + config.idle_close.max(least));

@@ -108,6 +108,12 @@ impl Uplinks {
             .collect();
         for (to, from) in moves {
             let old = &self.entries[&from];
+            // What the old spool has dropped is missed under the new name too.
+            while context.broker.loss_spans(old.spool).is_some_and(|spans| !spans.open.is_empty()) {
+                let span = context.broker.edit_loss_spans(context.now, old.spool).open.remove(0);
+                context.broker.edit_loss_spans(context.now, self.entries[&to].spool).insert(span);
+            }
+
             let queues = context.broker.spool_queues(old.spool);
             // The parked messages are the oldest.
             let parking = context.broker.named_queue(&old.config.parking_queue());

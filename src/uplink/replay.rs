@@ -1,29 +1,38 @@
-//! Which stored readings a replay sends and in what form, and which replay makes up for an uplink's losses.
+//! Which stored readings a replay sends and in what form, and the pages in which they reach the spool.
+
+use std::borrow::Cow;
+use std::time::Duration;
 
 use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
 use gatewayd_base::sort::CollectTree;
-use gatewayd_base::time::{Wall, calendar};
+use gatewayd_base::time::Wall;
 use gatewayd_base::topic::{TopicFilter, filters_overlap, matches_text};
-use gatewayd_broker::{Broker, LossReason, SpoolIndex};
+use gatewayd_broker::{Broker, SpoolIndex, SpoolLane};
 use gatewayd_codec::batch::PATH_HEADER;
 use gatewayd_codec::mqtt::PropertyList;
+use gatewayd_config::SiteConfig;
 use gatewayd_config::uplink::{Body, Source, Uplink};
 use gatewayd_ingest::Route;
 use gatewayd_ingest::import::{Imported, MessageWriter};
 use gatewayd_ingest::route::{GATEWAY_TEMPLATE, gateway_tags};
 use gatewayd_series::{
-    Allowed, DATABASE_TOPICS, ExactTime, Item, Origin, Query, QueryError, RANK_BITS, Scan, StreamPage,
-    StreamReading, Twins,
+    Allowed, ArrivalSpan, DATABASE_TOPICS, ExactTime, Item, Origin, Query, QueryError, Scan, StreamPage,
+    StreamReading, StreamStart, Twins, offset_of,
 };
 use serde::{Deserialize, Serialize};
 
+use super::backfill::has_ready_messages;
 use super::forwarded::is_gateway_name;
 use super::machine::Machine;
-use super::saved_state::unsent_losses;
-use super::{Context, Entry, Order, Replay, UplinkOutput, Uplinks};
+use super::missed::backfill_notes;
+use super::parcel::REPLAY_MARK;
+use super::{Context, Entry, Order, Replay, UplinkContext, UplinkOutput, Uplinks};
 
-/// How far an offset may be ahead of its reading's arrival. Each restart can add ten minutes until the clock catches up.
-const OFFSET_LEAD_MS_MAX: i64 = 3_600_000;
+const PAGE_READINGS: u64 = 1000;
+/// The next page is read when fewer replayed readings than this wait to be sent, and fewer bytes than
+/// [`READY_LOW_BYTES`].
+const READY_LOW_MESSAGES: u64 = 1000;
+const READY_LOW_BYTES: u64 = 256 * 1024;
 
 /// The options of a replay. The default is how one goes on that an earlier release has begun.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -40,22 +49,81 @@ impl ReplayScope {
     pub(super) fn is_default(&self) -> bool {
         *self == Self::default()
     }
+}
 
-    /// Whether the reading with this offset lies in the replay's span.
-    fn spans(self, replay: &Replay, offset: u64, time_ms: i64, is_measured: bool) -> bool {
-        if !self.by_arrival || !is_measured {
-            return (replay.from_ms..replay.to_ms).contains(&time_ms);
+/// Asks the driver for the next page of a replay, which it then hands to [`spool_page`].
+#[derive(Clone, Debug)]
+pub struct PageRequest {
+    pub uplink: String,
+    pub replay: Replay,
+    by_arrival: bool,
+    is_backfill: bool,
+}
+
+impl PageRequest {
+    /// A replay by time reads to the end of the collection, since a reading of that time may have arrived late.
+    #[must_use]
+    pub fn query(&self) -> Query {
+        let ms = self.replay.from_ms..self.replay.to_ms;
+        let arrived = self.by_arrival.then_some(ArrivalSpan { ms, includes_corrected: !self.is_backfill });
+        Query { limit: Some(PAGE_READINGS), arrived, ..series_of(&self.replay) }
+    }
+
+    #[must_use]
+    pub const fn start(&self) -> StreamStart {
+        match self.replay.offset {
+            Some(offset) => StreamStart::Offset(offset),
+            None => StreamStart::Time(self.replay.from_ms),
         }
-        // Only the offset tells the arrival of a reading with a time of its own.
-        let lead_ms = if time_ms < replay.to_ms { OFFSET_LEAD_MS_MAX } else { 0 };
-        (replay.from_ms..replay.to_ms.saturating_add(lead_ms)).contains(&(offset >> RANK_BITS).cast_signed())
     }
 }
 
-/// The first offset of the readings that have arrived at this time.
+/// The query for all readings of a replay's series.
 #[must_use]
-pub fn offset_of(arrival_ms: i64) -> i64 {
-    arrival_ms.max(0).saturating_mul(1 << RANK_BITS)
+pub fn series_of(replay: &Replay) -> Query {
+    Query {
+        collection: replay.collection.as_str().into(),
+        topic: replay.topic.as_deref().map(Into::into),
+        ..Query::default()
+    }
+}
+
+/// The page that an uplink has room for. An operator's replay goes before the backfill.
+#[must_use]
+pub fn next_page(uplinks: &Uplinks, broker: &Broker) -> Option<PageRequest> {
+    uplinks.entries.iter().find_map(|(name, Entry { config, spool, machine })| {
+        let saved = &machine.saved;
+        let is_idle = saved.replay.is_none() && saved.backfill.is_none();
+        if is_idle || !config.enabled || broker.is_congested() || !runs_low(broker, *spool) {
+            return None;
+        }
+
+        let uplink = name.clone();
+        if let Some(replay) = saved.replay.clone() {
+            return Some(PageRequest {
+                uplink,
+                replay,
+                by_arrival: saved.replay_scope.by_arrival,
+                is_backfill: false,
+            });
+        }
+        // With less room, most of the page would be read in vain.
+        if has_ready_messages(broker, *spool) || broker.replay_room_percent(*spool) < 50 {
+            return None;
+        }
+        let replay = saved.backfill.as_ref()?.next_page()?;
+        Some(PageRequest { uplink, replay, by_arrival: true, is_backfill: true })
+    })
+}
+
+/// Readings in flight do not count, or a large window would never fill.
+fn runs_low(broker: &Broker, spool: SpoolIndex) -> bool {
+    let queue = broker.spool_queues(spool).replay;
+    let Some((facts, status)) = broker.queue_facts(queue).zip(broker.status_of_queue(queue)) else {
+        return false;
+    };
+    let ready = facts.ready as u64;
+    ready < READY_LOW_MESSAGES && ready * status.bytes / u64::from(status.messages.max(1)) < READY_LOW_BYTES
 }
 
 /// Whether a replay asks for readings, and would leave out all of them. `is_sent` is [`is_replayed`] for its uplink.
@@ -72,14 +140,12 @@ pub fn leaves_out_everything(
     if !scope.only_carried {
         return Ok(false);
     }
-    let query = Query {
-        collection: replay.collection.as_str().into(),
-        topic: replay.topic.as_deref().map(Into::into),
-        since: (!scope.by_arrival).then_some(replay.from_ms),
-        until: (!scope.by_arrival).then_some(replay.to_ms),
-        allowed,
-        ..Query::default()
-    };
+    let mut query = Query { allowed, ..series_of(replay) };
+    if scope.by_arrival {
+        query.arrived = Some(ArrivalSpan { ms: replay.from_ms..replay.to_ms, includes_corrected: true });
+    } else {
+        (query.since, query.until) = (Some(replay.from_ms), Some(replay.to_ms));
+    }
     let Some(snapshot) = source.snapshot(&query)? else { return Ok(false) };
 
     let mut scan = Scan::new(&snapshot, source);
@@ -94,12 +160,8 @@ pub fn leaves_out_everything(
             sends_one = is_sent(item.origin);
             !sends_one && member.origin().is_none()
         };
-        if scope.by_arrival {
-            let offsets =
-                offset_of(replay.from_ms)..offset_of(replay.to_ms.saturating_add(OFFSET_LEAD_MS_MAX));
-            scan.by_offset(&[member], offsets, &mut |offset, item| {
-                !scope.spans(replay, offset, item.time, item.measured) || wants_next(item)
-            })?;
+        if let Some(span) = &query.arrived {
+            scan.by_arrival(&[member], span, &mut wants_next)?;
         } else {
             scan.fields(&[member], &query, &[], &mut |item, _| wants_next(item))?;
         }
@@ -119,7 +181,7 @@ pub fn is_replayed(
     origin: &Origin,
 ) -> bool {
     uplinks.entries.get(name).is_some_and(|Entry { config, machine, .. }| {
-        machine.is_for_backfill(config, collection) || carries(broker, config, collection, origin)
+        machine.is_only_for_replays(config, collection) || carries(broker, config, collection, origin)
     })
 }
 
@@ -136,50 +198,84 @@ pub fn prepare(
     let Entry { config, machine, .. } =
         uplinks.entries.get_mut(name).ok_or_else(|| format!("there is no uplink {name}"))?;
 
-    scope.only_carried &= !machine.is_for_backfill(config, &replay.collection);
+    scope.only_carried &= !machine.is_only_for_replays(config, &replay.collection);
     if scope.by_arrival {
-        replay.offset = Some(offset_of(replay.from_ms).cast_unsigned());
+        replay.offset = Some(offset_of(replay.from_ms));
     }
     machine.saved.replay_scope = scope;
     Ok(Order::Replay(Some(replay)))
 }
 
 /// Spools those readings of a page that belong to the replay.
-pub fn spool_page(
-    uplinks: &mut Uplinks,
-    context: &mut Context<'_>,
-    (name, replay): (String, Replay),
-    page: StreamPage,
-) {
-    let Some(Entry { config, machine, .. }) = uplinks.entries.get(&name) else { return };
-    let scope = machine.saved.replay_scope;
-    let mut messages = Vec::new();
-    for reading in page.readings {
-        if !scope.spans(&replay, reading.offset, reading.time.ms, reading.measured)
-            || scope.only_carried && !carries(context.broker, config, &replay.collection, &reading.origin)
+pub fn spool_page(uplinks: &mut Uplinks, context: &mut Context<'_>, request: PageRequest, page: StreamPage) {
+    let PageRequest { uplink: name, replay, by_arrival, is_backfill } = request;
+    let Some(entry) = uplinks.entries.get_mut(&name) else { return };
+    let (machine, context) = &mut entry.machine_and_context(context, &mut uplinks.shared);
+
+    // Either may have ended or gone back while the page was read.
+    if is_backfill {
+        if let Some(backfill) = &mut machine.saved.backfill
+            && backfill.next_page() == Some(replay)
         {
-            continue;
+            backfill.spool_page(context, page);
+            machine.saved.write(context);
         }
-        let reading = if config.body == Body::LineProtocol { finished(reading) } else { reading };
-        let site = site_of(&uplinks.shared.lines.routes, &replay.collection, &reading.origin);
-        // Its own name in the header would look like a loop.
-        let site = site.filter(|site| config.gateway_headers && *site != uplinks.shared.gateway_id);
-        messages.push((reading.offset, message_of(&reading, site)));
+        return;
+    }
+    if machine.saved.replay.as_ref() != Some(&replay) {
+        return;
+    }
+
+    let only_carried = machine.saved.replay_scope.only_carried;
+    let mut readings = replay.readings;
+    for reading in page.readings {
+        let is_in_span = by_arrival || (replay.from_ms..replay.to_ms).contains(&reading.time.ms);
+        if is_in_span
+            && (!only_carried || carries(context.broker, context.config, &replay.collection, &reading.origin))
+        {
+            spool_reading(context, &replay.collection, reading);
+            readings += 1;
+        }
     }
 
     // A binding of a source queue may have gone since the replay was checked.
-    if page.caught_up && scope.only_carried && replay.readings == 0 && messages.is_empty() {
+    if page.caught_up && only_carried && readings == 0 {
         let line = format!(
             "{name}  the replay has found no reading on the uplink's topics; --all sends the other topics too"
         );
-        uplinks.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
+        context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
     }
-    uplinks.feed_replay(context, (name, replay), messages, (!page.caught_up).then_some(page.next));
+    let offset = (!page.caught_up).then_some(page.next);
+    machine.advance_replay(context, Replay { offset, readings, ..replay });
+}
+
+/// Puts a stored reading into the replay queue.
+pub(super) fn spool_reading(context: &mut UplinkContext<'_>, collection: &str, reading: StreamReading) {
+    let reading = if context.config.body == Body::LineProtocol { finished(reading) } else { reading };
+    let site = site_of(&context.shared.lines.routes, collection, &reading.origin);
+    // Its own name in the header would look like a loop.
+    let site = site.filter(|site| context.config.gateway_headers && *site != context.shared.gateway_id);
+    spool_message(context, collection, reading.offset, message_of(&reading, site));
+}
+
+pub(super) fn spool_message(
+    context: &mut UplinkContext<'_>,
+    collection: &str,
+    offset: u64,
+    mut message: Message,
+) {
+    message.exchange = Some(REPLAY_MARK.into());
+    message.annotations.get_or_insert_default().serial = Some(format!("{collection}/{offset}").into());
+    context.broker.add_to_spool(context.now, context.spool, SpoolLane::Replay, message);
 }
 
 impl Uplinks {
     /// Finds the collections of each uplink anew, after a change of uplinks or routes.
-    pub(super) fn note_carried_collections(&mut self) {
+    pub(super) fn note_carried_collections(&mut self, site: &SiteConfig) {
+        let with_retention = |route: &Route| {
+            let settings = site.collections.get(&route.collection).copied().unwrap_or_default();
+            (route.collection.clone(), settings.retention.unwrap_or(Duration::MAX))
+        };
         let overlap = |one: &str, other: &str| match (TopicFilter::parse(one), TopicFilter::parse(other)) {
             (Ok(one), Ok(other)) => filters_overlap(one, other),
             _ => false,
@@ -188,76 +284,66 @@ impl Uplinks {
             let routes = self.shared.lines.routes.iter().filter(|route| {
                 route.filters.iter().any(|stored| config.filters().any(|sent| overlap(&stored.plain, sent)))
             });
-            machine.sources.collections = routes.map(|route| route.collection.clone()).collect_tree();
+            machine.sources.collections = routes.map(with_retention).collect_tree();
+            machine.sources.backfill_notes = backfill_notes(config, &site.routes);
         }
     }
 }
 
 impl Machine {
-    /// The commands that send the dropped readings again, if a collection stores what the uplink carries.
-    pub(super) fn replay_advice(
-        &self,
-        broker: &Broker,
-        spool: SpoolIndex,
-        config: &Uplink,
-    ) -> Option<String> {
-        let from = unsent_losses(broker, spool).map(|receipt| receipt.first_received_at.0).min()?;
-        let to = unsent_losses(broker, spool).map(|receipt| receipt.last_received_at.0).max()?;
-        let span = from..=to;
-        let [from, to] = [from, to.saturating_add(1)].map(|ms| calendar::show(ms.cast_signed()));
-
-        // A queue may be bound to the topics of any collection. The replay finds that out for each reading.
-        let has_queue = source_queues(config).next().is_some();
-        let names = broker.collections().map(|(_, name)| name);
-        let carried = Vec::from_iter(names.filter(|name| has_queue || self.carries_collection(config, name)));
-        let command = |name| {
-            format!("`gatewayd replay {name} --from {from} --to {to} --uplink {} --arrived`", config.name)
-        };
-        let commands = Vec::from_iter(carried.iter().map(command)).join(" and then ");
-
-        // What a collection has dropped before a flush was never stored, as during an outage of the card.
-        let has_lost_readings = broker.loss_receipts().any(|receipt| {
-            carried.contains(&&*receipt.queue)
-                && matches!(receipt.reason, LossReason::QueueBound | LossReason::MemoryBound)
-                && receipt.first_received_at.0 <= *span.end()
-                && receipt.last_received_at.0 >= *span.start()
-        });
-        let what = if has_lost_readings {
-            "sends only those that were stored: readings of that time were dropped from the collection too"
-        } else {
-            "sends dropped readings again"
-        };
-        (!carried.is_empty()).then(|| format!("{commands} {what}"))
+    /// Saves how far the operator's replay has come. Without an offset it is over.
+    pub(super) fn advance_replay(&mut self, context: &mut UplinkContext<'_>, replay: Replay) {
+        if replay.offset.is_none() {
+            let Replay { collection, readings, .. } = &replay;
+            let line = format!(
+                "{}  the replay of {collection} has spooled its {readings} readings",
+                context.config.name
+            );
+            context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
+            if self.saved.replay_scope.by_arrival {
+                self.note_replayed(context, &replay);
+            }
+        }
+        self.saved.replay = replay.offset.is_some().then_some(replay);
+        self.saved.write(context);
     }
 
-    /// An uplink that was set up only for a backfill has no topics of its own choice. It sends the collection that it
+    /// An uplink that was set up only for replays has no topics of its own choice. It sends the collection that it
     /// is told to.
-    fn is_for_backfill(&self, config: &Uplink, collection: &str) -> bool {
+    fn is_only_for_replays(&self, config: &Uplink, collection: &str) -> bool {
         let has_chosen_topics = !config.topics.is_empty()
             || !config.sources.is_empty() && config.sources != Uplink::default().sources;
         !has_chosen_topics && !self.carries_collection(config, collection)
     }
 
-    fn carries_collection(&self, config: &Uplink, collection: &str) -> bool {
-        self.sources.collections.contains(collection)
+    pub(super) fn carries_collection(&self, config: &Uplink, collection: &str) -> bool {
+        self.sources.collections.contains_key(collection)
             || config.filters().any(|filter| matches_text(filter, &topic_of_writes(collection)))
     }
 }
 
 /// Whether the uplink would forward a new message of this series.
 fn carries(broker: &mut Broker, config: &Uplink, collection: &str, origin: &Origin) -> bool {
-    let written = origin.is_written().then(|| topic_of_writes(collection));
-    let topic = written.as_deref().unwrap_or(&origin.topic);
+    let topic = &*topic_of(collection, origin);
     config.filters().any(|filter| matches_text(filter, topic))
         || source_queues(config)
             .any(|name| broker.named_queue(name).is_some_and(|queue| broker.takers(topic).contains(&queue)))
+}
+
+/// The topic on which the readings of a series have come.
+pub(super) fn topic_of<'o>(collection: &str, origin: &'o Origin) -> Cow<'o, str> {
+    if origin.is_written() { topic_of_writes(collection).into() } else { Cow::Borrowed(&origin.topic) }
+}
+
+pub(super) fn stores(route: &Route, topic: &str) -> bool {
+    route.filters.iter().any(|filter| matches_text(&filter.plain, topic))
 }
 
 fn topic_of_writes(collection: &str) -> String {
     format!("{DATABASE_TOPICS}{collection}")
 }
 
-fn source_queues(config: &Uplink) -> impl Iterator<Item = &String> {
+pub(super) fn source_queues(config: &Uplink) -> impl Iterator<Item = &String> {
     config.sources.iter().filter_map(|source| match source {
         Source::Queue(name) => Some(name),
         Source::Topic(_) => None,
@@ -266,8 +352,7 @@ fn source_queues(config: &Uplink) -> impl Iterator<Item = &String> {
 
 /// The first gateway of a stored reading, if a route keeps it as a tag.
 fn site_of<'o>(routes: &[Route], collection: &str, origin: &'o Origin) -> Option<&'o str> {
-    let takes = |route: &Route| route.filters.iter().any(|filter| matches_text(&filter.plain, &origin.topic));
-    let route = routes.iter().find(|route| route.collection == collection && takes(route))?;
+    let route = routes.iter().find(|route| route.collection == collection && stores(route, &origin.topic))?;
     let tag = gateway_tags(route).find(|tag| route.tags[*tag] == GATEWAY_TEMPLATE)?;
     origin.tag(tag).filter(|name| is_gateway_name(name))
 }

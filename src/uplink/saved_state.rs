@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::UplinkContext;
 use super::alarms::SavedAlarm;
+use super::backfill::Backfill;
 use super::parcel::RECEIPT_MARK;
 use super::replay::ReplayScope;
 
@@ -30,6 +31,8 @@ pub(super) struct SavedState {
     /// The options of that replay. [`Replay`] is frozen.
     #[serde(skip_serializing_if = "ReplayScope::is_default")]
     pub replay_scope: ReplayScope,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backfill: Option<Backfill>,
     /// The uplink into whose spool the messages move, once this one is no longer configured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moves_to: Option<String>,

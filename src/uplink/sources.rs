@@ -2,7 +2,8 @@
 //! into its spool as far as that has room; the rest waits in the source queue. Parked messages come back the
 //! same way.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use gatewayd_base::message::Assurance;
 use gatewayd_broker::{Credit, Delivery, QueueIndex, Service, Settlement, Subscriber};
@@ -26,8 +27,10 @@ pub(super) struct Sources {
     pub unparking: usize,
     /// True when messages have arrived since the last poll.
     pub has_arrivals: bool,
-    /// The collections whose routes share topics with the uplink.
-    pub collections: BTreeSet<String>,
+    /// The collections whose routes share topics with the uplink, each with its retention.
+    pub collections: BTreeMap<String, Duration>,
+    /// What a backfill cannot make up for with these routes.
+    pub backfill_notes: Vec<String>,
 }
 
 impl Sources {

@@ -72,7 +72,11 @@ impl Machine {
     pub(super) fn log_changes(&mut self, context: &mut UplinkContext<'_>) {
         let now = context.now.mono;
         let state = self.state(now, context.config);
-        let fill = fill(context.broker.spool_account(context.spool), context.config);
+        let mut fill = fill_of(context.broker.spool_account(context.spool), context.config);
+        if fill >= FILL_MARKS[0] / 2.0 {
+            // This runs in every round, so the replay is looked up only when it can matter.
+            fill = fill_of(bounded_account(context.broker, context.spool), context.config);
+        }
         let fill_marks = FILL_MARKS.iter().filter(|mark| fill >= **mark).count();
         let failed_step = self.connector.failure.as_ref().map(|(step, _)| *step);
         let has_parked_or_looped = !self.sender.tally.parked.is_empty()
@@ -150,26 +154,40 @@ impl Machine {
         let stream_refusal = stream_refusal(broker, config);
         let reads_stream = stream_refusal.is_some();
         let (reason, advice) = self.explain(now, state, config, parked_waiting).or(stream_refusal).unzip();
+        let (lag_reason, lag_advice) = self.explain_lag(state, config).unzip();
+        let troubled = state.is_troubled()
+            || self.connector.inbound_refusal().is_some()
+            || reads_stream
+            || self.sender.objections.postponed.reason.is_some()
+            || self.missed_recipients.is_some();
+        let is_behind = lag_reason.is_some();
+
+        // What keeps the uplink from working is fixed first. Otherwise no advice hides another.
+        let (reason, advice) = if advice.is_some() && (troubled || state == State::Paused) {
+            (reason, advice)
+        } else {
+            let report_advice = self.report_advice(broker, spool, config);
+            let replay_advice = self.replay_advice(broker, spool, config);
+            (joined(&[lag_reason, reason]), joined(&[lag_advice, report_advice, replay_advice, advice]))
+        };
+
         let waits = state == State::Down
             && self.connector.connection.as_ref().is_none_or(|connection| connection.is_receive_only);
         let next_try_at = match state {
             State::Throttled => Some(self.sender.not_before()).filter(|at| *at > now.mono),
             _ => waits.then_some(self.connector.not_before),
         };
-        let fill = fill(account, config);
+        let bounded = bounded_account(broker, spool);
+        let fill = fill_of(bounded, config);
         let mut status = UplinkStatus {
             name: config.name.clone(),
             protocol: config.transport.name().to_owned(),
             url: self.connector.url(config).map(|url| config.shown_url(url)).unwrap_or_default(),
             state: state.name().to_owned(),
             state_age_ms: self.logged.since.map_or(0, |since| millis(now.mono.since(since))),
-            troubled: state.is_troubled()
-                || self.connector.inbound_refusal().is_some()
-                || reads_stream
-                || self.sender.objections.postponed.reason.is_some()
-                || self.missed_recipients.is_some(),
+            troubled,
             reason,
-            advice: advice.or_else(|| self.replay_advice(broker, spool, config)),
+            advice,
             next_try_in_ms: next_try_at.map(|at| millis(at.since(now.mono))),
             waiting_messages: account.waiting,
             waiting_bytes: account.waiting_bytes,
@@ -178,7 +196,10 @@ impl Machine {
             oldest_age_ms,
             fill,
             full_in_s: match oldest_age_ms {
-                Some(age) if config.enabled && state != State::Running => full_in_s(age, fill),
+                Some(age) if config.enabled && state != State::Running => {
+                    full_in_s((age / 1000) as f64, fill)
+                }
+                _ if is_behind => full_in_s(bounded.waiting as f64 / self.lag.growth_per_s(), fill),
                 _ => None,
             },
             entered: account.entered + tally.confirmed_unspooled,
@@ -203,6 +224,8 @@ impl Machine {
                 .collect_tree(),
             commands: owned(&self.receiver.tally),
             replaying: self.saved.replay.as_ref().map(|replay| replay.collection.clone()),
+            missed: self.missed(broker, spool, config),
+            backfill: self.backfill_status(broker, spool, config),
             line: String::new(),
         };
         status.line = line(&status, self.sender.skipped(broker, spool));
@@ -294,8 +317,7 @@ impl Machine {
                     if parked > 0 { ", except the parked ones" } else { "" }
                 ),
                 format!(
-                    "if it was renamed, `gatewayd uplink move {name} --to NEW`; else configure it again, or \
-                     `gatewayd queue purge` the queues amq.uplink.{name}/N and {name}.unroutable"
+                    "if it was renamed, `gatewayd uplink move {name} --to NEW`; else configure it again to send them{}", if parked > 0 { format!("; `gatewayd queue purge {name}.unroutable` removes the parked ones") } else { String::new() }
                 ),
             ),
             _ if self.connector.inbound_refusal().is_some() => (
@@ -393,22 +415,42 @@ fn line(status: &UplinkStatus, skipped: u64) -> String {
     parts
         .extend(counts.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what} {count}")));
     parts.extend(status.replaying.as_ref().map(|collection| format!("replaying {collection}")));
+    if let Some(backfill) = &status.backfill {
+        parts.extend(
+            (backfill.messages > 0).then(|| format!("backfill {} of {}", backfill.sent, backfill.messages)),
+        );
+        parts.extend((backfill.not_stored > 0).then(|| format!("not stored {}", backfill.not_stored)));
+    }
     parts.join(" | ")
 }
 
 pub(super) fn is_half_full(context: &UplinkContext<'_>) -> bool {
-    fill(context.broker.spool_account(context.spool), context.config) >= FILL_MARKS[0]
+    fill_of(bounded_account(context.broker, context.spool), context.config) >= FILL_MARKS[0]
 }
 
-fn fill(account: SpoolAccount, config: &Uplink) -> f64 {
+/// The account of a spool without its replay, which is outside the bounds.
+fn bounded_account(broker: &Broker, spool: SpoolIndex) -> SpoolAccount {
+    let mut account = broker.spool_account(spool);
+    if let Some(replay) = broker.status_of_queue(broker.spool_queues(spool).replay) {
+        account.waiting -= u64::from(replay.messages);
+        account.waiting_bytes -= replay.bytes;
+    }
+    account
+}
+
+fn fill_of(account: SpoolAccount, config: &Uplink) -> f64 {
     let by_messages = account.waiting as f64 / f64::from(config.messages_max);
     by_messages.max(account.waiting_bytes as f64 / config.bytes_max as f64).min(1.0)
 }
 
-/// Seconds until the spool is full, if it goes on filling as it has since its oldest message came.
-fn full_in_s(oldest_age_ms: u64, fill: f64) -> Option<u64> {
-    let left = Duration::try_from_secs_f64((oldest_age_ms / 1000) as f64 * (1.0 - fill) / fill).ok()?;
+/// Seconds until the spool is full, at a rate that reaches the present `fill` in `filled_in_s`.
+fn full_in_s(filled_in_s: f64, fill: f64) -> Option<u64> {
+    let left = Duration::try_from_secs_f64(filled_in_s * (1.0 - fill) / fill).ok()?;
     Some(left.as_secs()).filter(|s| *s > 0)
+}
+
+fn joined(sentences: &[Option<String>]) -> Option<String> {
+    sentences.iter().flatten().cloned().reduce(|all, next| format!("{all}; {next}"))
 }
 
 fn owned(counts: &BTreeMap<&str, u64>) -> BTreeMap<String, u64> {
@@ -420,7 +462,7 @@ fn millis(duration: Duration) -> u64 {
 }
 
 /// A duration in the form `42s`, `3m07s` or `6d04h`.
-fn span(ms: u64) -> String {
+pub(super) fn span(ms: u64) -> String {
     match ms / 1000 {
         s @ ..60 => format!("{s}s"),
         s @ 60..3600 => format!("{}m{:02}s", s / 60, s % 60),

@@ -6,13 +6,11 @@ use std::ops::{Deref, DerefMut};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_config::ListenerProtocol;
-use gatewayd_series::StreamStart;
 use gatewayd_test_support::driver::World;
 use gatewayd_uplink::link::Step;
-use gatewayd_uplink::replay::spool_page;
+use gatewayd_uplink::replay::{next_page, spool_page};
 use gatewayd_uplink::{Dial, DialEvent, UplinkOutput, Uplinks};
 
-use crate::audit::query;
 use crate::protocols::accept;
 
 /// The far gateway, and the way to it.
@@ -141,12 +139,9 @@ impl Cable {
 
 /// Reads a page for an uplink's replay, as the daemon does. True when one was wanted.
 pub fn feed_replay(World { gateway, workers, now, .. }: &mut World) -> bool {
-    let Some((uplink, replay)) = gateway.uplinks().replay_needing_page(gateway.broker()) else {
-        return false;
-    };
-    let start = replay.offset.map_or(StreamStart::Time(replay.from_ms), StreamStart::Offset);
-    let page = workers.series_mut().read_stream(&query(&replay.collection), start).unwrap();
-    gateway.with_uplinks(*now, |uplinks, context| spool_page(uplinks, context, (uplink, replay), page));
+    let Some(request) = next_page(gateway.uplinks(), gateway.broker()) else { return false };
+    let page = workers.series_mut().read_stream(&request.query(), request.start()).unwrap();
+    gateway.with_uplinks(*now, |uplinks, context| spool_page(uplinks, context, request, page));
     true
 }
 

@@ -15,7 +15,7 @@ use gatewayd_test_support::disk::SimDisk;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::seeds::panic_text;
 use gatewayd_test_support::setup::{Setup, parse_config};
-use gatewayd_uplink::Order;
+use gatewayd_uplink::{Order, UplinkControl};
 
 use crate::audit::{BLIND_TOPIC, query};
 use crate::books::{Books, End, Moment, Place};
@@ -302,7 +302,7 @@ impl Site {
             let flush = Order::Flush { parked: true };
             self.near
                 .gateway
-                .with_uplinks(self.near.now, |uplinks, context| uplinks.order(context, "cloud", flush));
+                .with_uplinks(self.near.now, |uplinks, context| uplinks.apply_order(context, "cloud", flush));
             self.step(Step::Wait { seconds: idle_rounds.into() });
             self.step(work);
         }

@@ -1,6 +1,6 @@
 //! The verbs about the gateway as a whole, and about the program itself.
 
-use crate::argument::{Kind, SHELLS, WATCH, ZONE, option, word};
+use crate::argument::{Kind, SHELLS, WATCH, ZONE, option, parameter, word};
 use crate::command::Command;
 use crate::verb::{Given, Verb, local, routed};
 use gatewayd_base::units::{DAY, SECOND, parse_duration};
@@ -32,8 +32,9 @@ pub(super) const STATUS: Verb = routed("status", Operation::Status, status)
     ])
     .examples(&["gatewayd status", "gatewayd status --check", "gatewayd --url https://plant-7:8443 --ca ca.pem --user ann status"]);
 
-pub(super) const DOCTOR: Verb =
-    routed("doctor", Operation::Doctor, doctor).examples(&["gatewayd doctor", "gatewayd doctor --json"]);
+pub(super) const DOCTOR: Verb = routed("doctor", Operation::Doctor, doctor)
+    .only(&[parameter("no-payloads")])
+    .examples(&["gatewayd doctor", "gatewayd doctor --json"]);
 
 pub(super) const SUPPORT: Verb = local(
     "support",

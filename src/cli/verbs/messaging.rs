@@ -1,6 +1,7 @@
 //! The verbs about queues, clients, losses and the path of a message.
 
 use crate::argument::{Argument, Kind, WATCH, parameter, word};
+use crate::losses::RECEIPTS;
 use crate::peek::MESSAGES;
 use crate::printer::Layout::{Columns, Count, TextInZone};
 use crate::trace::trace_text;
@@ -37,15 +38,6 @@ const CLIENT_COLUMNS: &[&str] = &[
     "connected_at_ms",
     "user_properties",
 ];
-const LOSS_COLUMNS: &[&str] = &[
-    "queue",
-    "reason",
-    "messages",
-    "unacknowledged",
-    "bytes",
-    "first_received_at_ms",
-    "last_received_at_ms",
-];
 const ERROR_COLUMNS: &[&str] =
     &["client_identifier", "user_name", "address", "kind", "count", "last_at_ms", "reason"];
 const DISCONNECT_COLUMNS: &[&str] =
@@ -55,7 +47,7 @@ pub(super) const LOSSES: Verb = group(
     "losses",
     "List and acknowledge message losses",
     &[
-        ask("ls", Operation::Losses, Columns(LOSS_COLUMNS)).examples(&["gatewayd losses ls"]),
+        ask("ls", Operation::Losses, RECEIPTS).examples(&["gatewayd losses ls"]),
         ask(
             "ack",
             Operation::AcknowledgeLosses,

@@ -16,7 +16,7 @@ use gatewayd_documents::{Configuration, Report};
 use gatewayd_gateway::unstored_topics;
 use gatewayd_host::admin::AdminTask;
 use gatewayd_host::client::Client;
-use gatewayd_host::doctor::{Examples, findings_with};
+use gatewayd_host::doctor::{Examples, Grouping, findings_with};
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::Response;
 use gatewayd_http::routes::{Call, InventoryOperation, Operation, Route};
@@ -34,6 +34,8 @@ pub(super) async fn doctor(state: &HttpState, call: &Call, caller: &Caller) -> R
     // The checks ask through the control socket, which may read every topic.
     let shows_payloads = caller.allowed.is_none() && call.parameter("no_payloads") != Some("true");
     let examples = if shows_payloads { Examples::Shown } else { Examples::Withheld };
+    let grouping =
+        if call.parameter("incidents") == Some("true") { Grouping::Incidents } else { Grouping::Problems };
     let reloader = state.reloader()?;
     let (source, mut config) = reloader.loaded();
     reloader.host.state_path().clone_into(&mut config.storage.path);
@@ -54,7 +56,7 @@ pub(super) async fn doctor(state: &HttpState, call: &Call, caller: &Caller) -> R
             Some((_, answer)) => serde_json::from_str(&answer.body).map_err(|error| error.to_string()),
             None => client.document(path),
         };
-        ok(&findings_with(examples, &config, source.path.as_deref(), now, &ask, &source.files))
+        ok(&findings_with(examples, grouping, &config, source.path.as_deref(), now, &ask, &source.files))
     })
     .await
 }

@@ -69,7 +69,7 @@ pub(super) async fn answer(
         Operation::MoveMessages => super::moves::answer(state, call, &caller).await?,
         Operation::Clients => lists::clients(core, call),
         Operation::KickClient => admission::disconnect_client(core, call)?,
-        Operation::Losses => ok(&core.gateway().view().losses()),
+        Operation::Losses => ok(&core.gateway().view().losses_with_spans(core.now())),
         Operation::Denials => {
             let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
             let mut denials = core.gateway().view().denials();

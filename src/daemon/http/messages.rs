@@ -157,7 +157,8 @@ pub(super) async fn trace(core: &Core, call: &Call, caller: &Caller) -> Result<R
         ));
     }
     let reader = (caller.role < Some(Role::Admin)).then_some(identity);
-    let mut trace = core.gateway_mut().trace_for(core.now(), topic, reader).map_err(ApiError::BadRequest)?;
+    let mut trace = gatewayd_gateway::trace_topic(&mut core.gateway_mut(), core.now(), topic, reader)
+        .map_err(ApiError::BadRequest)?;
     let takers = trace.takers.iter().filter(|taker| taker.kind == "collection");
     for name in takers.map(|taker| taker.name.clone()).collect::<Vec<_>>() {
         if let Some(collection) = core.series().overview(name).await {

@@ -49,6 +49,10 @@ pub(super) fn redact_status(status: &mut Status) {
         }
     }
     for uplink in status.uplinks.iter_mut().filter(|uplink| may_quote_message(uplink)) {
+        let incident = status.incidents.iter_mut().find(|incident| incident.uplink == uplink.name);
+        if let Some((incident, reason)) = incident.zip(uplink.reason.as_ref()) {
+            incident.what = incident.what.replace(reason, WITHHELD);
+        }
         redact_uplink(uplink);
         for problem in status.problems.iter_mut().filter(|problem| problem.about == uplink.name) {
             if ProblemKind::named(&problem.name) == Some(ProblemKind::UplinkTroubled) {

@@ -19,7 +19,7 @@ use gatewayd_http::Response;
 use gatewayd_http::routes::Call;
 use gatewayd_http::uplinks::UplinkOperation;
 use gatewayd_uplink::replay::ReplayScope;
-use gatewayd_uplink::{MoveRefused, Order, ParkRefused, Replay};
+use gatewayd_uplink::{MoveRefused, Order, ParkRefused, Replay, UplinkControl};
 
 pub(super) async fn answer(
     state: &HttpState,
@@ -108,7 +108,7 @@ async fn test(state: &HttpState, call: &Call) -> Result<UplinkTest, ApiError> {
 /// Gives an uplink an order, and answers when the order is on flash.
 async fn order(state: &HttpState, name: &str, order: Order) -> Result<UplinkStatus, ApiError> {
     let ordered = state.core().with_services(|services, context| {
-        let status = services.uplinks.order(&mut context.for_uplinks(), name, order)?;
+        let status = services.uplinks.apply_order(&mut context.for_uplinks(), name, order)?;
         Some((status, context.commit()))
     });
     let (status, ticket) = ordered.ok_or_else(|| no_uplink(state))?;
@@ -117,7 +117,7 @@ async fn order(state: &HttpState, name: &str, order: Order) -> Result<UplinkStat
 
 async fn park(state: &HttpState, name: &str) -> Result<UplinkStatus, ApiError> {
     let parked = state.core().with_services(|services, context| {
-        let status = services.uplinks.park_oldest(&mut context.for_uplinks(), name)?;
+        let status = services.uplinks.park_next(&mut context.for_uplinks(), name)?;
         Ok((status, context.commit()))
     });
     let (status, ticket) = parked.map_err(|refused| match refused {
@@ -169,8 +169,7 @@ async fn start_replay(
     let core = state.core();
     let now = core.now();
     let replay = replay_of(call, now.wall.0.cast_signed()).map_err(ApiError::BadRequest)?;
-    // Reading one reading shows whether the collection exists and can be read.
-    replay::read(core, &replay, 1).await?;
+    replay::check_collection(core, &replay).await?;
     let gaps = replay::known_gaps(core, &replay, caller.allowed.clone()).await?;
     let sends_nothing =
         replay::would_send_nothing(core, uplink, (&replay, scope), caller.allowed.clone()).await?;

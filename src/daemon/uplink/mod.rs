@@ -179,12 +179,12 @@ impl Dialer {
         }
         gateway.with_uplinks(self.core.now(), Uplinks::poll);
         if !self.is_replaying.get()
-            && let Some((uplink, replay)) = gateway.uplinks().replay_needing_page(gateway.broker())
+            && let Some(request) = gatewayd_uplink::replay::next_page(gateway.uplinks(), gateway.broker())
         {
             self.is_replaying.set(true);
             let dialer = Rc::clone(self);
             spawn_local(async move {
-                replay::feed(&dialer.core, uplink, replay).await;
+                replay::feed(&dialer.core, request).await;
                 dialer.is_replaying.set(false);
                 dialer.core.request_round();
             });

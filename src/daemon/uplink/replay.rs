@@ -9,28 +9,28 @@ use crate::stores::rules::on_query_thread;
 use gatewayd_gateway::is_replayed;
 use gatewayd_series::{Allowed, Gaps, Origin, Query, QueryError, Source as _, StreamPage, StreamStart};
 use gatewayd_uplink::Replay;
-use gatewayd_uplink::replay::{ReplayScope, leaves_out_everything, offset_of, spool_page};
+use gatewayd_uplink::replay::{PageRequest, ReplayScope, leaves_out_everything, series_of, spool_page};
 
-const PAGE_READINGS: u64 = 1000;
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// Spools the next page.
-pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
-    match read(core, &replay, PAGE_READINGS).await {
+pub(super) async fn feed(core: &Core, request: PageRequest) {
+    let PageRequest { uplink, replay, .. } = &request;
+    match core.series().read_stream(request.query(), request.start(), false).await {
         Ok(page) => {
             // By its last page the replay has met all damage in its span.
             if page.caught_up
-                && let Ok(gaps) = known_gaps(core, &replay, None).await
+                && let Ok(gaps) = known_gaps(core, replay, None).await
             {
                 for gap in gaps.warnings() {
                     tracing::warn!(%uplink, ?gap, "the replay is incomplete");
                 }
             }
-            spool(core, uplink, replay, page);
+            spool(core, request, page);
         }
         Err(QueryError::NoCollection(_)) => {
             let last_page = StreamPage { caught_up: true, skipped: true, ..StreamPage::default() };
-            spool(core, uplink, replay, last_page);
+            spool(core, request, last_page);
         }
         Err(error) => {
             tracing::warn!(%uplink, %error, "the replay cannot read its collection and will try again");
@@ -39,27 +39,10 @@ pub(super) async fn feed(core: &Core, uplink: String, replay: Replay) {
     }
 }
 
-/// Reads by offset, to the end of the collection: a reading of the wanted time may have arrived late.
-pub(crate) async fn read(core: &Core, replay: &Replay, limit: u64) -> Result<StreamPage, QueryError> {
-    let query = Query { limit: Some(limit), ..series_of(replay) };
-    let start = match replay.offset {
-        Some(offset) => StreamStart::Offset(offset),
-        None => first_start(core, replay).await?,
-    };
-    core.series().read_stream(query, start, false).await
-}
-
-/// Where the first page begins. A start by time is at the oldest reading of the span, but newer ones may have arrived
-/// before that, as after an import. A start by arrival alone would miss the readings of a clock that is ahead.
-async fn first_start(core: &Core, replay: &Replay) -> Result<StreamStart, QueryError> {
-    let first_offset = async |start| {
-        let query = Query { limit: Some(1), ..series_of(replay) };
-        let page = core.series().read_stream(query, start, false).await?;
-        Ok::<_, QueryError>(page.readings.first().map_or(page.next, |reading| reading.offset))
-    };
-    let by_time = StreamStart::Time(replay.from_ms);
-    let arrived = first_offset(StreamStart::Offset(offset_of(replay.from_ms).cast_unsigned())).await?;
-    Ok(if arrived < first_offset(by_time).await? { StreamStart::Offset(arrived) } else { by_time })
+/// Reads one reading, which shows whether the collection exists and can be read.
+pub(crate) async fn check_collection(core: &Core, replay: &Replay) -> Result<(), QueryError> {
+    let query = Query { limit: Some(1), ..series_of(replay) };
+    core.series().read_stream(query, StreamStart::Time(replay.from_ms), false).await.map(drop)
 }
 
 /// The gaps that are known within a replay, in the series that `allowed` takes.
@@ -104,19 +87,10 @@ pub(crate) async fn would_send_nothing(
     tokio::join!(search, answers).0
 }
 
-fn series_of(replay: &Replay) -> Query {
-    Query {
-        collection: replay.collection.as_str().into(),
-        topic: replay.topic.as_deref().map(Into::into),
-        ..Query::default()
-    }
-}
-
-fn spool(core: &Core, uplink: String, replay: Replay, page: StreamPage) {
+fn spool(core: &Core, request: PageRequest, page: StreamPage) {
     if page.skipped {
-        tracing::warn!(%uplink, "damage or retention removed readings before the replay reached them");
+        tracing::warn!(uplink = %request.uplink, "damage or retention removed readings before the replay reached them");
     }
     let now = core.now();
-    core.gateway_mut()
-        .with_uplinks(now, |uplinks, context| spool_page(uplinks, context, (uplink, replay), page));
+    core.gateway_mut().with_uplinks(now, |uplinks, context| spool_page(uplinks, context, request, page));
 }

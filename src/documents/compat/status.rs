@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Alarms, RuleStatus};
+use super::{Alarms, RuleStatus, UplinkStatus};
 use crate::{
     Certificate, Clock, Collection, Connections, Flash, Listener, Lost, QueueFill, Readings, Recovery,
-    Remedy, Retained, Sessions, Topology, Traffic, UplinkStatus, documents,
+    Remedy, Retained, Sessions, Topology, Traffic, documents,
 };
 
 documents! {

@@ -182,6 +182,8 @@ impl Health {
     fn clear_delay(&self, kind: Option<ProblemKind>) -> Duration {
         match kind {
             Some(ProblemKind::QueueFilling | ProblemKind::SpoolFilling) => Duration::from_secs(60),
+            // It comes and goes with the load, and with each reconnect.
+            Some(ProblemKind::UplinkBehind) => self.clear_after,
             Some(kind) if is_often_transient(kind) => self.clear_after,
             _ => Duration::ZERO,
         }

@@ -9,6 +9,7 @@ mod device_topics;
 mod disconnects;
 pub(crate) mod figures;
 pub(crate) mod imports;
+mod incidents;
 pub(crate) mod listing;
 mod load;
 pub(crate) mod losses;

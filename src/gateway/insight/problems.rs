@@ -9,16 +9,17 @@ use gatewayd_broker::{
     FlashFaults, LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT,
 };
 use gatewayd_documents::Problem;
+use gatewayd_uplink::{Diagnosis, diagnoses};
 
 use super::View;
 use super::figures::fill;
+use super::incidents::{loss_advice, missed_by, uplink_of};
 use super::status::{percent, sort_by_fill};
 use crate::StoreCondition;
 use crate::problem::{CHECK_DISK, FILL_WARNING, NAMED_MAX, ProblemKind, REST, with_remedies};
 
 const CERTIFICATE_WARNING_DAYS: i64 = 30;
-const MAKE_ROOM: &str =
-    "drain or purge the fullest queues (gatewayd queue ls), or give the gateway more storage space";
+const MAKE_ROOM: &str = "bring back the consumers or uplinks of the fullest queues (gatewayd queue ls), or give the gateway more storage space";
 const REDECLARE: &str = "change the table to match what exists, or delete that queue or exchange and reload";
 const FREE_ADDRESS: &str = "the gateway keeps trying; to use another address, change bind and reload";
 
@@ -70,7 +71,8 @@ impl View<'_> {
             let what = format!("{key}: {text}");
             problems.push(ProblemKind::FutileBinding.about(key, what, "change the key and reload"));
         }
-        problems.extend(self.loss_problems(now));
+        let uplinks = diagnoses(&self.services.uplinks, now, self.broker);
+        problems.extend(self.loss_problems(now, &uplinks));
         for what in self.broker.shortages() {
             problems.push(ProblemKind::NoRoom.of_gateway(what.to_owned(), MAKE_ROOM));
         }
@@ -92,7 +94,7 @@ impl View<'_> {
         let is_filling = |queue: &QueueStatus| queue.messages > 0 && fill(queue) >= FILL_WARNING;
         let mut queues: Vec<_> = self.broker.queue_status().filter(is_filling).collect();
         sort_by_fill(&mut queues);
-        problems.extend(queues.iter().map(filling));
+        problems.extend(queues.iter().map(|queue| filling(queue, &uplinks)));
         problems.extend(insight.collections.problems.iter().chain(&insight.host_problems).cloned());
         problems
     }
@@ -126,7 +128,7 @@ impl View<'_> {
         problems
     }
 
-    fn loss_problems(&self, now: Now) -> Vec<Problem> {
+    fn loss_problems(&self, now: Now, uplinks: &[Diagnosis]) -> Vec<Problem> {
         let dropping = self.dropping_queues(now);
         let mut receipts: Vec<_> =
             self.broker.loss_receipts().filter(|receipt| receipt.unacknowledged > 0).collect();
@@ -147,6 +149,16 @@ impl View<'_> {
                 }
                 _ => format!("{queue} has dropped messages: {count} lost ({reason})"),
             };
+            if let Some(uplink) =
+                uplinks.iter().find(|uplink| missed_by(receipt) == Some(&uplink.status.name))
+            {
+                let advice =
+                    format!("{}; then gatewayd losses ack", loss_advice(uplink, receipt.reason).join("; "));
+                let problem =
+                    with_remedies(ProblemKind::Loss.about(queue, what, &advice), &["acknowledge_losses"]);
+                return Problem { incident: Some(uplink.status.name.clone()), ..problem };
+            }
+
             let advice = format!("{}; then gatewayd losses ack", self.remedy(receipt));
             let session = self.broker.find_queue(queue, Some(QueueKind::Session));
             if session.and_then(|index| self.broker.status_of_queue(index)).is_some_and(|one| !one.connected)
@@ -169,6 +181,9 @@ impl View<'_> {
             _ if name == RETAINED_RECEIPT => {
                 "delete old ones with gatewayd retained rm, or raise limits.retained_max or limits.retained_bytes_max"
                     .to_owned()
+            }
+            _ if missed_by(receipt).is_some() => {
+                "its uplink was removed; gatewayd replay sends stored readings through another".to_owned()
             }
             (LossReason::Expired, _) if name.starts_with("rule.") => {
                 "readings were removed before the rule had read them: raise their collection's retention, unless the flash has failed".to_owned()
@@ -214,16 +229,26 @@ fn further(first: &Problem, count: usize) -> Problem {
         what: format!("{count} more of this kind, such as: {}", first.what),
         advice: advice.to_owned(),
         remedies: Vec::new(),
+        incident: None,
         ..first.clone()
     }
 }
 
-fn filling(queue: &QueueStatus) -> Problem {
+fn filling(queue: &QueueStatus, uplinks: &[Diagnosis]) -> Problem {
     let then = match queue.overflow {
         _ if queue.kind == QueueKind::Collection => "then publishers wait, or readings are dropped",
         Overflow::DropOldest => "then the oldest are dropped",
         Overflow::Reject => "then publishers are refused",
     };
+    let what = format!("{} {} is {} % full, {then}", queue.kind.name(), queue.name, percent(queue));
+
+    let owner = uplink_of(&queue.name).filter(|_| queue.kind == QueueKind::Named);
+    if let Some(uplink) = uplinks.iter().find(|uplink| owner == Some(&uplink.status.name)) {
+        // `[queue.*]` has no effect on a spool, and a purge would delete what it exists to keep.
+        let problem = ProblemKind::QueueFilling.about(&queue.name, what, &uplink.filling_advice());
+        return Problem { incident: Some(uplink.status.name.clone()), ..problem };
+    }
+
     let advice = match queue.kind {
         QueueKind::Collection => CHECK_DISK,
         _ if queue.connected => "its consumer is too slow: add consumers, or raise its limit under [queue.*]",
@@ -235,11 +260,10 @@ fn filling(queue: &QueueStatus) -> Problem {
         QueueKind::Session => &["purge_session", "remove_session"],
         QueueKind::Named => &["purge_queue"],
     };
-    let what = format!("{} {} is {} % full, {then}", queue.kind.name(), queue.name, percent(queue));
     with_remedies(ProblemKind::QueueFilling.about(&queue.name, what, advice), actions)
 }
 
-const fn remedy(reason: LossReason) -> &'static str {
+pub(super) const fn remedy(reason: LossReason) -> &'static str {
     match reason {
         LossReason::QueueBound => "bring its consumer back, or raise its limit",
         LossReason::FlashQuota => "raise storage.gateway_bytes_max or storage.backlog_bytes_max",

@@ -10,10 +10,12 @@ use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Now;
 use gatewayd_broker::{LossReceipt, Overflow, QueueKind, QueueStatus, Traffic};
 use gatewayd_documents::{self as documents, Page, Selection};
+use gatewayd_uplink::UplinkControl;
 
 use super::View;
 use super::activity::Rates;
 use super::figures::{Figures, age_ms, fill, full_in_s, is_full};
+use super::incidents::missed_by;
 use crate::StoreCondition;
 use crate::services::readings::unflushed;
 
@@ -41,6 +43,7 @@ impl View<'_> {
             configuration: self.services.trial.status(now),
             healthy: figures.can_store(),
             warnings: problems.iter().map(|problem| problem.what.clone()).collect(),
+            incidents: self.incidents(now, &problems),
             problems,
             uptime_s: figures.uptime_s,
             clock: documents::Clock { trusted: now.wall_trusted, now_ms: now.wall.0 },
@@ -183,13 +186,30 @@ impl View<'_> {
     /// Each uplink and bridge, by name.
     #[must_use]
     pub fn uplink_status(&self, now: Now) -> Vec<documents::UplinkStatus> {
-        self.services.uplinks.status(now, self.broker)
+        self.services.uplinks.statuses(now, self.broker)
     }
 
     /// The loss receipts.
     #[must_use]
     pub fn losses(&self) -> Vec<documents::Loss> {
         self.broker.loss_receipts().map(loss_document).collect()
+    }
+
+    /// The same, where a spool's receipt has the spans that its remote server still misses.
+    #[must_use]
+    pub fn losses_with_spans(&self, now: Now) -> Vec<documents::Loss> {
+        let uplinks = self.uplink_status(now);
+        let with_spans = |receipt| {
+            let mut loss = loss_document(receipt);
+            if let Some(uplink) = uplinks.iter().find(|uplink| missed_by(receipt) == Some(&uplink.name)) {
+                loss.missed.clone_from(&uplink.missed);
+                loss.missed.retain(|span| {
+                    span.from_ms <= loss.last_received_at_ms && loss.first_received_at_ms < span.to_ms
+                });
+            }
+            loss
+        };
+        self.broker.loss_receipts().map(with_spans).collect()
     }
 }
 
@@ -407,5 +427,6 @@ pub(crate) fn loss_document(receipt: &LossReceipt) -> documents::Loss {
         last_sequence: receipt.last_key.0,
         first_received_at_ms: receipt.first_received_at.0,
         last_received_at_ms: receipt.last_received_at.0,
+        missed: Vec::new(),
     }
 }

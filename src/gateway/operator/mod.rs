@@ -5,7 +5,7 @@ pub(crate) mod followers;
 pub(crate) mod moves;
 pub(crate) mod peek;
 mod properties;
-mod trace;
+pub(crate) mod trace;
 
 use gatewayd_auth::Acl;
 use gatewayd_base::ids::ConnectionId;

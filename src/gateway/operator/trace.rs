@@ -17,36 +17,28 @@ use crate::insight::trace::TOPICS_MAX;
 /// The most takers that are shown.
 const TAKERS_MAX: usize = 100;
 
+/// Watches a topic or filter from now on. Reports what became of its messages since the watch began, which queues get
+/// them now, the denials and losses, and advice. With a `reader`, the examples are only of messages that the ACL lets
+/// that user read.
+///
+/// # Errors
+/// `topic` is neither a topic name nor a filter.
+pub fn trace_topic(
+    gateway: &mut Gateway,
+    now: Now,
+    topic: &str,
+    reader: Option<Identity<'_>>,
+) -> Result<Trace, String> {
+    checked(topic)?;
+    let takers = gateway.takers(topic);
+    let mut watch = gateway.broker.watch(now, topic).clone();
+    if let Some((acl, reader)) = gateway.acl.as_ref().zip(reader) {
+        watch.hide_examples(|provenance| acl.may_see(reader, Shown::Apart(provenance)));
+    }
+    Ok(gateway.view().trace(now, topic, &watch, &takers))
+}
+
 impl Gateway {
-    /// Watches a topic or filter from now on. Reports what became of its messages since the watch began, which queues
-    /// get them now, the denials and losses, and advice.
-    ///
-    /// # Errors
-    /// `topic` is neither a topic name nor a filter.
-    pub fn trace(&mut self, now: Now, topic: &str) -> Result<Trace, String> {
-        self.trace_for(now, topic, None)
-    }
-
-    /// As [`Gateway::trace`]. With a `reader`, the examples are only of messages that the ACL lets that user read.
-    ///
-    /// # Errors
-    /// `topic` is neither a topic name nor a filter.
-    #[doc(hidden)]
-    pub fn trace_for(
-        &mut self,
-        now: Now,
-        topic: &str,
-        reader: Option<Identity<'_>>,
-    ) -> Result<Trace, String> {
-        checked(topic)?;
-        let takers = self.takers(topic);
-        let mut watch = self.broker.watch(now, topic).clone();
-        if let Some((acl, reader)) = self.acl.as_ref().zip(reader) {
-            watch.hide_examples(|provenance| acl.may_see(reader, Shown::Apart(provenance)));
-        }
-        Ok(self.view().trace(now, topic, &watch, &takers))
-    }
-
     /// The queues that get a topic. For a filter, those that get all of it or one of its first known topics.
     fn takers(&mut self, filter: &str) -> Vec<QueueStatus> {
         // Only a wildcard matches a level that has a zero in it.

@@ -17,7 +17,7 @@ use gatewayd_rules::{
     faulty_inputs, rule_statuses, waits_for_flash,
 };
 use gatewayd_series::{StreamPage, StreamStart};
-use gatewayd_uplink::Uplinks;
+use gatewayd_uplink::{UplinkControl, Uplinks};
 
 use super::{Service, ServiceContext, Setup};
 use crate::problem::ProblemKind;
@@ -67,7 +67,7 @@ impl Feed for Followers<'_> {
     fn recent_subscription(&self, now: Now, broker: &Broker, topic: &str) -> Option<Mono> {
         let bridges = || self.bridged.iter().filter(|(_, filter)| matches_text(filter, topic));
         let uplinks = self.uplinks.filter(|_| bridges().next().is_some())?;
-        let all = uplinks.status(now, broker);
+        let all = uplinks.statuses(now, broker);
         let own = all.iter().filter(|uplink| bridges().any(|(name, _)| *name == uplink.name));
         let recent =
             own.filter(|bridge| bridge.state == "connecting" || bridge.state_age_ms <= RETAINED_WITHIN_MS);

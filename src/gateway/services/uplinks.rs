@@ -18,8 +18,8 @@ use gatewayd_uplink::link::smtp::SmtpLink;
 use gatewayd_uplink::link::{Link, LinkFactory, LinkSetup, http};
 use gatewayd_uplink::replay::{self, ReplayScope, prepare};
 use gatewayd_uplink::{
-    Context, DiscardKind, Discards, EscalationCounts, MuteLookup, Order, Protocols, Replay, SeenIds,
-    UplinkControl, UplinkEscalation, UplinkOutput, UplinkReports, Uplinks, discards,
+    Context, Diagnosis, DiscardKind, Discards, EscalationCounts, MuteLookup, Order, Protocols, Replay,
+    SeenIds, UplinkControl, UplinkEscalation, UplinkOutput, UplinkReports, Uplinks, diagnoses, discards,
 };
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
@@ -121,7 +121,7 @@ impl Service for Uplinks {
     }
 
     fn problems(&self, now: Now, broker: &Broker) -> Vec<Problem> {
-        self.status(now, broker)
+        diagnoses(self, now, broker)
             .iter()
             .flat_map(uplink_problems)
             .chain(discards(self, now.mono).map(discard_problem))
@@ -139,7 +139,8 @@ fn discard_problem((name, Discards { kind, reason, advice }): (&str, Discards)) 
 }
 
 /// Spools exist for outages, so an outage is only a warning. It becomes a loss when the spool overflows.
-fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
+fn uplink_problems(diagnosis: &Diagnosis) -> Vec<Problem> {
+    let uplink = &diagnosis.status;
     let UplinkStatus { name, state, .. } = uplink;
     let mut problems = Vec::new();
     if uplink.troubled {
@@ -149,13 +150,12 @@ fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
             ProblemKind::UplinkTroubled.about(name, format!("uplink {name} is {state}{reason}"), &advice);
         problems.push(with_remedies(problem, &["test_uplink"]));
     }
+    if let Some((reason, advice)) = &diagnosis.lag {
+        problems.push(ProblemKind::UplinkBehind.about(name, format!("uplink {name} {reason}"), advice));
+    }
     if uplink.fill >= FILL_WARNING {
         let what = format!("the spool of uplink {name} is {:.0} % full", uplink.fill * 100.0);
-        problems.push(ProblemKind::SpoolFilling.about(
-            name,
-            what,
-            "restore the link, or raise the limits of its spool",
-        ));
+        problems.push(ProblemKind::SpoolFilling.about(name, what, &diagnosis.filling_advice()));
     }
     // A removed uplink cannot send them again, and its own problem says how to move them.
     if uplink.parked_waiting > 0 && state != "removed" {
@@ -163,11 +163,17 @@ fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
             "uplink {name} has parked {} messages that its remote server did not accept",
             uplink.parked_waiting
         );
+        let of_reports =
+            diagnosis.report_advice.as_ref().map(|advice| format!("{advice}; ")).unwrap_or_default();
         let advice = format!(
-            "see why with gatewayd queue peek {name}.unroutable; then send them again with gatewayd uplink flush {name} \
-             --parked, or purge that queue"
+            "{of_reports}`gatewayd queue peek {name}.unroutable` shows the parked messages, `gatewayd uplink flush \
+             {name} --parked` sends them again, `gatewayd queue purge {name}.unroutable` removes them"
         );
         problems.push(ProblemKind::MessagesParked.about(name, what, &advice));
+    }
+
+    for problem in &mut problems {
+        problem.incident = Some(name.clone());
     }
     problems
 }

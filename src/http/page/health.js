@@ -2,7 +2,7 @@
 
 import { download, get, hasRole, roleButton, send } from "./api.js";
 import { byId, dim, notify, pill, update } from "./dom.js";
-import { bytes, count, MINUTE, total, words } from "./format.js";
+import { bytes, count, localTime, MINUTE, total, words } from "./format.js";
 import { acknowledgeLosses } from "./jobs.js";
 import {
   ageColumn, bytesColumn, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, proseColumn, Table,
@@ -58,6 +58,7 @@ const lossTable = new Table("losses", "Loss", [
   bytesColumn("size", "bytes"),
   momentColumn("from", "first_received_at_ms"),
   momentColumn("to", "last_received_at_ms"),
+  { label: "still missing from", member: "missed", kind: "number", format: missed => localTime(missed?.[0]?.from_ms ?? null) },
 ]);
 const LEVELS = ["problem", "note", "ok"];
 const doctorTable = new Table("doctor", "Finding", [
@@ -134,7 +135,7 @@ async function reloadConfiguration() {
 
 async function examine() {
   /** @type {Api.Finding[]} */
-  const findings = hasRole("operator") ? await get(["doctor"]) : [];
+  const findings = hasRole("operator") ? await get(["doctor"], { incidents: true }) : [];
   doctorTable.show(findings.toSorted((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level)), "Needs the role operator.");
   const toml = hasRole("admin") ? (await get(["config"])).toml : "Needs the role admin.";
   update(byId("configuration"), [new Text(toml)]);

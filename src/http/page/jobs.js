@@ -5,10 +5,12 @@ import { closeDetails } from "./details.js";
 import { confirmed, labelledInput, notify, picked } from "./dom.js";
 import { counted } from "./format.js";
 
-/** @param {string} [queue] all queues if absent */
-export async function acknowledgeLosses(queue) {
-  /** @type {Api.Acknowledged} */
-  const { acknowledged } = await send("POST", ["losses", "ack"], queue === undefined ? {} : { queue });
+/** Without a queue, acknowledges the losses of all. @param {string[]} queues */
+export async function acknowledgeLosses(...queues) {
+  const selections = queues.length > 0 ? queues.map(queue => ({ queue })) : [{}];
+  /** @type {Api.Acknowledged[]} */
+  const answers = await Promise.all(selections.map(selection => send("POST", ["losses", "ack"], selection)));
+  const acknowledged = answers.reduce((sum, answer) => sum + answer.acknowledged, 0);
   notify(`Acknowledged the loss of ${counted(acknowledged, "message")}.`);
 }
 

@@ -115,7 +115,7 @@ function showState(tone, text) {
 }
 
 /** @param {Api.Status} state */
-function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, alarms, sites }) {
+function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, incidents, alarms, sites }) {
   byId("views").classList.toggle("central", Boolean(sites));
   document.title = byId("id").textContent = id;
   byId("summary").textContent = `gatewayd ${version} · up ${seconds(uptime)}`;
@@ -125,7 +125,7 @@ function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, ala
   else if (lost.unacknowledged > 0) showState("bad", lost.dropping > 0 ? "dropping messages" : "messages lost");
   else if (problems.length > 0) showState("warn", "needs attention");
   else showState("good", "healthy");
-  showProblems(problems, view.id === "health");
+  showProblems(problems, incidents, view.id === "health");
 }
 
 async function refreshOnce() {

@@ -46,12 +46,31 @@ function problemLine(problem) {
   return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, cure, ...buttons);
 }
 
-/** @param {Api.Problem[]} problems @param {boolean} showsAll */
-export function showProblems(problems, showsAll) {
+/** @param {Api.Incident} incident */
+function incidentLine({ uplink, critical, what, spool, advice, remedies, since_ms: since }) {
+  const key = `incident ${uplink}`;
+  const isOpen = openKeys.has(key);
+  const toggle = () => openKeys.delete(key) || openKeys.add(key);
+  const heading = button({ class: "link", "aria-expanded": String(isOpen), "data-key": key }, toggle, prose(what));
+  const steps = element("ul", {}, ...advice.map(step => element("li", {}, prose(step))));
+  const details = isOpen ? element("div", { class: "dim" }, `Since ${new Date(since).toLocaleString()}${spool && ": "}${spool}`, steps) : null;
+
+  const buttons = [];
+  if (remedies.some(({ action }) => action === "test_uplink")) buttons.push(roleButton("operator", "Test uplink", uplink, () => testUplink(uplink)));
+  // Acknowledging ends the suggestion of a replay, so it is offered only beside that advice.
+  const losses = remedies.filter(({ action }) => action === "acknowledge_losses").map(({ name }) => name);
+  if (isOpen && losses.length > 0) buttons.push(roleButton("operator", "Acknowledge", uplink, () => acknowledgeLosses(...losses)));
+  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, details, ...buttons);
+}
+
+/** @param {Api.Problem[]} problems @param {Api.Incident[]} incidents @param {boolean} showsAll */
+export function showProblems(problems, incidents, showsAll) {
+  // An incident takes the place of its most severe problem.
+  const all = [...new Set(problems.map(problem => incidents.find(({ uplink }) => uplink === problem.incident) ?? problem))];
   // A line that says "and 1 more" might as well show it.
-  const shown = showsAll || problems.length <= PROBLEMS_MAX + 1 ? problems : problems.slice(0, PROBLEMS_MAX);
-  const lines = shown.map(problemLine);
-  const more = problems.length - shown.length;
+  const shown = showsAll || all.length <= PROBLEMS_MAX + 1 ? all : all.slice(0, PROBLEMS_MAX);
+  const lines = shown.map(one => ("uplink" in one ? incidentLine(one) : problemLine(one)));
+  const more = all.length - shown.length;
   if (more > 0) lines.push(element("div", { class: "problem warn" }, element("a", { href: "#view=health" }, `and ${more} more`)));
   update(byId("problems"), lines);
 }

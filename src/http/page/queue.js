@@ -187,10 +187,11 @@ async function showSubject() {
     await purge(kind, name);
     if (!byId("peeked").hidden) await peek(shown);
   };
+  const isSpool = kind === "queue" && name.startsWith("amq.uplink.");
   queueDetails.offer(
     queue && roleButton("operator", "Peek", name, () => peek(shown)),
     queue && moveButton(name),
-    queue && roleButton("operator", "Purge", name, purgeShown),
+    queue && !isSpool && roleButton("operator", "Purge", name, purgeShown),
     session && roleButton("operator", "Remove session", name, () => removeSession(name)),
     client && roleButton("operator", "Kick", name || client.peer, () => kick(client)),
   );

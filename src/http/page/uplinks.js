@@ -6,7 +6,7 @@ import { byId, element, fillBar, notify, opener, pill, prose, reason, update } f
 import { brief, bytes, count, counted, duration, MINUTE, NONE, seconds } from "./format.js";
 import { openQueue } from "./queue.js";
 import { refresh } from "./refresh.js";
-import { countColumn, durationColumn, Figures, figuresOf, proseColumn, Table, textColumn } from "./table.js";
+import { countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, proseColumn, Table, textColumn } from "./table.js";
 
 /** A test waits for each step of each URL. */
 const TEST_TIMEOUT_MS = 5 * MINUTE;
@@ -14,9 +14,18 @@ const TEST_TIMEOUT_MS = 5 * MINUTE;
 /** @param {Api.UplinkStatus} uplink */
 export const uplinkPill = ({ troubled, state }) => pill(troubled ? "bad" : ["running", "idle"].includes(state) ? "good" : "warn", state);
 
+/** @param {Api.BackfillStatus} backfill */
+const backfillProgress = ({ sent, messages }) => (messages > 0 ? `${count(sent)} of ${count(messages)}` : "nothing to send");
+
+/** The line below an uplink's URL. @param {Api.UplinkStatus} uplink */
+function remark({ reason: why, backfill }) {
+  const progress = backfill && backfill.messages > 0 && `backfill ${backfillProgress(backfill)}`;
+  return element("div", { class: "dim" }, prose([why, progress].filter(Boolean).join("; ")));
+}
+
 export const uplinkTable = new Table("uplink-list", "UplinkStatus", [
   { label: "name", member: "name", kind: "text", format: name => opener(`uplink ${name}`, () => openUplink(name), name) },
-  { label: "remote server", member: "url", kind: "text", format: (url, { reason: why }) => element("div", {}, url, element("div", { class: "dim" }, prose(why ?? ""))) },
+  { label: "remote server", member: "url", kind: "text", format: (url, uplink) => element("div", {}, url, remark(uplink)) },
   { label: "state", member: "state", kind: "word", format: (_, uplink) => uplinkPill(uplink) },
   countColumn("waiting", "waiting_messages"),
   durationColumn("oldest", "oldest_age_ms"),
@@ -35,6 +44,12 @@ const stepTable = new Table("uplink-test", "UplinkTestStep", [
   proseColumn("result", "detail"),
   textColumn("remote server", "url"),
   { label: "took", member: "took_ms", kind: "number", format: ms => `${count(ms)} ms` },
+]);
+const missedTable = new Table("uplink-missed", "MissedSpan", [
+  momentColumn("from", "from_ms"),
+  momentColumn("to", "to_ms"),
+  countColumn("messages", "messages"),
+  flagColumn("backfill", "backfilled"),
 ]);
 
 let openedName = "";
@@ -75,14 +90,16 @@ async function flush({ name, parked_waiting: waiting }, parked) {
 /** @param {Api.UplinkStatus | undefined} uplink @returns {void} */
 function showUplink(uplink) {
   if (!uplink) return uplinkDetails.close();
-  const { name } = uplink;
+  const { name, backfill, missed } = uplink;
   uplinkDetails.offer(
     roleButton("operator", "Test", name, () => testUplink(name)),
     roleButton("operator", "Send now", name, () => flush(uplink, false)),
     pauseButton(uplink),
     uplink.parked_waiting > 0 && roleButton("operator", "Resend parked", name, () => flush(uplink, true)),
   );
-  update(byId("uplink-trouble"), [uplink.reason, uplink.advice].flatMap(text => (text ? element("p", {}, prose(text)) : [])));
+  update(byId("uplink-trouble"), [uplink.reason, uplink.advice, ...(backfill?.notes ?? [])].flatMap(text => (text ? element("p", {}, prose(text)) : [])));
+  byId("uplink-missed").hidden = missed.length === 0;
+  missedTable.show(missed, "");
   const figure = figuresOf("UplinkStatus", uplink);
   linkFigures.show([
     figure("state", "state", () => uplinkPill(uplink)),
@@ -101,6 +118,8 @@ function showUplink(uplink) {
     figure("confirmed", "confirmed", count),
     figure("repeated", "repeated", count),
     figure("dropped", "dropped", count),
+    figure("backfill", "backfill", () => (backfill ? backfillProgress(backfill) : "off")),
+    ...(backfill?.not_stored ? [figuresOf("BackfillStatus", backfill)("not stored", "not_stored", count)] : []),
     figure("parked", "parked_waiting", parked => (parked > 0 ? opener("parked messages", openParked, count(parked)) : "0")),
   ]);
 }

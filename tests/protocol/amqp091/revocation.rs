@@ -90,13 +90,13 @@ fn a_spool_and_a_trace_show_no_message_of_a_denied_queue() {
         bench.declare_with(publisher, "pay", &[("x-max-length", FieldValue::LongInt(9))]);
         let config = parse_config("[uplink.cloud]\nurl = 'amqp://far.test'\nsource = ['queue:pay']").unwrap();
         reload(&mut bench, &config, &rules_of_eve(denied));
-        bench.gateway.trace(bench.now, "#").unwrap();
+        gatewayd_gateway::trace_topic(&mut bench.gateway, bench.now, "#", None).unwrap();
         bench.publish_to(publisher, ("", "pay"), &BasicProperties::default(), b"salary");
         // The first poll subscribes to the queue, and the second moves its message.
         for _ in 0..2 {
             bench.gateway.with_uplinks(bench.now, |uplinks, context| uplinks.poll(context));
         }
-        let trace = bench.gateway.trace_for(bench.now, "#", Some(EVE)).unwrap();
+        let trace = gatewayd_gateway::trace_topic(&mut bench.gateway, bench.now, "#", Some(EVE)).unwrap();
         assert_eq!(usize::from(format!("{trace:?}").contains("salary")), shown, "{trace:?}");
         let spool = bench.gateway.broker().queue_status().find(|queue| queue.messages > 0).unwrap().name;
         assert!(spool.starts_with("amq.uplink."), "{spool}");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::Seeds;
-use gatewayd_uplink::Order;
+use gatewayd_uplink::{Order, UplinkControl};
 
 use super::cloud::Answer;
 use super::site::{AMQP, AMQP10, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
@@ -291,10 +291,7 @@ fn a_message_that_keeps_the_far_end_busy_is_parked_by_hand() {
         site.pass(600);
         assert_eq!(arrived(&site), 0);
         let now = site.world.now;
-        site.world
-            .gateway
-            .with_uplinks(now, |uplinks, context| uplinks.park_oldest(context, "cloud"))
-            .unwrap();
+        site.world.gateway.with_uplinks(now, |uplinks, context| uplinks.park_next(context, "cloud")).unwrap();
         site.pass(1);
         assert_eq!((arrived(&site), site.status().parked_waiting), (5, 1), "{table}");
     }

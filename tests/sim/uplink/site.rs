@@ -10,7 +10,7 @@ use gatewayd_documents::UplinkStatus;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::setup::parse_config;
 use gatewayd_uplink::link::Step;
-use gatewayd_uplink::{Dial, DialEvent, Order, UplinkOutput, Uplinks};
+use gatewayd_uplink::{Dial, DialEvent, Order, UplinkControl, UplinkOutput, Uplinks};
 
 use super::cloud::{Cloud, Session};
 
@@ -101,7 +101,7 @@ impl Site {
     /// Gives any uplink an order, and runs no round.
     pub fn give_order(&mut self, uplink: &str, order: Order) {
         self.world.gateway.with_services(self.world.now, |services, context| {
-            services.uplinks.order(&mut context.for_uplinks(), uplink, order).unwrap();
+            services.uplinks.apply_order(&mut context.for_uplinks(), uplink, order).unwrap();
             context.commit();
         });
     }

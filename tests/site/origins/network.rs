@@ -11,7 +11,7 @@ use gatewayd_test_support::driver::World;
 use gatewayd_test_support::seeds::is_traced;
 use gatewayd_test_support::setup::{Setup, parse_config};
 use gatewayd_uplink::replay::{ReplayScope, leaves_out_everything};
-use gatewayd_uplink::{Order, Replay};
+use gatewayd_uplink::{Order, Replay, UplinkControl};
 
 use crate::line::{Cable, feed_replay};
 use crate::paging::webhooks::Webhooks;
@@ -107,7 +107,7 @@ impl Network {
 
     pub fn order(&mut self, at: usize, uplink: &str, order: Order) {
         let World { gateway, now, .. } = &mut self.gateways[at];
-        gateway.with_uplinks(*now, |uplinks, context| uplinks.order(context, uplink, order)).unwrap();
+        gateway.with_uplinks(*now, |uplinks, context| uplinks.apply_order(context, uplink, order)).unwrap();
     }
 
     pub fn restart(&mut self, at: usize, is_clean: bool) {
@@ -135,7 +135,7 @@ impl Network {
     /// The commands that `uplink ls` advises.
     pub fn advised(&self, at: usize) -> Vec<String> {
         let World { gateway, now, .. } = &self.gateways[at];
-        let advice = gateway.uplinks().status(*now, gateway.broker()).remove(0).advice.unwrap_or_default();
+        let advice = gateway.uplinks().statuses(*now, gateway.broker()).remove(0).advice.unwrap_or_default();
         advice.split('`').filter(|part| part.starts_with("gatewayd replay")).map(str::to_owned).collect()
     }
 
@@ -172,8 +172,11 @@ impl Network {
     }
 
     pub fn follow_advice(&mut self, at: usize) {
-        for command in self.advised(at) {
+        // Each replay takes itself off the list, unless a full replay queue holds it up.
+        let mut done = Vec::new();
+        while let Some(command) = self.advised(at).into_iter().find(|command| !done.contains(command)) {
             self.replay(at, &command).unwrap();
+            done.push(command);
         }
     }
 

@@ -9,7 +9,7 @@ use gatewayd_gateway::DirectPublish;
 use gatewayd_rules::{AlarmFilter, Rules};
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::setup::{Setup, parse_config};
-use gatewayd_uplink::{Order, Replay};
+use gatewayd_uplink::{Order, Replay, UplinkControl};
 use serde_json::Value;
 
 use super::sensor::{Publish, Sensor};
@@ -144,7 +144,7 @@ impl Player {
     fn order(&mut self, order: Order) {
         self.near
             .gateway
-            .with_uplinks(self.near.now, |uplinks, context| uplinks.order(context, "cloud", order));
+            .with_uplinks(self.near.now, |uplinks, context| uplinks.apply_order(context, "cloud", order));
     }
 
     /// Makes the calls of the daemon's handler for `rule replay`.

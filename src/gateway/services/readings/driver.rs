@@ -56,6 +56,11 @@ impl Gateway {
     #[doc(hidden)]
     pub fn series_batch(&mut self, now: Now) -> SeriesBatch {
         let (services, context) = &mut self.lend_to_services(now);
+        // A flush that has failed keeps its pause.
+        let is_idle = services.readings.flushing.is_none() && services.readings.failing.is_none();
+        if is_idle && gatewayd_uplink::backfill_awaits_flush(&services.uplinks, context.broker) {
+            services.readings.want_flush();
+        }
         services.readings.requests(context, &services.rules.rules)
     }
 

@@ -351,7 +351,7 @@ fn refuse_spool(context: &ServiceContext<'_>, name: &str) -> Result<(), WorkRefu
     let owner = context.broker.named_queue(name).and_then(|queue| context.broker.queue_facts(queue)?.owner);
     if owner == Some(broker::Service::Uplink.into()) {
         return Err(WorkRefused::Conflict(format!(
-            "queue {name} is an uplink's spool, closed to clients; `gatewayd queue purge` empties it"
+            "queue {name} is an uplink's spool, closed to clients; `gatewayd queue peek` shows its messages"
         )));
     }
     Ok(())

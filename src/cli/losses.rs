@@ -1,0 +1,56 @@
+//! How loss receipts are shown.
+
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+
+use crate::printer::Layout;
+use crate::table::render_table;
+use gatewayd_documents::Loss;
+
+pub(super) const RECEIPTS: Layout = Layout::MoreOnTerminal { piped: receipts, terminal: receipts_and_spans };
+
+pub(super) const LOSS_COLUMNS: &[&str] = &[
+    "queue",
+    "reason",
+    "messages",
+    "unacknowledged",
+    "bytes",
+    "first_received_at_ms",
+    "last_received_at_ms",
+];
+const SPAN_COLUMNS: &[&str] =
+    &["spool", "messages", "first_received_at_ms", "last_received_at_ms", "backfill"];
+
+fn receipts(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    let rows: Vec<Value> = serde_json::from_slice(answer)?;
+    let mut text = String::new();
+    render_table(&rows, LOSS_COLUMNS, usize::MAX, zone, &mut text);
+    Ok(text)
+}
+
+/// A receipt reaches from a queue's first loss to its last, so the outages that still matter follow one by one.
+fn receipts_and_spans(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    let mut rows = Vec::new();
+    for loss in serde_json::from_slice::<Vec<Loss>>(answer)? {
+        for span in &loss.missed {
+            let row = json!({
+                "spool": loss.queue.split('/').next(),
+                "messages": span.messages,
+                "first_received_at_ms": span.from_ms,
+                "last_received_at_ms": span.to_ms.saturating_sub(1),
+                "backfill": span.backfilled,
+            });
+            // The receipts of one spool overlap.
+            if !rows.contains(&row) {
+                rows.push(row);
+            }
+        }
+    }
+
+    let mut text = receipts(answer, zone)?;
+    if !rows.is_empty() {
+        text.push_str("\nSTILL MISSING AT THE REMOTE SERVER\n");
+        render_table(&rows, SPAN_COLUMNS, usize::MAX, zone, &mut text);
+    }
+    Ok(text)
+}
