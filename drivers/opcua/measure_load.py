@@ -22,13 +22,15 @@ def peak_memory_mib(pid: int) -> float:
     return int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
 
 
-def measure(folder: Path, count: int, duration_s: int) -> tuple[float, float]:
+def measure(folder: Path, count: int, duration_s: int, uses_paths: bool) -> tuple[float, float]:
     """The share of a core in percent, including the start and the handshake, and the peak of resident memory."""
     identity = folder / "opcua.pem"
     command("identity", identity)
     expected = {f"n{number}": number + 0.5 for number in range(count)}
+    paths = {f"n{number}": f"/Objects/nsu=urn:plant;Many/N{number}" for number in range(count)}
+    nodes = paths if uses_paths else many(count)
 
-    with Plc("asyncua", folder, many=count) as plc, Driver(plc.settings(identity) | {"nodes": many(count)}) as driver:
+    with Plc("asyncua", folder, many=count) as plc, Driver(plc.settings(identity) | {"nodes": nodes}) as driver:
         start = time.monotonic()
         for second in range(1, duration_s + 1):
             if (reading := driver.read()) != expected:
@@ -43,10 +45,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=1000)
     parser.add_argument("--seconds", type=int, default=60)
+    parser.add_argument("--paths", action="store_true", help="name the nodes by their paths")
     options = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as folder:
-        cpu_percent, memory_mib = measure(Path(folder), options.nodes, options.seconds)
+        cpu_percent, memory_mib = measure(Path(folder), options.nodes, options.seconds, options.paths)
     print(
         f"{options.nodes} nodes a second for {options.seconds} s: {cpu_percent:.2f} % of a core, {memory_mib:.1f} MiB"
     )

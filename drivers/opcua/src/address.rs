@@ -1,18 +1,44 @@
-//! A node's address in the form that survives a server's restart: `nsu=URI;s=NAME` (OPC 10000-6, 5.1.12).
+//! How the settings name a node: by its path, or by its ID.
 
 use std::fmt;
 use std::str::FromStr;
 
 use opcua_types::{Identifier, NodeId};
 
+use crate::path::{NodePath, escape, unescape};
+
 #[derive(Clone, Debug)]
-pub struct Address {
+pub enum Address {
+    Id(Id),
+    Path(NodePath),
+}
+
+impl FromStr for Address {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.starts_with('/') { text.parse().map(Self::Path) } else { text.parse().map(Self::Id) }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Id(id) => id.fmt(f),
+            Self::Path(path) => path.fmt(f),
+        }
+    }
+}
+
+/// A node ID that does not depend on the numbers of namespaces: `nsu=URI;s=NAME` (OPC 10000-6, 5.1.12).
+#[derive(Clone, Debug)]
+pub struct Id {
     /// `None` is the standard's own namespace, whose number is always 0.
     namespace: Option<String>,
     identifier: Identifier,
 }
 
-impl Address {
+impl Id {
     pub fn of(node: &NodeId, namespaces: &[String]) -> Option<Self> {
         let namespace = match node.namespace {
             0 => None,
@@ -31,7 +57,7 @@ impl Address {
     }
 }
 
-impl FromStr for Address {
+impl FromStr for Id {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -50,7 +76,7 @@ impl FromStr for Address {
             Some(rest) => {
                 let (uri, identifier) =
                     rest.split_once(';').filter(|(uri, _)| !uri.is_empty()).ok_or(FORM)?;
-                (Some(uri.replace("%3B", ";").replace("%3b", ";").replace("%25", "%")), identifier)
+                (Some(unescape(uri)), identifier)
             }
         };
 
@@ -62,10 +88,10 @@ impl FromStr for Address {
     }
 }
 
-impl fmt::Display for Address {
+impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(uri) = &self.namespace {
-            write!(f, "nsu={};", uri.replace('%', "%25").replace(';', "%3B"))?;
+            write!(f, "nsu={};", escape(uri))?;
         }
         self.identifier.fmt(f)
     }
@@ -79,6 +105,7 @@ mod tests {
     fn every_form_is_printed_as_it_was_read() {
         for text in [
             "i=2258",
+            "/Objects/nsu=http://plant/;Tank/m%2Fs",
             "nsu=urn:a%3Bb%253B;s=\"DB\".x;y",
             "nsu=u;b=AQID",
             "nsu=u;g=72962b91-fa75-4ae6-8d28-b404dc7daf63",

@@ -2,20 +2,22 @@
 
 use std::collections::HashSet;
 use std::path::{self, Path};
+use std::rc::Rc;
 
 use clap::ArgMatches;
-use opcua_types::{AttributeId, Identifier, ReadValueId, Variant};
+use opcua_types::{AttributeId, Identifier, ReadValueId};
 use serde_json::Value;
 
 use crate::address::Address;
 use crate::failure::excerpt;
 use crate::fingerprint::Fingerprint;
 use crate::identity::Identity;
+use crate::listing::{Listed, check_paths};
 use crate::poll::{self, Field};
 use crate::session::Session;
 use crate::settings::{Access, Login, Target, Trust};
 use crate::tree::{self, Entry};
-use crate::{endpoint, stdio, value};
+use crate::{endpoint, locate, stdio, value};
 
 pub async fn run(options: &ArgMatches) -> Result<(), String> {
     let target = Target::parse(|key| text(options, key))?;
@@ -102,48 +104,43 @@ fn table_lines(options: &ArgMatches, access: &Access) -> Vec<String> {
 }
 
 async fn node_lines(session: &mut Session, start: &Address, depth_max: usize) -> Result<Vec<String>, String> {
-    let start = start
-        .resolve(&session.namespaces)
-        .ok_or("the server does not have that namespace: browse without a node")?;
-    let mut tree = tree::walk(session, start.clone(), depth_max).await?;
-    if session.refresh_namespaces().await? {
-        return Err("the server's namespaces have changed meanwhile: browse again".into());
+    let node = locate::node(session, start).await?.map_err(|why| match why.as_str() {
+        locate::UNKNOWN_NAMESPACE => {
+            "the server does not have that namespace: browse without a node".to_owned()
+        }
+        why => format!("that path gives {why}: browse without a node"),
+    })?;
+    let start_path = match start {
+        Address::Path(path) => {
+            path.resolve(&session.namespaces).map(|names| names.into_iter().map(Rc::new).collect())
+        }
+        Address::Id(_) => tree::path_to(session, &node).await?,
+    };
+    let tree = tree::walk(session, node.clone(), depth_max).await?;
+    if session.refresh_namespaces().await? || locate::node(session, start).await?.as_ref() != Ok(&node) {
+        return Err("the server's nodes or namespaces have changed meanwhile: browse again".into());
     }
 
+    let mut variables = Vec::new();
+    for entry in tree.variables {
+        variables.extend(Listed::new(entry, start_path.as_deref(), &session.namespaces));
+    }
     // The start may be a variable itself.
-    if value::good(session.read_one(ReadValueId::new(start.clone(), AttributeId::DataType)).await?).is_ok()
-        && let Ok(Variant::QualifiedName(name)) =
-            value::good(session.read_one(ReadValueId::new(start.clone(), AttributeId::BrowseName)).await?)
+    if value::good(session.read_one(ReadValueId::new(node.clone(), AttributeId::DataType)).await?).is_ok()
+        && let Some(name) = tree::name_of(session, &node).await?
         && !tree.is_cut
     {
-        tree.variables.push(Entry { node: start, path: vec![excerpt(name.name.as_ref())] });
+        let above = start_path.as_deref().and_then(<[_]>::split_last).map(|(_, above)| above);
+        variables.extend(Listed::new(Entry { node, path: vec![name] }, above, &session.namespaces));
     }
 
-    tree.variables.sort_by(|a, b| a.path.cmp(&b.path));
-    let mut names = HashSet::new();
-    let field = |entry: &Entry| {
-        let address = Address::of(&entry.node, &session.namespaces)?;
-        Some((Field::new(field_name(&entry.path, &mut names), address), path_note(entry)))
-    };
-    let (mut fields, notes): (Vec<_>, Vec<_>) = tree.variables.iter().filter_map(field).unzip();
-    let outcomes = poll::read(session, &mut fields).await?;
-
-    let mut lines = Vec::new();
-    for ((field, note), outcome) in fields.iter().zip(notes).zip(outcomes) {
-        let line = format!("nodes.{} = {}", field.name, quoted(&field.address.to_string()));
-        lines.push(match outcome {
-            Ok(value) => format!("{line}  # {note}{}", excerpt(&value)),
-            Err(why) if why == value::STRUCTURE => format!("# {line}  # {note}a structure: list its members"),
-            Err(why) => format!("# {line}  # {note}{why}"),
-        });
-    }
-    for (entry, why) in &tree.unopened {
-        let Some(address) = Address::of(&entry.node, &session.namespaces) else { continue };
-        lines.push(format!(
-            "# {} ({}) was not opened: {why}",
-            entry.path.join("/"),
-            quoted(&address.to_string())
-        ));
+    variables.sort_by_cached_key(|variable| variable.entry.names());
+    check_paths(session, &mut variables).await?;
+    let mut lines = variable_lines(session, &variables).await?;
+    for (entry, why) in tree.unopened {
+        let Some(folder) = Listed::new(entry, start_path.as_deref(), &session.namespaces) else { continue };
+        let (path, address) = (folder.entry.names().join("/"), quoted(&folder.address.to_string()));
+        lines.push(format!("# {path} ({address}) was not opened: {why}"));
     }
 
     if tree.is_cut {
@@ -156,11 +153,36 @@ async fn node_lines(session: &mut Session, start: &Address, depth_max: usize) ->
     Ok(lines)
 }
 
-/// The variable's path, unless its ID has its name. Nothing else says which variable `speed_2 = "…;i=7"` is.
-fn path_note(entry: &Entry) -> String {
-    let is_named = matches!(&entry.node.identifier, Identifier::String(id)
-        if entry.path.last().is_some_and(|name| id.as_ref().contains(name.as_str())));
-    if is_named { String::new() } else { format!("{}: ", entry.path.join("/")) }
+async fn variable_lines(session: &mut Session, variables: &[Listed]) -> Result<Vec<String>, String> {
+    let mut names = HashSet::new();
+    let field = |variable: &Listed| {
+        Field::new(field_name(&variable.entry.names(), &mut names), variable.address.clone())
+    };
+    let mut fields: Vec<_> = variables.iter().map(field).collect();
+    let outcomes = poll::read(session, &mut fields).await?;
+
+    let mut lines = Vec::new();
+    for ((field, variable), outcome) in fields.iter().zip(variables).zip(outcomes) {
+        let line = format!("nodes.{} = {}", field.name, quoted(&field.address.to_string()));
+        let note = path_note(variable);
+        lines.push(match (&variable.unprotected, outcome) {
+            (Some(why), _) => format!("# {line}  # {note}not protected, since {why}"),
+            (None, Ok(value)) => format!("{line}  # {note}{}", excerpt(&value)),
+            (None, Err(why)) if why == value::STRUCTURE => {
+                format!("# {line}  # {note}a structure: list its members")
+            }
+            (None, Err(why)) => format!("# {line}  # {note}{why}"),
+        });
+    }
+    Ok(lines)
+}
+
+/// The variable's path, unless its address has its name. Nothing else says which variable `state = "i=2259"` is.
+fn path_note(variable: &Listed) -> String {
+    let is_named = matches!(variable.address, Address::Path(_))
+        || (variable.unprotected.is_none()
+            && matches!(variable.entry.node.identifier, Identifier::String(_)));
+    if is_named { String::new() } else { format!("{}: ", variable.entry.names().join("/")) }
 }
 
 /// A name that needs no quotes in TOML or in a query, and is not in `taken` yet.

@@ -2,38 +2,33 @@
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use opcua_client::transport::{
-    Connector, RequestRecv, SecureChannelState, StreamConnection, StreamConnector, StreamTransport,
-    TransportConfiguration, TransportPollResult,
+    Connector, RequestRecv, SecureChannelState, TransportConfiguration, TransportPollResult,
 };
 use opcua_client::{AsyncSecureChannel, ClientBuilder, SessionBuilder};
-use opcua_core::comms::tcp_codec::TcpCodec;
 use opcua_core::sync::RwLock;
 use opcua_core::{RequestMessage, ResponseMessage};
-use opcua_crypto::{CertificateStore, SecurityPolicy};
+use opcua_crypto::CertificateStore;
 use opcua_types::{
-    ChannelSecurityToken, DateTime, DecodingOptions, EndpointDescription, Error, NodeId, RequestHeader,
-    StatusCode,
+    ChannelSecurityToken, DateTime, EndpointDescription, Error, NodeId, RequestHeader, StatusCode,
+    WriteRequest,
 };
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
-use tokio_util::codec::FramedRead;
+use tokio::time::{Instant, timeout};
 
-use crate::chunks::{CheckedSocket, ChunkCheck};
 use crate::failure::Failure;
 use crate::identity::Identity;
 use crate::settings::Target;
+use crate::transport::{Exchange, Shared, SocketTransport};
 
 pub struct Channel {
     inner: Arc<AsyncSecureChannel>,
     state: Arc<SecureChannelState>,
-    /// Why the connection ended, once it has.
-    failure: Arc<OnceLock<Failure>>,
+    shared: Arc<Shared>,
     /// The one task that owns the socket. Dropping the set ends it.
     transport: JoinSet<()>,
     timeout: Duration,
@@ -50,13 +45,13 @@ impl Channel {
     ) -> Result<Self, Failure> {
         let endpoint = EndpointDescription { endpoint_url: target.url.as_str().into(), ..endpoint.clone() };
         let inner = Arc::new(unconnected(endpoint.clone())?);
-        let failure = Arc::new(OnceLock::new());
+        let shared = Arc::new(Shared::default());
         let dialer = Dialer {
             host_and_port: target.host_and_port.clone(),
             endpoint,
             identity: identity.cloned(),
             state: OnceLock::new(),
-            failure: Arc::clone(&failure),
+            shared: Arc::clone(&shared),
         };
 
         // The library parses the server's bytes only in this task, so a panic there costs only the connection.
@@ -66,11 +61,11 @@ impl Channel {
         transport.spawn(dialer.run(Arc::clone(&inner), opened));
 
         let state = timeout(target.timeout, wait_opened).await.map_err(|_| StatusCode::BadTimeout)?;
-        let state = state.map_err(|_| failure.get_or_init(Failure::unexpected_answer).clone())?;
+        let state = state.map_err(|_| shared.failure.get_or_init(Failure::unexpected_answer).clone())?;
         Ok(Self {
             inner,
             state,
-            failure,
+            shared,
             transport,
             timeout: target.timeout,
             token_issued,
@@ -80,22 +75,54 @@ impl Channel {
 
     /// Sends a request once, and returns its response if the service succeeded.
     pub async fn send(&mut self, request: impl Into<RequestMessage>) -> Result<ResponseMessage, Failure> {
+        self.exchange(request.into(), None).await
+    }
+
+    /// Like `send`, but the request does not leave after `expires_at`.
+    pub async fn write(
+        &mut self,
+        mut request: WriteRequest,
+        expires_at: Option<Instant>,
+    ) -> Result<ResponseMessage, Failure> {
+        // The hint lets a busy server drop the request. 0 would mean that it may take for ever.
+        if let Some(Ok(left_ms)) =
+            expires_at.map(|at| u32::try_from(at.duration_since(Instant::now()).as_millis()))
+        {
+            request.request_header.timeout_hint = request.request_header.timeout_hint.min(left_ms).max(1);
+        }
+        self.exchange(request.into(), expires_at).await
+    }
+
+    /// Whether the latest request was a write that may have reached the server.
+    pub fn has_write_left(&self) -> bool {
+        self.shared.exchange.lock().has_write_left
+    }
+
+    async fn exchange(
+        &mut self,
+        request: RequestMessage,
+        write_expires_at: Option<Instant>,
+    ) -> Result<ResponseMessage, Failure> {
+        *self.shared.exchange.lock() = Exchange { write_expires_at, ..Exchange::default() };
         let started = Instant::now();
         let token = self.token();
         self.state.secure_channel().write().set_security_token(token.clone());
 
         // The library's own timeout does not cover the renewal of the token, which may precede the request.
-        let response = timeout(self.timeout, self.inner.send(request.into(), 2 * self.timeout)).await;
+        let response = timeout(self.timeout, self.inner.send(request, 2 * self.timeout)).await;
         let Ok(response) = response else {
             self.transport.abort_all();
-            return Err(self.failure.get_or_init(|| StatusCode::BadTimeout.into()).clone());
+            return Err(self.shared.failure.get_or_init(|| StatusCode::BadTimeout.into()).clone());
         };
         if self.token().token_id != token.token_id {
             self.token_issued = started;
         }
 
-        let response =
-            response.map_err(|error| self.failure.get().cloned().unwrap_or_else(|| error.into()))?;
+        let response = response.map_err(|error| match self.shared.failure.get() {
+            Some(failure) => failure.clone(),
+            None if self.shared.exchange.lock().is_undecodable => StatusCode::BadDecodingError.into(),
+            None => error.into(),
+        })?;
         let status = response.response_header().service_result;
         if status.is_bad() { Err(status.into()) } else { Ok(response) }
     }
@@ -116,7 +143,7 @@ impl Channel {
     }
 
     pub fn is_open(&self) -> bool {
-        self.failure.get().is_none()
+        self.shared.failure.get().is_none()
     }
 
     pub fn token_lifetime(&self) -> Duration {
@@ -139,8 +166,8 @@ impl Channel {
 }
 
 fn unconnected(endpoint: EndpointDescription) -> Result<AsyncSecureChannel, Error> {
-    // Too many chunks fail one request, but too long an array or string closes the connection. So the limits of
-    // those are as high as the message's, and are never the first to be reached.
+    // Too long an array or string would count as malformed, and not as too large. So the limits of those are as high
+    // as the message's, and are never the first to be reached.
     let config = ClientBuilder::new()
         .max_chunk_size(CHUNK_BYTES)
         .max_incoming_chunk_size(CHUNK_BYTES)
@@ -163,7 +190,7 @@ struct Dialer {
     identity: Option<Identity>,
     /// The library shows a channel's state only to its connector.
     state: OnceLock<Arc<SecureChannelState>>,
-    failure: Arc<OnceLock<Failure>>,
+    shared: Arc<Shared>,
 }
 
 impl Dialer {
@@ -183,36 +210,26 @@ impl Dialer {
                 }
             }
         };
-        self.failure.get_or_init(|| status.into());
+        self.shared.failure.get_or_init(|| status.into());
     }
 
-    async fn dial(
-        &self,
-        url: String,
-        options: DecodingOptions,
-    ) -> Result<StreamConnection<CheckedSocket, OwnedWriteHalf>, Error> {
+    async fn dial(&self) -> Result<TcpStream, Failure> {
         let socket = TcpStream::connect(&self.host_and_port).await.and_then(|socket| {
             socket.set_nodelay(true)?;
             // Closing discards unsent bytes. The kernel would else deliver a write minutes later, when a cable is back.
             socket.set_zero_linger()?;
             Ok(socket)
         });
-        let (socket, writer) = socket.map(TcpStream::into_split).map_err(|error| {
+        socket.map_err(|error| {
             let text =
                 format!("cannot connect: {error}; check `url`, and that the OPC UA server is switched on");
-            self.failure.get_or_init(|| Failure::new(StatusCode::BadNotConnected, text));
-            Error::new(StatusCode::BadNotConnected, error)
-        })?;
-
-        let policy = SecurityPolicy::from_uri(self.endpoint.security_policy_uri.as_ref());
-        let check = ChunkCheck::new(policy, self.endpoint.server_certificate.clone());
-        let reader = CheckedSocket { socket, check, failure: Arc::clone(&self.failure) };
-        Ok(StreamConnection::new(FramedRead::new(reader, TcpCodec::new(options)), writer, url))
+            Failure::new(StatusCode::BadNotConnected, text)
+        })
     }
 }
 
 impl Connector for Dialer {
-    type Transport = StreamTransport<CheckedSocket, OwnedWriteHalf>;
+    type Transport = SocketTransport;
 
     async fn connect(
         &self,
@@ -227,11 +244,23 @@ impl Connector for Dialer {
         }
         self.state.get_or_init(|| Arc::clone(&state));
 
-        let connector = StreamConnector::new(
-            |url, options| self.dial(url, options),
-            self.endpoint.endpoint_url.to_string(),
-        );
-        connector.connect(state, requests, config).await
+        let opened = match self.dial().await {
+            Ok(socket) => {
+                SocketTransport::open(
+                    socket,
+                    &self.endpoint,
+                    state,
+                    requests,
+                    &config,
+                    Arc::clone(&self.shared),
+                )
+                .await
+            }
+            Err(failure) => Err(failure),
+        };
+        opened.map_err(|failure| {
+            Error::new(self.shared.failure.get_or_init(|| failure).status, "cannot connect")
+        })
     }
 
     fn default_endpoint(&self) -> EndpointDescription {

@@ -3,43 +3,11 @@
 //! async-opcua 0.19 buffers a chunk of any announced size. It also verifies an `OPN` chunk by the policy and
 //! certificate that the chunk itself names, not by the channel's. The checks here close both gaps.
 
-use std::io;
-use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, ready};
-
 use opcua_crypto::SecurityPolicy;
 use opcua_types::{ByteString, StatusCode};
-use tokio::io::{AsyncRead, ReadBuf};
-use tokio::net::tcp::OwnedReadHalf;
 
 use crate::failure::Failure;
 use crate::fingerprint::leaf;
-
-/// A socket that fails instead of delivering the end of a refused chunk.
-pub struct CheckedSocket {
-    pub socket: OwnedReadHalf,
-    pub check: ChunkCheck,
-    /// Receives the reason, which the library would drop.
-    pub failure: Arc<OnceLock<Failure>>,
-}
-
-impl AsyncRead for CheckedSocket {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let start = buffer.filled().len();
-        ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
-
-        Poll::Ready(self.check.feed(&buffer.filled()[start..]).map_err(|failure| {
-            buffer.set_filled(start);
-            self.failure.get_or_init(|| failure);
-            io::ErrorKind::InvalidData.into()
-        }))
-    }
-}
 
 pub struct ChunkCheck {
     policy: SecurityPolicy,
@@ -53,7 +21,7 @@ impl ChunkCheck {
         Self { policy, certificate, pending: Vec::new() }
     }
 
-    fn feed(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+    pub fn feed(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.pending.extend_from_slice(bytes);
         while let Some(size) = number_at(&self.pending, 4) {
             let size = size as usize;

@@ -9,11 +9,12 @@ use tokio::time::{Instant, timeout_at};
 use crate::failure::{Failure, excerpt};
 use crate::link::Link;
 use crate::poll::{self, Field, Outcome};
+use crate::protection::ProtectionCheck;
 use crate::reading;
 use crate::settings::Settings;
 use crate::stdio::{self, Line};
 use crate::units::UnitSearch;
-use crate::write::Write;
+use crate::write::{EXPIRED, Write};
 
 /// Serves until the input ends or a signal comes, and then closes the session.
 pub async fn run() -> Result<(), String> {
@@ -24,6 +25,7 @@ pub async fn run() -> Result<(), String> {
         device: Err("the driver has no settings: add the table that `gatewayd-opcua browse` prints".into()),
         first_read_by: Some(Instant::now() + FIRST_READ_TIMEOUT),
         problem: None,
+        answered_at: None,
     };
     let outcome = tokio::select! {
         outcome = driver.serve() => outcome,
@@ -41,6 +43,8 @@ struct Driver {
     first_read_by: Option<Instant>,
     /// The problem that was logged last, until a reading ends it.
     problem: Option<String>,
+    /// When the answer to the last request was ready.
+    answered_at: Option<Instant>,
 }
 
 impl Driver {
@@ -76,20 +80,26 @@ impl Driver {
 
         if let Some(settings) = request.get("settings") {
             self.close().await;
-            self.device = Settings::parse(settings).map(Device::new);
+            let accepts_warning =
+                request["accepts"].as_array().is_some_and(|names| names.contains(&"_warning".into()));
+            self.device = Settings::parse(settings).map(|settings| Device::new(settings, accepts_warning));
         } else if request.get("read").is_some() {
             let reading = match &mut self.device {
                 Ok(device) => device.read(arrived).await,
                 Err(why) => Err(why.clone()),
             };
+            self.answered_at = Some(Instant::now());
             self.report(reading)?;
         } else if let Some(number) = request["write"].as_u64() {
             let reply = match &mut self.device {
-                Ok(device) => device.write(&request, arrived).await,
+                Ok(device) => {
+                    device.write(&request, arrived, expiry(&request, arrived, self.answered_at)).await
+                }
                 Err(why) => Err(why.clone()),
             };
             let mut reply = reply.unwrap_or_else(|why| json!({ "refused": why }));
             reply["_reply"] = number.into();
+            self.answered_at = Some(Instant::now());
             stdio::print(&reply.to_string())?;
         }
         Ok(())
@@ -112,21 +122,48 @@ impl Driver {
     }
 }
 
+/// When a write expires, if the gateway says so.
+fn expiry(request: &Value, arrived: Instant, answered_at: Option<Instant>) -> Option<Instant> {
+    let duration = |key| request[key].as_u64().map(Duration::from_millis);
+
+    // The line may have waited in the socket while this process stood still. It left `idle_ms` after our last answer.
+    let sent = answered_at.zip(duration("idle_ms")).and_then(|(at, idle)| at.checked_add(idle));
+    sent.unwrap_or(arrived).min(arrived).checked_add(duration("expires_in_ms")?)
+}
+
 struct Device {
     link: Link,
     fields: Vec<Field>,
     units: UnitSearch,
+    protection: ProtectionCheck,
+    /// A gateway that does not know `_warning` would store it as a field.
+    accepts_warning: bool,
 }
 
 impl Device {
-    fn new(settings: Settings) -> Self {
-        let fields = settings.nodes.into_iter().map(|(name, address)| Field::new(name, address)).collect();
-        Self { link: Link::new(settings.access), fields, units: UnitSearch::new() }
+    fn new(settings: Settings, accepts_warning: bool) -> Self {
+        let fields: Vec<_> =
+            settings.nodes.into_iter().map(|(name, address)| Field::new(name, address)).collect();
+        let protection = ProtectionCheck::new(&fields);
+        Self {
+            link: Link::new(settings.access),
+            fields,
+            units: UnitSearch::new(),
+            protection,
+            accepts_warning,
+        }
     }
 
     async fn read(&mut self, arrived: Instant) -> Result<String, String> {
         let why = match timeout_at(arrived + READ_TIMEOUT, self.poll()).await {
-            Ok(Ok(outcomes)) => return reading::line(&self.fields, outcomes, &mut self.units.found),
+            Ok(Ok(outcomes)) => {
+                return reading::line(
+                    &self.fields,
+                    outcomes,
+                    &mut self.protection.warning,
+                    &mut self.units.found,
+                );
+            }
             Ok(Err(failure)) => failure.to_string(),
             Err(_) => "a reading takes more than 25 s: check the server, or read fewer nodes".into(),
         };
@@ -140,6 +177,10 @@ impl Device {
         let session = self.link.session().await?;
         let outcomes = poll::read(session, &mut self.fields).await?;
 
+        if self.accepts_warning {
+            self.protection.advance(session, &self.fields, &outcomes).await;
+        }
+
         // A PLC that has not loaded its program yet has no units either.
         if outcomes.iter().any(Result::is_ok) {
             self.units.advance(session, &self.fields).await;
@@ -148,7 +189,12 @@ impl Device {
     }
 
     /// The members of the reply, or why nothing was sent.
-    async fn write(&mut self, request: &Value, arrived: Instant) -> Result<Value, String> {
+    async fn write(
+        &mut self,
+        request: &Value,
+        arrived: Instant,
+        expires_at: Option<Instant>,
+    ) -> Result<Value, String> {
         const LATE: &str = "the server was not ready for the write within `timeout`";
 
         let name = request["field"].as_str().unwrap_or_default();
@@ -162,13 +208,19 @@ impl Device {
         // A command is carried out soon or never, however long it takes to connect.
         let deadline = arrived + self.link.access.target.timeout;
         let session = timeout_at(deadline, self.link.session()).await.map_err(|_| LATE)??;
+
+        // An earlier expiry does not cancel the connecting, since that would leave a session behind on the server.
+        let (deadline, why) = match expires_at {
+            Some(at) if at < deadline => (at, EXPIRED),
+            _ => (deadline, LATE),
+        };
         let write = timeout_at(deadline, Write::prepare(session, &field.address, &request["value"]))
             .await
-            .map_err(|_| LATE)??;
+            .map_err(|_| why)??;
         if Instant::now() >= deadline {
-            return Err(LATE.into());
+            return Err(why.into());
         }
-        Ok(write.send(session).await)
+        Ok(write.send(session, expires_at).await)
     }
 }
 

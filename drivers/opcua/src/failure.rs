@@ -20,6 +20,21 @@ impl Failure {
         StatusCode::BadUnknownResponse.into()
     }
 
+    pub fn is_too_large(&self) -> bool {
+        matches!(
+            self.status,
+            StatusCode::BadEncodingLimitsExceeded
+                | StatusCode::BadRequestTooLarge
+                | StatusCode::BadResponseTooLarge
+                | StatusCode::BadTcpMessageTooLarge
+        )
+    }
+
+    /// A value in the response is malformed, such as a text that is not UTF-8.
+    pub fn is_malformed(&self) -> bool {
+        matches!(self.status, StatusCode::BadDecodingError | StatusCode::BadEncodingError)
+    }
+
     pub fn is_refused_login(&self) -> bool {
         REFUSED_LOGIN.contains(&self.status)
     }

@@ -1,7 +1,7 @@
 //! The OPC UA driver of gatewayd, and its command line.
 //!
-//! `driver` and `browse` do their work with `poll`, `write`, `units` and `tree`. Those use a `session`, which runs on a
-//! `channel`.
+//! `driver` and `browse` do their work with `poll`, `write`, `units` and `tree`. Those `locate` their nodes in a
+//! `session`, which runs on a `channel` and its `transport`.
 
 mod address;
 mod browse;
@@ -13,11 +13,16 @@ mod failure;
 mod fingerprint;
 mod identity;
 mod link;
+mod listing;
+mod locate;
+mod path;
 mod poll;
+mod protection;
 mod reading;
 mod session;
 mod settings;
 mod stdio;
+mod transport;
 mod tree;
 mod units;
 mod value;

@@ -6,6 +6,7 @@ use opcua_types::{DataValue, NodeId, StatusCode, Variant};
 
 use crate::address::Address;
 use crate::failure::{Failure, status_name};
+use crate::locate::{self, Located};
 use crate::session::Session;
 use crate::value::{self, TOO_LARGE};
 
@@ -15,6 +16,10 @@ pub struct Field {
     pub address: Address,
     /// The node is the first of its request, because a longer request has failed.
     starts_request: bool,
+    /// The same, but only until the search for a malformed value has ended.
+    divides_search: bool,
+    /// The node's last value was malformed, so it is read alone.
+    is_malformed: bool,
     /// The node fails even alone: until when it is left out, and why.
     pause: Option<(Instant, String)>,
 }
@@ -24,37 +29,43 @@ pub type Outcome = Result<String, String>;
 
 impl Field {
     pub fn new(name: String, address: Address) -> Self {
-        Self { name, address, starts_request: false, pause: None }
+        Self { name, address, starts_request: false, divides_search: false, is_malformed: false, pause: None }
     }
 }
 
 /// The outcome of each field, in their order.
 pub async fn read(session: &mut Session, fields: &mut [Field]) -> Result<Vec<Outcome>, Failure> {
-    // Loading a program can renumber the namespaces within a session. Values count only if the numbers were
-    // the same before and after they were read.
-    for _ in 0..2 {
-        let outcomes = read_once(session, fields).await?;
-        if !session.refresh_namespaces().await? {
+    for _ in 0..locate::ATTEMPTS {
+        let nodes = locate::nodes(session, &addresses(fields)).await?;
+        let outcomes = read_once(session, fields, &nodes).await?;
+        if locate::are_unchanged(session, &addresses(fields), &nodes).await? {
             return Ok(outcomes);
         }
     }
-    Err(Failure::new(
-        StatusCode::BadInvalidState,
-        "the server's namespaces keep changing: it may be loading a program",
-    ))
+    Err(locate::keeps_changing())
 }
 
-async fn read_once(session: &mut Session, fields: &mut [Field]) -> Result<Vec<Outcome>, Failure> {
+pub fn addresses(fields: &[Field]) -> Vec<&Address> {
+    fields.iter().map(|field| &field.address).collect()
+}
+
+async fn read_once(
+    session: &mut Session,
+    fields: &mut [Field],
+    nodes: &[Located],
+) -> Result<Vec<Outcome>, Failure> {
     let now = Instant::now();
-    let mut outcomes = vec![Err("unknown_namespace".to_owned()); fields.len()];
+    let mut outcomes = vec![Err(String::new()); fields.len()];
     let mut slots = Vec::new();
-    for (field, outcome) in fields.iter_mut().zip(&mut outcomes) {
-        if let Some((_, why)) = field.pause.as_ref().filter(|(until, _)| now < *until) {
-            *outcome = Err(why.clone());
-        } else if let Some(node) = field.address.resolve(&session.namespaces) {
-            slots.push(Slot { field, node, outcome });
+    for ((field, node), outcome) in fields.iter_mut().zip(nodes).zip(&mut outcomes) {
+        match (node, &field.pause) {
+            (Err(why), _) => *outcome = Err(why.clone()),
+            (_, Some((until, why))) if now < *until => *outcome = Err(why.clone()),
+            (Ok(node), _) => slots.push(Slot { field, node, outcome }),
         }
     }
+    // Malformed values come last, so that the others stay together.
+    slots.sort_by_key(|slot| slot.field.is_malformed);
 
     let mut room_bytes = LONG_VALUES_BYTES_MAX;
     let mut rest = slots.as_mut_slice();
@@ -63,7 +74,9 @@ async fn read_once(session: &mut Session, fields: &mut [Field]) -> Result<Vec<Ou
             .iter()
             .take(session.nodes_per_read)
             .skip(1)
-            .take_while(|slot| !slot.field.starts_request)
+            .take_while(|Slot { field, .. }| {
+                !(field.starts_request || field.divides_search || field.is_malformed)
+            })
             .count();
         let batch = &mut rest[..=followers];
         let done = match session.read(batch.iter().map(|slot| slot.node.clone().into()).collect()).await {
@@ -72,12 +85,16 @@ async fn read_once(session: &mut Session, fields: &mut [Field]) -> Result<Vec<Ou
         };
         rest = &mut rest[done..];
     }
+
+    for field in fields {
+        field.divides_search = false;
+    }
     Ok(outcomes)
 }
 
 struct Slot<'a> {
     field: &'a mut Field,
-    node: NodeId,
+    node: &'a NodeId,
     outcome: &'a mut Outcome,
 }
 
@@ -96,6 +113,7 @@ fn store(batch: &mut [Slot<'_>], mut values: Vec<DataValue>, room_bytes: &mut us
 
     let done = values.len();
     for (slot, data) in batch.iter_mut().zip(values) {
+        slot.field.is_malformed = false;
         *slot.outcome = value::of_field(data).and_then(|value| {
             let text = value.to_string();
             if text.len() > SHORT_VALUE_BYTES_MAX {
@@ -114,20 +132,25 @@ fn narrow(session: &mut Session, batch: &mut [Slot<'_>], failure: Failure) -> Re
             session.nodes_per_read = batch.len() / 2;
             return Ok(0);
         }
-        StatusCode::BadEncodingLimitsExceeded
-        | StatusCode::BadRequestTooLarge
-        | StatusCode::BadResponseTooLarge
-        | StatusCode::BadTcpMessageTooLarge => TOO_LARGE.to_owned(),
-        StatusCode::BadDecodingError | StatusCode::BadEncodingError => status_name(failure.status),
+        _ if failure.is_too_large() => TOO_LARGE.to_owned(),
+        _ if failure.is_malformed() => status_name(failure.status),
         _ => return Err(failure),
     };
 
+    // A text may be valid again in the next cycle, and trying costs only a small request.
+    let is_cheap = failure.is_malformed() && session.channel.is_open();
     let done = if let [slot] = batch {
-        slot.field.pause = Some((Instant::now() + PAUSE, why.clone()));
+        slot.field.is_malformed = is_cheap;
+        slot.field.pause = (!is_cheap).then(|| (Instant::now() + PAUSE, why.clone()));
         *slot.outcome = Err(why);
         1
     } else {
-        batch[batch.len() / 2].field.starts_request = true;
+        let middle = &mut batch[batch.len() / 2].field;
+        if is_cheap {
+            middle.divides_search = true;
+        } else {
+            middle.starts_request = true;
+        }
         0
     };
 

@@ -8,10 +8,11 @@ use crate::failure::excerpt;
 use crate::poll::{Field, Outcome};
 use crate::value::TOO_LARGE;
 
-/// The line, or the problem to report in its place. Takes from `units` those that the line has room for.
+/// The line, or the problem to report in its place. Takes from `warning` and `units` what the line has room for.
 pub fn line(
     fields: &[Field],
     mut outcomes: Vec<Outcome>,
+    warning: &mut Option<String>,
     units: &mut Vec<(String, String)>,
 ) -> Result<String, String> {
     let mut text = members(fields, &outcomes);
@@ -29,6 +30,14 @@ pub fn line(
         ));
     }
     let mut room_bytes = MEMBERS_BYTES_MAX.checked_sub(text.len()).ok_or("a reading is longer than 256 KiB: shorten the names in `nodes`, or divide them among several drivers")?;
+
+    if let Some(member) = warning.as_ref().map(|warning| format!(",\"_warning\":{}", quoted(warning)))
+        && member.len() <= room_bytes
+    {
+        room_bytes -= member.len();
+        text += &member;
+        *warning = None;
+    }
 
     // The gateway remembers units, so those that do not fit can follow with a later reading.
     let mut sent = Map::new();
@@ -87,7 +96,7 @@ mod tests {
 
     fn check(outcomes: [Outcome; 2]) -> Result<String, String> {
         let fields = ["a", "b"].map(|name| Field::new(name.into(), "i=1".parse().unwrap()));
-        line(&fields, outcomes.into(), &mut vec![("b".into(), "bar".into())])
+        line(&fields, outcomes.into(), &mut None, &mut vec![("b".into(), "bar".into())])
     }
 
     #[test]

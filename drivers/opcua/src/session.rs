@@ -24,6 +24,7 @@ pub struct Session {
     pub channel: Channel,
     pub namespaces: Vec<String>,
     pub nodes_per_read: usize,
+    pub paths_per_request: usize,
     /// The server ends a session that is idle for this long.
     timeout: Duration,
 }
@@ -40,6 +41,7 @@ impl Session {
             channel,
             namespaces: Vec::new(),
             nodes_per_read: NODES_PER_READ_MAX,
+            paths_per_request: PATHS_PER_REQUEST_MAX,
             timeout: SESSION_TIMEOUT,
         };
 
@@ -228,6 +230,8 @@ fn policy_of(endpoint: &EndpointDescription) -> SecurityPolicy {
 }
 
 const NODES_PER_READ_MAX: usize = 500;
+/// A path is longer than an ID, and more work for the server.
+const PATHS_PER_REQUEST_MAX: usize = 100;
 const PRODUCT_URI: &str = "urn:gatewayd:opcua";
 /// Short, because a small PLC has only a few sessions, and keeps a lost one for this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);

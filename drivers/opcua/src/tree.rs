@@ -1,16 +1,19 @@
 //! Walks a server's address space, and finds its variables.
 
 use std::collections::{HashSet, VecDeque};
+use std::rc::Rc;
 
 use opcua_core::ResponseMessage;
 use opcua_types::{
-    BrowseDescription, BrowseDirection, BrowseNextRequest, BrowseRequest, BrowseResultMask, NodeClass,
-    NodeId, ObjectId, ReferenceDescription, ReferenceTypeId,
+    AttributeId, BrowseDescription, BrowseDirection, BrowseNextRequest, BrowseRequest, BrowseResultMask,
+    NodeClass, NodeId, ObjectId, QualifiedName, ReadValueId, ReferenceDescription, ReferenceTypeId, Variant,
 };
 
 use crate::failure::{Failure, excerpt};
+use crate::path::STEPS_MAX;
 use crate::session::Session;
 use crate::settings::NODES_MAX;
+use crate::value;
 
 #[derive(Default)]
 pub struct Tree {
@@ -25,7 +28,14 @@ pub struct Tree {
 pub struct Entry {
     pub node: NodeId,
     /// The browse names from the start of the walk to this node.
-    pub path: Vec<String>,
+    pub path: Vec<Rc<QualifiedName>>,
+}
+
+impl Entry {
+    /// The path's names, fit for printing.
+    pub fn names(&self) -> Vec<String> {
+        self.path.iter().map(|name| excerpt(name.name.as_ref())).collect()
+    }
 }
 
 pub async fn walk(session: &mut Session, start: NodeId, depth_max: usize) -> Result<Tree, Failure> {
@@ -35,7 +45,7 @@ pub async fn walk(session: &mut Session, start: NodeId, depth_max: usize) -> Res
     let mut queue = VecDeque::from([Entry { node: start, path: Vec::new() }]);
 
     while let Some(parent) = queue.pop_front() {
-        let references = match children(session, &parent.node).await {
+        let references = match neighbours(session, &parent.node, BrowseDirection::Forward).await {
             Ok(references) => references,
             Err(failure) if parent.path.is_empty() || !session.channel.is_open() => return Err(failure),
             Err(failure) => {
@@ -70,39 +80,81 @@ pub async fn walk(session: &mut Session, start: NodeId, depth_max: usize) -> Res
     Ok(tree)
 }
 
+/// The shortest path from the folder Root to a node, if the server lists its parents.
+pub async fn path_to(
+    session: &mut Session,
+    node: &NodeId,
+) -> Result<Option<Vec<Rc<QualifiedName>>>, Failure> {
+    let Some(name) = name_of(session, node).await? else { return Ok(None) };
+    let mut seen = HashSet::from([node.clone()]);
+    let mut queue = VecDeque::from([(node.clone(), vec![name])]);
+
+    while let Some((node, upward)) = queue.pop_front() {
+        if node == ObjectId::RootFolder {
+            return Ok(Some(upward.into_iter().rev().skip(1).collect()));
+        }
+        // The standard says where Objects is, so the server need not.
+        if node == ObjectId::ObjectsFolder {
+            return Ok(Some(upward.into_iter().rev().collect()));
+        }
+
+        // If the connection is lost, the caller's next request says so.
+        for parent in neighbours(session, &node, BrowseDirection::Inverse).await.unwrap_or_default() {
+            if upward.len() < STEPS_MAX && seen.len() < VISITS_MAX && seen.insert(parent.node.clone()) {
+                queue.push_back((parent.node, [&upward[..], &[parent.name]].concat()));
+            }
+        }
+    }
+    Ok(None)
+}
+
+pub async fn name_of(session: &mut Session, node: &NodeId) -> Result<Option<Rc<QualifiedName>>, Failure> {
+    let data = session.read_one(ReadValueId::new(node.clone(), AttributeId::BrowseName)).await?;
+    let Ok(Variant::QualifiedName(name)) = value::good(data) else { return Ok(None) };
+    Ok(Some(bounded(&name)))
+}
+
+/// A path with a name that was cut leads nowhere, which `browse` then says.
+fn bounded(name: &QualifiedName) -> Rc<QualifiedName> {
+    let text: String = name.name.as_ref().chars().take(NAME_CHARACTERS_MAX).collect();
+    Rc::new(QualifiedName::new(name.namespace_index, text))
+}
+
 struct Reference {
     node: NodeId,
-    name: String,
+    name: Rc<QualifiedName>,
     class: NodeClass,
 }
 
 /// Leaves out other servers' nodes, and the standard's properties, such as a variable's range.
 fn listed(reference: ReferenceDescription) -> Option<Reference> {
-    let is_metadata = reference.reference_type_id == ReferenceTypeId::HasProperty
+    let is_metadata = reference.is_forward
+        && reference.reference_type_id == ReferenceTypeId::HasProperty
         && reference.browse_name.namespace_index == 0;
     let is_local = reference.node_id.server_index == 0 && reference.node_id.namespace_uri.is_empty();
     let node = reference.node_id.node_id;
     let is_listed = is_local && !is_metadata && node.identifier.to_string().len() <= IDENTIFIER_BYTES_MAX;
-    is_listed.then(|| Reference {
-        node,
-        name: excerpt(reference.browse_name.name.as_ref()),
-        class: reference.node_class,
-    })
+    is_listed.then(|| Reference { node, name: bounded(&reference.browse_name), class: reference.node_class })
 }
 
-/// A node's objects and variables. The list is whole unless it has more than `NODES_MAX`.
-async fn children(session: &mut Session, node: &NodeId) -> Result<Vec<Reference>, Failure> {
+/// The objects and variables right below or above a node. The list is whole unless it has more than `NODES_MAX`.
+async fn neighbours(
+    session: &mut Session,
+    node: &NodeId,
+    browse_direction: BrowseDirection,
+) -> Result<Vec<Reference>, Failure> {
     let channel = &mut session.channel;
     let request = BrowseRequest {
         request_header: channel.header(),
         requested_max_references_per_node: 500,
         nodes_to_browse: Some(vec![BrowseDescription {
             node_id: node.clone(),
-            browse_direction: BrowseDirection::Forward,
+            browse_direction,
             reference_type_id: ReferenceTypeId::HierarchicalReferences.into(),
             include_subtypes: true,
             node_class_mask: NodeClass::Object as u32 | NodeClass::Variable as u32,
-            result_mask: BrowseResultMask::All as u32,
+            // A display name is not needed, and a malformed one would cost the whole list.
+            result_mask: BrowseResultMask::All as u32 & !(BrowseResultMask::DisplayName as u32),
         }]),
         ..Default::default()
     };
@@ -138,4 +190,6 @@ async fn children(session: &mut Session, node: &NodeId) -> Result<Vec<Reference>
 
 /// The standard's limit of 4096, and the prefix `s=`.
 const IDENTIFIER_BYTES_MAX: usize = 4098;
+/// The standard's limit.
+const NAME_CHARACTERS_MAX: usize = 512;
 const VISITS_MAX: usize = 4 * NODES_MAX;

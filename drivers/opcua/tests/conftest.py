@@ -1,7 +1,7 @@
 from contextlib import ExitStack
 
 import pytest
-from peers import SERVERS, Driver, Plc, command
+from peers import SERVERS, Driver, Plc, ProgrammablePlc, command
 
 
 @pytest.fixture(scope="session")
@@ -27,6 +27,11 @@ def stack():
 @pytest.fixture
 def own_plc(stack, tmp_path):
     return lambda kind, **options: stack.enter_context(Plc(kind, tmp_path, **options))
+
+
+@pytest.fixture
+def programmed(stack, tmp_path):
+    return lambda program, **options: stack.enter_context(ProgrammablePlc(tmp_path, program=program, **options))
 
 
 @pytest.fixture

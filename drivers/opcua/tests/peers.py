@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 import time
+import tomllib
 from datetime import datetime
 from pathlib import Path
 
@@ -118,17 +119,38 @@ class Plc:
         }
 
 
+class ProgrammablePlc(Plc):
+    def __init__(self, folder, **options):
+        super().__init__("asyncua", folder, **options)
+
+    def arguments(self, **options):
+        return [sys.executable, "-u", str(HERE / "servers/asyncua_program.py"), json.dumps(self.options | options)]
+
+    def change(self, **options):
+        self.tell(json.dumps(options))
+
+    def browse(self, *arguments):
+        return command("browse", self.url, *arguments, "--security", "none")
+
+    def browsed_settings(self, *arguments):
+        return tomllib.loads(self.browse(*arguments))["driver"]["plc"]["settings"]
+
+    def writes(self):
+        lines = (self.folder / "log").read_text().splitlines()
+        return [json.loads(line.removeprefix("wrote ")) for line in lines if line.startswith("wrote ")]
+
+
 class Driver:
     """Its input and output are one socket, as under systemd."""
 
-    def __init__(self, settings):
+    def __init__(self, settings, **members):
         self.socket, theirs = socket.socketpair()
         self.socket.settimeout(60)
         with theirs:
             self.process = subprocess.Popen(PROGRAM, stdin=theirs, stdout=theirs, stderr=subprocess.PIPE, text=True)
         self.lines = self.socket.makefile("rb")
         self.units = {}
-        self.send({"settings": {key: value for key, value in settings.items() if value is not None}})
+        self.send({"settings": {key: value for key, value in settings.items() if value is not None}} | members)
 
     def __enter__(self):
         return self
@@ -160,8 +182,8 @@ class Driver:
         """The first answer that is no problem."""
         return until(lambda: "_problem" not in (answer := self.read()) and answer, timeout_s=40)
 
-    def write(self, field, value):
-        self.send({"write": 8, "field": field, "value": value})
+    def write(self, field, value, **members):
+        self.send({"write": 8, "field": field, "value": value} | members)
         reply = self.answer()
         assert reply.pop("_reply") == 8
         return reply

@@ -2,10 +2,12 @@
 
 import signal
 import socket
+import subprocess
+import sys
 import time
 
 import pytest
-from peers import SERVERS, Driver, nodes
+from peers import HERE, SERVERS, Driver, nodes
 
 
 @pytest.mark.parametrize("kind", SERVERS)
@@ -72,6 +74,55 @@ def test_a_write_without_an_answer_is_unknown_and_not_repeated(own_plc, connect)
     plc.start()
     assert driver.next_reading() == {"target": 45}
     assert plc.count("write") == 0
+
+
+def test_a_slow_server_gets_no_expired_write(programmed, stack):
+    plc = programmed([[["run"], 0]])
+    driver = stack.enter_context(Driver(plc.browsed_settings()))
+    driver.read()
+
+    plc.change(read_s=0.7)
+    assert "expired" in driver.write("run", 1, expires_in_ms=1000)["refused"]
+    plc.change(read_s=0)
+    assert "expired" in driver.write("run", 2, expires_in_ms=0)["refused"]
+    assert driver.write("run", 3, expires_in_ms=2**64 - 1, idle_ms=2**64 - 1)["value"] == 3
+    assert plc.writes() == [[["run"], 3]]
+
+
+def test_a_write_expires_while_the_driver_stands_still(plc, connect):
+    driver = connect(plc, nodes=nodes("Press.Target"))
+    driver.read()
+    time.sleep(1.2)
+    assert driver.write("target", 45, expires_in_ms=1000, idle_ms=1200)["value"] == 45
+
+    driver.process.send_signal(signal.SIGSTOP)
+    driver.send({"write": 9, "field": "target", "value": 45, "expires_in_ms": 1000, "idle_ms": 0})
+    time.sleep(1.2)
+    driver.process.send_signal(signal.SIGCONT)
+    assert "expired" in driver.answer()["refused"]
+
+
+def test_a_write_expires_while_the_token_is_renewed(own_plc, connect):
+    # The namespaces are read at the start and right before the write. During that second read, the token falls due.
+    plc = own_plc("asyncua", lifetime_ms=5000, namespaces_s=2, renewal_s=3)
+    driver = connect(plc, nodes=nodes("Press.Target"), timeout="20s", security="none", server=None)
+    assert "expired" in driver.write("target", 50, expires_in_ms=6000)["refused"]
+    assert plc.count("write") == 0
+
+
+def test_a_lost_write_is_not_sent_again_after_it_has_expired(tmp_path):
+    subprocess.run(["unshare", "-rn", sys.executable, HERE / "cable_pull.py", tmp_path], check=True, timeout=150)
+
+
+def test_a_failed_read_back_is_unknown_unless_the_node_is_write_only(programmed, stack):
+    plc = programmed([[["run"], 0]], status_after_write="BadCommunicationError")
+    driver = stack.enter_context(Driver(plc.browsed_settings()))
+    reply = driver.write("run", 1)
+    assert "BadCommunicationError" in reply.pop("unknown")
+    assert reply == {"written": True, "previous": 0}
+
+    plc.change(status=None, status_after_write="BadNotReadable")
+    assert driver.write("run", 2) == {"previous": 1}
 
 
 def test_a_port_of_another_service(stack):

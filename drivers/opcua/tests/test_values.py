@@ -1,7 +1,7 @@
 """Reading and writing."""
 
 import pytest
-from peers import many, nodes
+from peers import Driver, many, nodes
 
 
 def test_types_and_errors(plc, connect):
@@ -50,6 +50,28 @@ def test_a_limit_that_is_not_announced_is_learned_once(own_plc, connect):
     driver = connect(plc, nodes=many(300))
     assert driver.read() == driver.read() == {f"n{number}": number + 0.5 for number in range(300)}
     assert plc.count("too_many") == 2
+
+
+def test_a_text_that_is_not_utf_8_costs_only_its_field(programmed, stack):
+    numbers = {f"n{number}": number + 0.5 for number in range(199)}
+    program = [[[name], value, "\udcb0C" if name == "n7" else "bar"] for name, value in numbers.items()]
+    plc = programmed([*program, [["n50_text"], "ok"]])
+    settings = plc.browsed_settings()
+
+    # asyncua sends this character as the byte F6, which is Latin-1.
+    plc.change(program=[*program, [["n50_text"], "St\udcf6rung"]])
+    driver = stack.enter_context(Driver(settings))
+    sessions = plc.count("session")
+    for _ in range(30):
+        reads = plc.count("read")
+        assert driver.read() == numbers | {"_errors": {"n50_text": "BadDecodingError"}}
+    assert plc.count("read") - reads == 3, "the numbers, the text and the namespaces"
+    assert plc.count("session") - sessions == 1
+    assert numbers.keys() - driver.units.keys() == {"n7"}
+    assert plc.browsed_settings()["nodes"].keys() == numbers.keys()
+
+    assert driver.write("n50_text", "Störung") == {"value": "Störung"}
+    assert driver.read() == numbers | {"n50_text": "Störung"}
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import sys
+import time
 from datetime import UTC, datetime, timedelta
 
 from asyncua import Server, ua
@@ -33,6 +34,8 @@ async def read(original, session, params):
     if session.external and len(params.NodesToRead) > options.get("nodes_per_read", 500):
         print("too_many")
         raise ServiceError(ua.StatusCodes.BadTooManyOperations)
+    if session.external and params.NodesToRead[0].NodeId.Identifier == ua.ObjectIds.Server_NamespaceArray:
+        await asyncio.sleep(options.get("namespaces_s", 0))
     return await original(session, params)
 
 
@@ -57,6 +60,8 @@ def create_session(original, session, params, **named):
 @wrap(SecureConnection, "open")
 def open_channel(original, connection, params, server):
     print("token")
+    if params.RequestType == ua.SecurityTokenRequestType.Renew:
+        time.sleep(options.get("renewal_s", 0))
     params.RequestedLifetime = options.get("lifetime_ms", params.RequestedLifetime)
     response = original(connection, params, server)
     response.SecurityToken.CreatedAt += timedelta(hours=options.get("clock_ahead_h", 0))
