@@ -40,6 +40,8 @@ pub struct Reading {
     pub publisher: Rc<str>,
     pub topic: Rc<str>,
     pub body: Vec<u8>,
+    /// For an extra poll after a write, when the last regular cycle began.
+    pub reread_of: Option<Mono>,
 }
 
 /// Something that keeps values from being read.

@@ -17,15 +17,10 @@ pub struct WriteTerms {
     pub verify: Duration,
     /// Writes also a value that the device has already.
     pub always: bool,
-}
-
-impl WriteTerms {
-    /// Returns how much shorter `verify` has become.
-    pub fn limit_verify(&mut self, verify_max: Duration) -> Duration {
-        let cut = self.verify.saturating_sub(verify_max);
-        self.verify = self.verify.min(verify_max);
-        cut
-    }
+    /// Since when its device has waited for the link. The longest wait goes first.
+    pub waiting_since: Mono,
+    /// An extra poll publishes the device's values afterwards.
+    pub polls_after: bool,
 }
 
 /// How a command has ended. docs/reference/setpoints.md explains each.
@@ -103,6 +98,24 @@ impl<V> WriteEnd<V> {
     }
 }
 
+/// What has come back for a write that has left.
+#[derive(Clone, Debug)]
+pub enum WriteAnswer {
+    /// The protocol has no answer.
+    Sent,
+    Confirmed,
+    /// It is confirmed by a driver that does not read back.
+    Unchecked,
+    /// It is confirmed, but could not be read back, for this reason.
+    Unread(String),
+    /// It is rejected or unconfirmed. The device may still show the value, which proves nothing if it `was_equal` before.
+    Failed {
+        reason: String,
+        is_rejected: bool,
+        was_equal: bool,
+    },
+}
+
 /// What a writer reports.
 #[derive(Clone, Debug)]
 pub enum WriteEvent<V> {
@@ -112,5 +125,17 @@ pub enum WriteEvent<V> {
     },
     /// The value that the write has replaced, from a writer that learns it only then.
     Previous(V),
+    /// The write has left. `shown` is a value that has come with the answer.
+    Written {
+        answer: WriteAnswer,
+        shown: Option<V>,
+    },
+    /// The device was read since then. `is_equal` is set by a writer that compares the raw value with what it wrote.
+    Shown {
+        value: Option<V>,
+        is_equal: Option<bool>,
+    },
+    ReadFailed,
+    /// The writer has nothing to write, or cannot go on.
     Ended(WriteEnd<V>),
 }

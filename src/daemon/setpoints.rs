@@ -7,7 +7,9 @@ use tokio::sync::oneshot;
 
 use super::core::Core;
 use super::guard::audit::{Actor, Event};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::text::shortened;
+use gatewayd_base::write::WriteResult::{self, Expired, Refused, Replaced, Unchanged};
 use gatewayd_documents::SetpointResult;
 use gatewayd_gateway::{SetpointCalls, SetpointOutput, SetpointRequest, Ticket};
 
@@ -58,7 +60,13 @@ impl SetpointResults {
             ..Actor::default()
         };
         let is_admitted = output.rejection.is_none() && !output.result.repeated;
-        let event = if is_admitted { Event::Command } else { Event::CommandTurnedAway };
+        // A rule sends a command for each reading, and only its writes are limited.
+        let is_routine = output.way == Interface::Rule.name()
+            && matches!(
+                WriteResult::named(&output.result.result),
+                Some(Unchanged | Replaced | Refused | Expired)
+            );
+        let event = if is_admitted && !is_routine { Event::Command } else { Event::CommandTurnedAway };
         core.guard().audit.record(event, actor, &detail(&output.result));
 
         if let Some(waiter) = waiter {

@@ -45,5 +45,7 @@ documents! {
         pub payload: Option<String>,
         /// The units of measure, by field.
         pub units: BTreeMap<String, String>,
+        /// What the driver advises about its settings; it is no failure.
+        pub warning: Option<String>,
     }
 }

@@ -1,5 +1,7 @@
 //! One connection to a driver: its open request, its schedule, and the pauses in reading it.
 
+use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::polling::{Context, LinkId, skip_to_next_cycle};
@@ -39,6 +41,8 @@ pub(crate) struct Connection {
     /// The request that awaits its answer, and when it was sent.
     pub request: Option<(Request, Mono)>,
     pub request_number: u64,
+    /// When the last request was answered.
+    pub answered_at: Option<Mono>,
     /// The line of the last request, which a terminal echoes.
     pub request_line: Vec<u8>,
     pub next_cycle: Option<Mono>,
@@ -46,6 +50,12 @@ pub(crate) struct Connection {
     pub is_read_due: bool,
     /// When to read outside the schedule, to show a value that was written.
     pub reread_at: Option<Mono>,
+    /// When the read of the last cycle was sent.
+    cycle_began: Mono,
+    /// If the last read was an extra one, the topics that have answered it.
+    reread_topics: Option<BTreeSet<Rc<str>>>,
+    /// The driver's last `_warning`.
+    pub warning: Option<String>,
 
     /// Since when the slow flash keeps the driver from being asked or heard.
     pub held_since: Option<Mono>,
@@ -76,6 +86,10 @@ impl Connection {
             next_cycle: None,
             is_read_due: false,
             reread_at: None,
+            answered_at: None,
+            cycle_began: Mono::ZERO,
+            reread_topics: None,
+            warning: None,
             held_since: None,
             waits_for_flash: false,
             second: Second::default(),
@@ -128,9 +142,18 @@ impl Connection {
         if request != Request::TestRead {
             self.is_read_due = false;
             self.reread_at = None;
+            self.reread_topics = (request == Request::Reread).then(BTreeSet::new);
+        }
+        if request == Request::Read {
+            self.cycle_began = now;
         }
         let line = self.begin_request(now, request);
         self.send_request(line, None, outbox);
+    }
+
+    /// Returns the `reread_of` of a reading. One read may bring a reading for each topic; a further one is unasked.
+    pub fn note_reading(&mut self, topic: &Rc<str>) -> Option<Mono> {
+        self.reread_topics.as_mut()?.insert(Rc::clone(topic)).then_some(self.cycle_began)
     }
 
     pub fn send_request(&mut self, line: Object, expires_at: Option<Mono>, outbox: &mut Outbox) {

@@ -2,14 +2,13 @@
 
 use gatewayd_base::polling::{Context, Reading};
 use gatewayd_base::time::Mono;
-use gatewayd_base::units::SECOND;
 use gatewayd_documents::DriverTest;
 
 use crate::Outbox;
 use crate::connection::Request;
 use crate::driver::Driver;
 use crate::line::{self, Line, LineBuffer, ReadingLine, Reply};
-use crate::settings::safe_text;
+use crate::settings::{safe_text, safe_warning};
 use crate::status::Failure;
 
 impl Driver {
@@ -69,6 +68,9 @@ impl Driver {
         let now = context.now;
         let request = self.note_answer(now);
         self.tally.problem = None;
+        if let Some((warning, connection)) = reading.warning.zip(self.connection.as_mut()) {
+            connection.warning = (!warning.is_empty()).then(|| safe_warning(&self.config, &warning));
+        }
 
         let error = reading.first_error.map(|error| safe_text(&self.config, &error));
         let topic = match self.topics.note_reading(now, reading.levels.as_deref(), error.clone()) {
@@ -90,6 +92,7 @@ impl Driver {
                 error: error.map(|error| format!("the reading lacks fields, such as {error}")),
                 topic: Some(topic.to_string()),
                 payload: reading.body.clone(),
+                warning: self.connection.as_ref().and_then(|connection| connection.warning.clone()),
                 units: self.topics.known[&topic].units.clone(),
                 ..DriverTest::default()
             };
@@ -106,13 +109,11 @@ impl Driver {
             connection.held_since.get_or_insert(now);
         }
         self.writes.take_reading(&topic, &body, outbox);
-        if self.writes.is_verifying() && self.config.every.is_some() {
-            connection.reread_at.get_or_insert(now + SECOND);
-        }
 
         self.tally.published += 1;
         outbox.readings.push_back(Reading {
             publisher: self.publisher.clone(),
+            reread_of: connection.note_reading(&topic),
             topic,
             body: body.into_bytes(),
         });
@@ -145,14 +146,14 @@ impl Driver {
         }
         connection.request = None;
         connection.silent_at = connection.held_since.unwrap_or(now) + self.config.silence_max();
-        if self.config.every.is_some() && reply.refused.is_none() {
-            connection.reread_at = Some(now);
-        }
+        connection.answered_at = Some(now);
 
         for reason in reply.refused.iter_mut().chain(&mut reply.unknown) {
             *reason = safe_text(&self.config, reason);
         }
-        self.writes.take_reply(now, reply, outbox);
+        if self.writes.take_reply(reply, outbox) && self.config.every.is_some() {
+            connection.reread_at = Some(now);
+        }
     }
 
     /// Notes that the driver is alive. Returns the read that it has thereby answered.
@@ -164,6 +165,7 @@ impl Driver {
         self.tally.answered_at = Some(now);
 
         let (request, sent_at) = connection.request.take_if(|(request, _)| *request != Request::Write)?;
+        connection.answered_at = Some(now);
         self.tally.last_read_took = Some(now.since(sent_at));
         Some(request)
     }

@@ -54,11 +54,12 @@ pub(crate) enum Line<'a> {
 
 #[derive(Debug, Default)]
 pub(crate) struct ReadingLine<'a> {
-    /// The line without `_topic` and `_units`; `None` if it has nothing else.
+    /// The line without `_topic`, `_units` and `_warning`; `None` if it has nothing else.
     pub body: Option<String>,
     pub levels: Option<String>,
     /// The object in `_units`.
     pub units: Option<&'a str>,
+    pub warning: Option<String>,
     pub error_count: u64,
     /// The first member of `_errors`, as `field: reason`.
     pub first_error: Option<String>,
@@ -72,6 +73,8 @@ pub(crate) struct Reply<'a> {
     pub previous: Option<&'a str>,
     pub refused: Option<String>,
     pub unknown: Option<String>,
+    /// With `unknown`: the device has confirmed the write, and only the read after it has failed.
+    pub is_written: bool,
 }
 
 /// An error ends the sentence "a line …". It never quotes the line, which may hold a secret.
@@ -85,7 +88,7 @@ pub(crate) fn parse<'a>(bytes: &'a [u8], config: &Driver) -> Result<Line<'a>, St
     for (name, json) in members(text).ok_or("is not a JSON object")? {
         match name.as_str() {
             // Many serializers write an absent member as null.
-            "_reply" | "_problem" | "_topic" | "_units" | "_errors" if json == "null" => {}
+            "_reply" | "_problem" | "_topic" | "_units" | "_errors" | "_warning" if json == "null" => {}
             "_reply" => return parse_reply(text, json),
             "_problem" => problem = Some(json).filter(|json| *json != "false"),
             "_topic" => reading.levels = Some(string_in(json).ok_or("has a _topic that is not a string")?),
@@ -93,6 +96,7 @@ pub(crate) fn parse<'a>(bytes: &'a [u8], config: &Driver) -> Result<Line<'a>, St
             "_units" => return Err("has _units that are not an object".to_owned()),
             "_errors" if json.starts_with('{') => errors = Some(json),
             "_errors" => return Err("has _errors that are not an object".to_owned()),
+            "_warning" => reading.warning = Some(text_of(json)),
             _ => fields.push((name, json)),
         }
     }
@@ -103,7 +107,9 @@ pub(crate) fn parse<'a>(bytes: &'a [u8], config: &Driver) -> Result<Line<'a>, St
         return Ok(Line::Problem { text, levels: reading.levels });
     }
     // A program that echoes its input would otherwise publish its secrets.
-    if matches!(&fields[..], [(name, json)] if name == "settings" && json.starts_with('{')) {
+    if fields.iter().all(|(name, _)| name == "settings" || name == "accepts")
+        && fields.iter().any(|(name, json)| name == "settings" && json.starts_with('{'))
+    {
         return Err("repeats the driver's settings".to_owned());
     }
 
@@ -162,6 +168,7 @@ fn parse_reply<'a>(text: &'a str, number: &str) -> Result<Line<'a>, String> {
         match name.as_str() {
             _ if json == "null" => {}
             "value" => reply.value = Some(json),
+            "written" => reply.is_written = json == "true",
             "previous" => reply.previous = Some(json),
             "refused" if json != "false" => reply.refused = Some(text_of(json)),
             "unknown" if json != "false" => reply.unknown = Some(text_of(json)),

@@ -8,11 +8,14 @@ use gatewayd_documents::json::{Object, quoted};
 
 /// Enough for an explanation with two certificate fingerprints.
 const TEXT_CHARS_MAX: usize = 600;
+/// A warning may list fields.
+const WARNING_CHARS_MAX: usize = 8192;
 
 /// The first line of a connection, if the driver has settings.
 pub(crate) fn first_line(config: &Driver) -> Option<Vec<u8>> {
     let mut line = Object::default();
     line.raw("settings", &to_json(config.settings.as_ref()?));
+    line.raw("accepts", r#"["_warning"]"#);
     Some(line.end())
 }
 
@@ -41,6 +44,11 @@ pub(crate) fn missing_secret(config: &Driver) -> Option<String> {
 /// A driver's text, made fit for problems and logs: short, on one line, and without the secrets that it was given.
 pub(crate) fn safe_text(config: &Driver, text: &str) -> String {
     shortened(&Secrets::of(config).hide_in(text), TEXT_CHARS_MAX).replace(is_invisible, " ")
+}
+
+/// The same for a `_warning`.
+pub(crate) fn safe_warning(config: &Driver, text: &str) -> String {
+    shortened(&Secrets::of(config).hide_in(text), WARNING_CHARS_MAX).replace(is_invisible, " ")
 }
 
 /// The texts by which a driver's secrets are recognized.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use gatewayd_base::polling::Context;
+use gatewayd_base::polling::{Context, milliseconds};
 use gatewayd_base::text::shortened;
 use gatewayd_base::time::Mono;
-use gatewayd_base::write::{WriteEnd, WriteEvent, WriteId, WriteResult, WriteTerms};
+use gatewayd_base::write::{WriteAnswer, WriteEnd, WriteEvent, WriteId, WriteResult, WriteTerms};
 use gatewayd_config::setpoints::VALUE_BYTES_MAX;
-use gatewayd_ingest::binary::{Number, Scalar};
+use gatewayd_ingest::binary::Scalar;
 use gatewayd_series::Path;
 
 use crate::connection::{Connection, Request};
@@ -37,11 +37,8 @@ enum Stage {
     Sent {
         at: Mono,
     },
-    /// The reply had another value. A PLC may show the new one only after its next scan.
-    Verifying {
-        since: Mono,
-        reported: Scalar,
-    },
+    /// The caller is told what each reading shows, until it closes the write.
+    Written,
 }
 
 #[derive(Debug)]
@@ -59,9 +56,8 @@ struct Write {
 impl Write {
     fn deadline(&self) -> Option<Mono> {
         match self.stage {
-            Stage::Held | Stage::Released => None,
+            Stage::Held | Stage::Released | Stage::Written => None,
             Stage::Sent { at } => Some(at + self.terms.verify.max(REPLY_TIMEOUT_MIN)),
-            Stage::Verifying { since, .. } => Some(since + self.terms.verify),
         }
     }
 
@@ -72,13 +68,9 @@ impl Write {
             Stage::Sent { .. } => {
                 WriteEnd::because(WriteResult::Unknown, format!("the write was not confirmed: {why}"))
             }
-            Stage::Verifying { reported, .. } => WriteEnd {
-                reported: Some(reported.clone()),
-                ..WriteEnd::because(
-                    WriteResult::Differs,
-                    "the driver has confirmed the write, but reads another value",
-                )
-            },
+            Stage::Written => {
+                WriteEnd::because(WriteResult::Unknown, format!("the value was not read back: {why}"))
+            }
         }
     }
 }
@@ -92,7 +84,8 @@ impl Writes {
     pub fn send_next(&mut self, now: Mono, connection: &mut Connection, outbox: &mut Outbox) -> bool {
         let is_due =
             |write: &&mut Write| matches!(write.stage, Stage::Released) && now < write.terms.expires_at;
-        let Some(write) = self.0.iter_mut().find(is_due) else { return false };
+        let next = self.0.iter_mut().filter(is_due).min_by_key(|write| write.terms.waiting_since);
+        let Some(write) = next else { return false };
         write.stage = Stage::Sent { at: now };
 
         let mut line = connection.begin_request(now, Request::Write);
@@ -101,56 +94,58 @@ impl Writes {
         if let Some(levels) = &write.levels {
             line.string("topic", levels);
         }
+        line.integer("expires_in_ms", milliseconds(write.terms.expires_at.since(now)));
+        if let Some(answered_at) = connection.answered_at {
+            line.integer("idle_ms", milliseconds(now.since(answered_at)));
+        }
         connection.send_request(line, Some(write.terms.expires_at), outbox);
         true
     }
 
-    pub fn take_reply(&mut self, now: Mono, reply: Reply<'_>, outbox: &mut Outbox) {
+    /// Returns whether an extra poll is to follow.
+    pub fn take_reply(&mut self, reply: Reply<'_>, outbox: &mut Outbox) -> bool {
         let Some(index) = self.0.iter().position(|write| matches!(write.stage, Stage::Sent { .. })) else {
-            return;
+            return false;
         };
         let write = &mut self.0[index];
         if let Some(previous) = reply.previous {
             outbox.write_events.push_back((write.id, WriteEvent::Previous(scalar_of(previous))));
         }
 
-        let end = match (reply.unknown, reply.refused, reply.value.map(scalar_of)) {
-            (Some(why), _, _) => WriteEnd::because(WriteResult::Unknown, why),
-            (None, Some(why), _) => WriteEnd::refused(why),
-            (None, None, Some(reported)) if !write.terms.verify.is_zero() => {
-                if !shows(&reported, &write.value) {
-                    write.stage = Stage::Verifying { since: now, reported };
-                    return;
-                }
-                WriteEnd::showing(WriteResult::Verified, reported)
-            }
-            (None, None, reported) => WriteEnd { result: WriteResult::Accepted, reason: None, reported },
+        let polls_after = write.terms.polls_after && reply.refused.is_none();
+        let written = match (reply.unknown, reply.refused, reply.value) {
+            (Some(why), None, _) if reply.is_written => Ok((WriteAnswer::Unread(why), None)),
+            (Some(why), _, _) => Err(WriteEnd::because(WriteResult::Unknown, why)),
+            (None, Some(why), _) => Err(WriteEnd::refused(why)),
+            (None, None, Some(json)) => Ok((WriteAnswer::Confirmed, Some(scalar_of(json)))),
+            (None, None, None) => Ok((WriteAnswer::Unchecked, None)),
         };
-        self.end(index, end, outbox);
+        match written {
+            Ok((answer, shown)) => {
+                write.stage = Stage::Written;
+                outbox.write_events.push_back((write.id, WriteEvent::Written { answer, shown }));
+            }
+            Err(end) => self.end(index, end, outbox),
+        }
+        polls_after
     }
 
-    /// Verifies the writes whose values a reading shows.
-    pub fn take_reading(&mut self, topic: &str, body: &str, outbox: &mut Outbox) {
-        for index in (0..self.0.len()).rev() {
-            let write = &mut self.0[index];
-            if let Stage::Verifying { reported, .. } = &mut write.stage
-                && write.topic == topic
-                && let Some(json) = Path::name(&write.field).text_in(body)
-            {
-                *reported = scalar_of(json);
-                if shows(reported, &write.value) {
-                    let end = WriteEnd::showing(WriteResult::Verified, reported.clone());
-                    self.end(index, end, outbox);
-                }
-            }
+    /// Reports what a reading shows of the written fields.
+    pub fn take_reading(&self, topic: &str, body: &str, outbox: &mut Outbox) {
+        for write in
+            self.0.iter().filter(|write| matches!(write.stage, Stage::Written) && write.topic == topic)
+        {
+            let json = Path::name(&write.field).text_in(body).filter(|json| *json != "null");
+            let shown = json.map(|json| WriteEvent::Shown { value: Some(scalar_of(json)), is_equal: None });
+            outbox.write_events.push_back((write.id, shown.unwrap_or(WriteEvent::ReadFailed)));
         }
     }
 
-    /// Ends the writes whose time is up. Returns whether one of them has had no reply.
+    /// Ends the writes whose time is up. Returns whether there was one.
     pub fn handle_timeout(&mut self, now: Mono, outbox: &mut Outbox) -> bool {
         let mut has_missed_reply = false;
         while let Some(index) = self.0.iter().position(|write| write.deadline().is_some_and(|at| at <= now)) {
-            has_missed_reply |= matches!(self.0[index].stage, Stage::Sent { .. });
+            has_missed_reply = true;
             self.end(index, self.0[index].abandoned("the driver has not replied in time"), outbox);
         }
         has_missed_reply
@@ -167,10 +162,6 @@ impl Writes {
         outbox.write_events.push_back((self.0.remove(index).id, WriteEvent::Ended(end)));
     }
 
-    pub fn is_verifying(&self) -> bool {
-        self.0.iter().any(|write| matches!(write.stage, Stage::Verifying { .. }))
-    }
-
     pub fn deadline(&self) -> Option<Mono> {
         self.0.iter().filter_map(Write::deadline).min()
     }
@@ -182,19 +173,6 @@ fn scalar_of(json: &str) -> Scalar {
         Scalar::Text(text) => Scalar::Text(shortened(&text, VALUE_BYTES_MAX + 1).to_owned()),
         other => other,
     }
-}
-
-/// Whether the device has the wanted value, or the 32-bit float that is nearest to it.
-#[expect(clippy::cast_possible_truncation, reason = "the device has rounded the value in the same way")]
-fn shows(reported: &Scalar, wanted: &Scalar) -> bool {
-    let (Scalar::Number(shown), Scalar::Number(number)) = (reported, wanted) else {
-        return reported.means(wanted);
-    };
-    let rounded = number.to_f64() as f32;
-    // A driver prints such a float in its shortest form, or widened to 64 bits.
-    shown == number
-        || Number::parse(&format!("{rounded:e}")) == Some(*shown)
-        || shown.to_f64() == f64::from(rounded)
 }
 
 impl Drivers {
@@ -255,10 +233,23 @@ impl Drivers {
         }
     }
 
-    /// Shortens the time for which a write is read back.
-    pub fn limit_write_verify(&mut self, id: WriteId, verify_max: Duration) {
+    /// Asks the driver of a write for a reading. Returns false for one that is never asked.
+    pub fn read_back_write(&mut self, context: Context, id: WriteId) -> bool {
+        let driver =
+            self.drivers.iter_mut().find(|driver| driver.writes.0.iter().any(|write| write.id == id));
+        let Some(driver) = driver.filter(|driver| driver.config.every.is_some()) else { return false };
+        let Some(connection) = &mut driver.connection else { return false };
+        if !matches!(connection.request, Some((Request::Read | Request::Reread, _))) {
+            connection.reread_at = Some(context.now);
+            self.advance(context);
+        }
+        true
+    }
+
+    /// Forgets a write that has been verified for long enough.
+    pub fn close_write(&mut self, id: WriteId) {
         if let Some((writes, index)) = self.find_write(id) {
-            writes[index].terms.limit_verify(verify_max);
+            writes.remove(index);
         }
     }
 

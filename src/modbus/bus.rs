@@ -56,7 +56,7 @@ pub(crate) struct Bus {
     /// The poll that had the last visit.
     last_poll: usize,
     was_trial_last: bool,
-    /// A write was cancelled, which may have left the master idle or the link unused.
+    /// A write was removed or has asked for a poll, while the master may be idle or the link unused.
     must_advance: bool,
     /// The earliest of all polls.
     next_turn: Mono,
@@ -137,20 +137,34 @@ impl Bus {
 
     /// Forgets a write unless it has left. Returns whether it did.
     pub fn cancel_write(&mut self, id: WriteId) -> bool {
-        let has_master = matches!(self.job, Some(Job::Write { id: own, .. }) if own == id);
-        let is_in_flight = has_master && self.master.has_sent();
-        if self.writes.get_mut(id).is_none_or(|write| write.has_left(is_in_flight)) {
-            return false;
+        let is_in_flight = self.works_for(id) && self.master.has_sent();
+        let is_unsent = self.writes.get_mut(id).is_some_and(|write| !write.has_left(is_in_flight));
+        if is_unsent {
+            self.remove_write(id);
         }
+        is_unsent
+    }
 
+    fn works_for(&self, id: WriteId) -> bool {
+        matches!(self.job, Some(Job::Write { id: own, .. }) if own == id)
+    }
+
+    pub fn remove_write(&mut self, id: WriteId) {
         // A read in flight keeps its job, so that its time is charged.
-        if has_master && !is_in_flight {
+        if self.works_for(id) && !self.master.has_sent() {
             self.master.withdraw();
             self.job = None;
         }
         self.writes.remove(id);
         self.must_advance = true;
-        true
+    }
+
+    /// Only a poll publishes values, so tiles would show the one from before a write until its next turn.
+    pub fn poll_after_write(&mut self, id: WriteId) {
+        let Some(write) = self.writes.get_mut(id).filter(|write| write.terms.polls_after) else { return };
+        let polls = self.polls.iter_mut().filter(|poll| poll.config.fields.contains_key(write.field()));
+        polls.for_each(|poll| poll.read_soon(write.unit));
+        self.must_advance = true;
     }
 
     pub fn deadline(&self) -> Mono {
@@ -316,13 +330,7 @@ impl Bus {
         let Some(write) = self.writes.get_mut(id) else { return };
         let Some(event) = write.take(now, outcome, &self.master.config) else { return };
 
-        if let WriteEvent::Ended(end) = &event {
-            // Only a poll publishes values, so tiles would show the old one until its next turn.
-            if matches!(end.result, WriteResult::Verified | WriteResult::Differs) {
-                let polls =
-                    self.polls.iter_mut().filter(|poll| poll.config.fields.contains_key(write.field()));
-                polls.for_each(|poll| poll.read_soon(write.unit));
-            }
+        if matches!(event, WriteEvent::Ended(_)) {
             self.writes.remove(id);
         }
         outbox.write_events.push_back((id, event));

@@ -13,6 +13,7 @@
 
 mod bus;
 mod failure;
+mod field_read;
 mod master;
 mod plan;
 mod poll;

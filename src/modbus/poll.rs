@@ -30,11 +30,13 @@ const CATCH_UP_MARGIN: Duration = Duration::from_secs(10);
 pub(crate) struct Unit {
     pub address: u8,
     pub topic: Rc<str>,
-    requests: Requests,
+    pub requests: Requests,
     liveness: Liveness,
     /// It has had its visit of this turn, so a further one is a catch-up.
     was_visited: bool,
     catch_up_at: Option<Mono>,
+    /// See [`Reading::reread_of`].
+    reread_of: Option<Mono>,
     /// Turns in a row without any answer.
     unanswered_turns: u8,
     /// Turns in a row in which it answered and a field failed.
@@ -120,6 +122,7 @@ impl Poll {
             liveness: Liveness::default(),
             was_visited: false,
             catch_up_at: None,
+            reread_of: None,
             unanswered_turns: 0,
             incomplete_turns: 0,
             probe_at: Mono::ZERO,
@@ -172,6 +175,7 @@ impl Poll {
         self.catch_up_at = None;
         for unit in &mut self.units {
             unit.was_visited = false;
+            unit.reread_of = None;
             unit.catch_up_at = None;
         }
 
@@ -220,8 +224,10 @@ impl Poll {
     pub fn read_soon(&mut self, address: u8) {
         let index = self.units.iter().position(|unit| unit.address == address);
         let is_due = |index: &usize| self.waiting.contains(index) || self.probes.contains(index);
-        let index = index.filter(|index| self.config.enabled && !is_due(index));
-        self.probes.extend(index);
+        if let Some(index) = index.filter(|index| self.config.enabled && !is_due(index)) {
+            self.units[index].reread_of = Some(self.turn_began);
+            self.probes.push_back(index);
+        }
     }
 
     /// The index of the next silent unit if `is_probe`, or else of the next other one, and the visit to it.
@@ -237,6 +243,7 @@ impl Poll {
             self.last_turn_took = Some(now.since(self.turn_began));
         }
         self.probes.retain(|probe| *probe != index);
+        let reread_of = self.units[index].reread_of.take();
 
         let (payload, failure) = match visit.snapshot.payload() {
             Ok(payload) => (payload, visit.snapshot.failures().next()),
@@ -257,6 +264,7 @@ impl Poll {
             publisher: Rc::clone(&self.publisher),
             topic: Rc::clone(&self.units[index].topic),
             body: json,
+            reread_of,
         })
     }
 

@@ -1,23 +1,22 @@
-//! The write of one value: the register is read, written once, and read back.
+//! The write of one value: the register is read, written once, and read back as often as the caller asks.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
-use gatewayd_base::write::{WriteEnd, WriteEvent, WriteId, WriteResult, WriteTerms};
+use gatewayd_base::write::{WriteAnswer, WriteEnd, WriteEvent, WriteId, WriteResult, WriteTerms};
 use gatewayd_codec::modbus::{Framing, WriteFunction, WriteRequest};
-use gatewayd_config::modbus::{Endpoint, Poll};
+use gatewayd_config::modbus::Endpoint;
 use gatewayd_config::setpoints::WritableRegister;
 use gatewayd_ingest::binary::{FieldResult, Scalar, to_hex};
 
 use crate::failure::Failure;
+use crate::field_read::FieldRead;
 use crate::master::{Outcome, Task};
-use crate::plan::{Plan, Slot};
-use crate::poll::Unit;
-use crate::requests::Requests;
-use crate::visit::{Liveness, Visit};
+use crate::plan::Slot;
+use crate::poll::{Poll, Unit};
+use crate::visit::Visit;
 
-/// The time between two reads of a device that has not answered, or does not show the value yet.
+/// The time between two reads of a device that has not answered.
 const READ_INTERVAL: Duration = Duration::from_millis(500);
 /// A device that misses so many reads is not written.
 const FIRST_READS_MAX: u8 = 3;
@@ -46,9 +45,8 @@ enum Stage {
     Released,
     /// The master has the request.
     Writing,
-    Verifying {
-        until: Mono,
-        answer: Result<(), Failure>,
+    Written {
+        wants_read: bool,
     },
 }
 
@@ -59,10 +57,12 @@ pub(crate) struct Write {
     /// Its next request waits until then.
     due_at: Mono,
     stage: Stage,
-    terms: WriteTerms,
-    /// The field, and those that its `when` and the table's `expect` need.
-    plan: Rc<Plan>,
-    slot: usize,
+    pub terms: WriteTerms,
+    read: FieldRead,
+    /// It takes the place of `read` if that fails.
+    other_read: Option<FieldRead>,
+    /// A register that only triggers something may refuse to be read. The refusal still shows that the device is there.
+    is_trigger: bool,
     function: WriteFunction,
     pattern: u64,
     /// What is written.
@@ -72,8 +72,8 @@ pub(crate) struct Write {
     line_echoes: bool,
     /// The device had the value before, so reading it back proves nothing.
     was_equal: bool,
-    /// The last answer since the write, which may have had no value.
-    read_back: Option<Reading>,
+    /// A read since the write has found the value, so further ones are not urgent.
+    pub was_shown: bool,
 }
 
 /// The field as one read has found it.
@@ -86,7 +86,7 @@ struct Reading {
 impl Write {
     pub fn new(id: WriteId, poll: &Poll, unit: &Unit, order: RegisterWrite<'_>) -> Result<Self, String> {
         let unknown_field = || format!("the poll has no register or coil {}", order.field);
-        let placed = poll.fields.get(order.field).ok_or_else(unknown_field)?;
+        let placed = poll.config.fields.get(order.field).ok_or_else(unknown_field)?;
         let register = WritableRegister::of(placed).map_err(|why| format!("the field {why}"))?;
         let function = match register.function(order.function).map_err(|why| format!("function {why}"))? {
             5 => WriteFunction::Coil,
@@ -95,10 +95,19 @@ impl Write {
             _ => WriteFunction::Registers,
         };
 
-        let plan = Plan::for_field(poll, order.field).ok_or_else(unknown_field)?;
-        let slot = plan.slots.iter().position(|slot| slot.name == order.field).ok_or_else(unknown_field)?;
+        let mut read = FieldRead::alone(poll, order.field).ok_or_else(unknown_field)?;
+        let is_trigger = order.terms.always && order.terms.verify.is_zero() && read.plan.slots.len() == 1;
+        let mut other_read = read.as_polled(poll, unit);
+        // Further coils cost the bus next to nothing, so they begin with the request that is known to work.
+        if let Some(polled) = &mut other_read
+            && read.slot().table.has_bits()
+            && unit.answered_at.is_some()
+        {
+            std::mem::swap(&mut read, polled);
+        }
+
         let pattern = register.encode(order.value)?;
-        let mut registers = vec![0; 2 * usize::from(plan.slots[slot].count)];
+        let mut registers = vec![0; 2 * usize::from(read.slot().count)];
         placed.field.place(pattern, &mut registers);
 
         Ok(Self {
@@ -107,8 +116,9 @@ impl Write {
             due_at: Mono::ZERO,
             stage: Stage::Reading { misses: u8::from(unit.is_presumed_dead()) },
             terms: order.terms,
-            plan: Rc::new(plan),
-            slot,
+            read,
+            other_read,
+            is_trigger,
             function,
             pattern,
             registers,
@@ -116,7 +126,7 @@ impl Write {
             has_begun: false,
             line_echoes: false,
             was_equal: false,
-            read_back: None,
+            was_shown: false,
         })
     }
 
@@ -138,7 +148,7 @@ impl Write {
     }
 
     fn slot(&self) -> &Slot {
-        &self.plan.slots[self.slot]
+        self.read.slot()
     }
 
     fn request(&self) -> WriteRequest {
@@ -155,18 +165,21 @@ impl Write {
 
     /// From when on it wants the bus.
     pub const fn due_at(&self) -> Option<Mono> {
-        if matches!(self.stage, Stage::Held | Stage::Writing) { None } else { Some(self.due_at) }
+        match self.stage {
+            Stage::Held | Stage::Writing | Stage::Written { wants_read: false } => None,
+            _ => Some(self.due_at),
+        }
     }
 
-    /// How many first reads the device has missed. The poll's unanswered requests count as one.
-    pub const fn misses(&self) -> u8 {
-        if let Stage::Reading { misses } = self.stage { misses } else { 0 }
+    /// The lowest goes first. The number is that of the first reads which the device has missed, where the poll's
+    /// unanswered requests count as one.
+    pub const fn rank(&self) -> (u8, bool) {
+        (if let Stage::Reading { misses } = self.stage { misses } else { 0 }, self.was_shown)
     }
 
-    pub fn limit_verify(&mut self, verify_max: Duration) {
-        let cut = self.terms.limit_verify(verify_max);
-        if let Stage::Verifying { until, .. } = &mut self.stage {
-            *until = *until - cut;
+    pub const fn read_back(&mut self) {
+        if let Stage::Written { wants_read } = &mut self.stage {
+            *wants_read = true;
         }
     }
 
@@ -179,7 +192,7 @@ impl Write {
         match self.stage {
             Stage::Reading { .. } | Stage::Held | Stage::Released => false,
             Stage::Writing => is_in_flight,
-            Stage::Verifying { .. } => true,
+            Stage::Written { .. } => true,
         }
     }
 
@@ -200,17 +213,14 @@ impl Write {
                 line_echoes: self.line_echoes,
             });
         }
-        let plan = &self.plan;
-        let visit = self
-            .visit
-            .get_or_insert_with(|| Visit::new(plan, self.unit, &Requests::new(plan), Liveness::default()));
+        let visit = self.visit.get_or_insert_with(|| self.read.begin(self.unit));
         visit.request().map(Task::read)
     }
 
     /// Takes the outcome of that request.
     pub fn take(&mut self, now: Mono, outcome: &Outcome, bus: &Endpoint) -> Option<WriteEvent<Scalar>> {
         if matches!(self.stage, Stage::Writing) {
-            return self.take_answer(now, outcome, bus).map(WriteEvent::Ended);
+            return Some(self.take_answer(now, outcome, bus));
         }
 
         // An answer that merely begins like its request also counts. That can only turn `accepted` into `unknown`.
@@ -222,18 +232,20 @@ impl Write {
 
         match self.stage {
             Stage::Reading { misses } => self.take_first_read(now, &visit, misses, bus),
-            Stage::Verifying { until, answer } => {
-                self.read_back = self.reading_in(&visit).ok().or_else(|| self.read_back.take());
-                self.due_at = until.min(now + READ_INTERVAL);
-                let is_shown = self.read_back.as_ref().is_some_and(|reading| reading.is_wanted);
-                (is_shown || until <= now).then(|| WriteEvent::Ended(self.conclude(answer, bus)))
+            Stage::Written { .. } => {
+                self.stage = Stage::Written { wants_read: false };
+                let Ok(Reading { value, is_wanted }) = self.reading_in(&visit) else {
+                    return Some(WriteEvent::ReadFailed);
+                };
+                self.was_shown |= is_wanted;
+                Some(WriteEvent::Shown { value, is_equal: Some(is_wanted) })
             }
             Stage::Held | Stage::Released | Stage::Writing => None,
         }
     }
 
     fn reading_in(&self, visit: &Visit) -> Result<Reading, Failure> {
-        let result = visit.snapshot.values().map_err(|_| Failure::Unexpected)?.swap_remove(self.slot);
+        let result = visit.snapshot.values().map_err(|_| Failure::Unexpected)?.swap_remove(self.read.slot);
         match result {
             FieldResult::Unread(failure) => return Err(failure),
             // The field's `when` does not hold, so its registers mean something else.
@@ -241,7 +253,8 @@ impl Write {
             FieldResult::Value(_) | FieldResult::Text(_) => {}
         }
         let field = &self.slot().field;
-        let is_wanted = field.decode(visit.snapshot.part(self.slot, 0)?) == field.decode(&self.registers);
+        let is_wanted =
+            field.decode(visit.snapshot.part(self.read.slot, 0)?) == field.decode(&self.registers);
         Ok(Reading { value: Scalar::of_field(result), is_wanted })
     }
 
@@ -252,23 +265,25 @@ impl Write {
         misses: u8,
         bus: &Endpoint,
     ) -> Option<WriteEvent<Scalar>> {
-        // A register that only triggers something may refuse to be read. The refusal still shows that the device is there.
-        let is_trigger = self.terms.always && self.terms.verify.is_zero() && self.plan.slots.len() == 1;
         let old = match self.reading_in(visit) {
             Ok(Reading { value: Some(value), is_wanted: true }) if !self.terms.always => {
                 return Some(WriteEvent::Ended(WriteEnd::showing(WriteResult::Unchanged, value)));
             }
             Ok(Reading { value, is_wanted }) => {
                 self.was_equal = is_wanted;
-                self.registers.copy_from_slice(visit.snapshot.part(self.slot, 0).ok()?);
-                self.plan.slots[self.slot].field.place(self.pattern, &mut self.registers);
+                self.registers.copy_from_slice(visit.snapshot.part(self.read.slot, 0).ok()?);
+                self.read.slot().field.place(self.pattern, &mut self.registers);
                 value
             }
-            Err(failure @ Failure::Exception(_)) if is_trigger && failure.is_refusal() => None,
+            Err(failure @ Failure::Exception(_)) if self.is_trigger && failure.is_refusal() => None,
             Err(Failure::Unexpected) => {
                 let reason =
                     "nothing was written, because the poll's expect or the field's when does not hold";
                 return Some(WriteEvent::Ended(WriteEnd::refused(reason)));
+            }
+            Err(failure) if failure.is_answer() && !failure.is_busy() && self.other_read.is_some() => {
+                self.read = self.other_read.take()?;
+                return None;
             }
             Err(failure) if failure.is_answer() || misses + 1 >= FIRST_READS_MAX => {
                 let reason = format!(
@@ -278,6 +293,10 @@ impl Write {
                 return Some(WriteEvent::Ended(WriteEnd::refused(reason)));
             }
             Err(_) => {
+                // Some devices ignore a request that they cannot serve.
+                if let Some(other) = &mut self.other_read {
+                    std::mem::swap(&mut self.read, other);
+                }
                 self.stage = Stage::Reading { misses: misses + 1 };
                 self.due_at = now + READ_INTERVAL;
                 return None;
@@ -287,45 +306,36 @@ impl Write {
         Some(WriteEvent::Ready { old })
     }
 
-    fn take_answer(&mut self, now: Mono, outcome: &Outcome, bus: &Endpoint) -> Option<WriteEnd<Scalar>> {
+    fn take_answer(&mut self, now: Mono, outcome: &Outcome, bus: &Endpoint) -> WriteEvent<Scalar> {
         if outcome.sent.is_empty() {
-            return Some(if self.terms.expires_at <= now {
+            return WriteEvent::Ended(if self.terms.expires_at <= now {
                 WriteEnd::because(WriteResult::Expired, "the bus was not free in time")
             } else {
                 WriteEnd::refused("nothing was written, because the bus is down")
             });
         }
 
-        // An exception does not name its address, so it may be the late answer to another write. One read checks that.
-        let answer = outcome.result.as_ref().map(drop).map_err(|failure| *failure);
-        let until = if answer.is_err_and(Failure::is_rejection) { now } else { now + self.terms.verify };
-        self.stage = Stage::Verifying { until, answer };
-        self.terms.verify.is_zero().then(|| self.conclude(answer, bus))
+        // The first read back is not left to the caller, or a poll would take the bus before it.
+        self.stage = Stage::Written { wants_read: !self.terms.verify.is_zero() };
+        let answer = match outcome.result {
+            Ok(_) => WriteAnswer::Confirmed,
+            Err(failure) => WriteAnswer::Failed {
+                reason: self.explain(failure, bus),
+                is_rejected: failure.is_rejection(),
+                was_equal: self.was_equal,
+            },
+        };
+        WriteEvent::Written { answer, shown: None }
     }
 
-    /// The result of a write that has left.
-    fn conclude(&mut self, answer: Result<(), Failure>, bus: &Endpoint) -> WriteEnd<Scalar> {
-        use WriteResult::{Accepted, Differs, Refused, Unknown, Verified};
-
-        let is_shown = self.read_back.as_ref().map(|reading| reading.is_wanted);
-        let (result, reason) = match (answer, is_shown) {
-            (_, Some(true)) if answer.is_ok() || !self.was_equal => (Verified, None),
-            (Ok(()), _) if self.terms.verify.is_zero() => (Accepted, None),
-            (Ok(()), Some(_)) => {
-                (Differs, Some("the device has confirmed the write, but shows another value".to_owned()))
-            }
-            (Ok(()), None) => (Unknown, Some("the device has not answered since the write".to_owned())),
-            (Err(failure), _) if failure.is_rejection() => {
-                let mut reason = format!("the device has rejected the write: {}", failure.describe(bus));
-                if failure.is_about_function() && self.slot().count == 1 {
-                    reason += &format!("; try function = {}", self.function.alternative() as u8);
-                }
-                (Refused, Some(reason))
-            }
-            (Err(failure), _) => {
-                (Unknown, Some(format!("the write was not confirmed: {}", failure.describe(bus))))
-            }
-        };
-        WriteEnd { result, reason, reported: self.read_back.take().and_then(|reading| reading.value) }
+    fn explain(&self, failure: Failure, bus: &Endpoint) -> String {
+        if !failure.is_rejection() {
+            return format!("the write was not confirmed: {}", failure.describe(bus));
+        }
+        let mut reason = format!("the device has rejected the write: {}", failure.describe(bus));
+        if failure.is_about_function() && self.slot().count == 1 {
+            reason += &format!("; try function = {}", self.function.alternative() as u8);
+        }
+        reason
     }
 }

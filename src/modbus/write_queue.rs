@@ -14,7 +14,7 @@ const BURST: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(crate) struct WriteQueue {
-    /// In the order of their arrival.
+    /// Those that have not begun are in the order in which their devices began to wait.
     writes: Vec<Write>,
     /// Then the polls have had their share too. Taking turns would not do, since a request to a
     /// dead unit takes a hundred times as long as one to a live one.
@@ -27,7 +27,10 @@ impl WriteQueue {
     }
 
     pub fn push(&mut self, write: Write) {
-        self.writes.push(write);
+        let is_ahead =
+            |other: &Write| other.has_begun || other.terms.waiting_since <= write.terms.waiting_since;
+        let index = self.writes.iter().rposition(is_ahead).map_or(0, |index| index + 1);
+        self.writes.insert(index, write);
     }
 
     pub fn get_mut(&mut self, id: WriteId) -> Option<&mut Write> {
@@ -60,8 +63,8 @@ impl WriteQueue {
         for (index, write) in self.writes.iter().enumerate() {
             let Some(due_at) = write.due_at() else { continue };
             let at = due_at.max(self.even_at - BURST).max(now);
-            if next.is_none_or(|(earliest, first)| (at, write.misses()) < (earliest, first.misses()))
-                && !self.writes[..index].iter().any(|older| older.overlaps(write))
+            if next.is_none_or(|(earliest, first)| (at, write.rank()) < (earliest, first.rank()))
+                && !self.writes[..index].iter().any(|older| !older.was_shown && older.overlaps(write))
             {
                 next = Some((at, write));
             }

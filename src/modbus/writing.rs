@@ -1,10 +1,9 @@
 //! The calls by which a set-point writes a register. No other call can make a write leave.
 
-use std::time::Duration;
-
 use gatewayd_base::write::{WriteEvent, WriteId};
 use gatewayd_ingest::binary::Scalar;
 
+use crate::bus::Bus;
 use crate::poll::{Poll, Unit};
 use crate::write::{RegisterWrite, Write};
 use crate::{Buses, Context};
@@ -28,7 +27,7 @@ impl Buses {
         if unit.address == 0 && self.buses[index].master.config.has_serial_line() {
             return Err("on a serial line, unit 0 addresses all devices".to_owned());
         }
-        Ok((index, Write::new(id, &poll.config, unit, order)?))
+        Ok((index, Write::new(id, poll, unit, order)?))
     }
 
     /// The name of the poll that reads what `order` writes.
@@ -72,11 +71,35 @@ impl Buses {
         }
     }
 
-    /// Shortens the time for which a write is read back.
-    pub fn limit_write_verify(&mut self, id: WriteId, verify_max: Duration) {
-        if let Some(write) = self.buses.iter_mut().find_map(|bus| bus.writes.get_mut(id)) {
-            write.limit_verify(verify_max);
+    /// Reads a written register once more. Returns whether the write is still known.
+    pub fn read_back_write(&mut self, context: Context, id: WriteId) -> bool {
+        for bus in &mut self.buses {
+            if let Some(write) = bus.writes.get_mut(id) {
+                write.read_back();
+                bus.advance(context, &mut self.outbox);
+                return true;
+            }
         }
+        false
+    }
+
+    /// Has the polls publish the values of a written device.
+    pub fn poll_after_write(&mut self, id: WriteId) {
+        if let Some(bus) = self.bus_of_write(id) {
+            bus.poll_after_write(id);
+        }
+    }
+
+    /// Forgets a write that needs no further read.
+    pub fn close_write(&mut self, id: WriteId) {
+        if let Some(bus) = self.bus_of_write(id) {
+            bus.remove_write(id);
+        }
+    }
+
+    fn bus_of_write(&mut self, id: WriteId) -> Option<&mut Bus> {
+        let index = self.buses.iter_mut().position(|bus| bus.writes.get_mut(id).is_some())?;
+        self.buses.get_mut(index)
     }
 
     /// Whether a write still waits for its first request.

@@ -171,7 +171,7 @@ impl Deadband {
             step.counters.late += 1;
             // Nothing says what was sent around its time, so it passes, unless it is certain to be a repeat.
             if freshness.is_some() || item.measured {
-                step.pass_on(item, delivery.freshness.max(Freshness::Delayed));
+                step.pass_on(item, delivery, delivery.freshness.max(Freshness::Delayed));
             }
             return;
         }
@@ -184,7 +184,7 @@ impl Deadband {
                 return;
             }
         }
-        if step.pass_on(item, Freshness::Live) {
+        if step.pass_on(item, delivery, Freshness::Live) {
             self.remember(step, index, item, newest);
         }
     }

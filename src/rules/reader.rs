@@ -423,6 +423,7 @@ impl Reader {
             is_resumed: !self.clock.has_caught_up(),
             is_of_earlier_start: self.clock.is_of_earlier_start(reading, turn.now),
             arrived_ms: Some(arrival_ms(reading)),
+            has_timestamp: reading.measured,
         };
         let now = turn.now.mono;
         for at in 0..self.rules.len() {

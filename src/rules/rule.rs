@@ -172,7 +172,7 @@ impl Rule {
         let (machine, mut step) = self.step(around);
         let mut was_usable = false;
         match machine {
-            Machine::Filter => drop(step.pass_on(item, delivery.freshness)),
+            Machine::Filter => drop(step.pass_on(item, delivery, delivery.freshness)),
             Machine::Deadband(deadband) => deadband.read(&mut step, item, delivery),
             Machine::Alarms(alarms) if step.plan.is_limits() => {
                 alarms.read_points(&mut step, item, delivery, data.is_some())

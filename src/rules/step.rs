@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::time::Mono;
+use gatewayd_broker::{ReadingKey, Sent};
 use gatewayd_documents::Alarm;
 use gatewayd_series::{Item, Origin};
 
@@ -17,6 +18,8 @@ pub struct Output {
     pub time_ms: i64,
     /// The message passes a reading on, and `time_ms` is that reading's true time.
     pub(crate) is_reading: bool,
+    /// What a set-point can learn of its age.
+    pub(crate) sent: Option<Sent>,
     /// The mark that its readings get, here and on other gateways.
     pub(crate) freshness: Freshness,
     pub(crate) retain: bool,
@@ -39,6 +42,19 @@ pub(crate) struct Delivery {
     pub is_of_earlier_start: bool,
     /// Its arrival by the wall clock. A trial does not know that.
     pub arrived_ms: Option<i64>,
+    /// The reading has brought a time of its own.
+    pub has_timestamp: bool,
+}
+
+impl Delivery {
+    pub fn key_of(self, item: &Item<'_>) -> Option<ReadingKey> {
+        Some(ReadingKey {
+            arrived_ms: self.arrived_ms?,
+            topic_hash: ReadingKey::hash(&item.origin.topic),
+            has_timestamp: self.has_timestamp,
+            is_estimated: item.estimated,
+        })
+    }
 }
 
 /// The counts of one rule since the start.
@@ -124,7 +140,7 @@ impl Step<'_> {
     }
 
     /// Publishes a reading, or the fields that the rule makes of it. False when nothing could be published.
-    pub fn pass_on(&mut self, item: &Item<'_>, freshness: Freshness) -> bool {
+    pub fn pass_on(&mut self, item: &Item<'_>, delivery: Delivery, freshness: Freshness) -> bool {
         let payload = if self.plan.settings.fields.is_empty() {
             Some(Bytes::copy_from_slice(item.payload))
         } else {
@@ -136,7 +152,16 @@ impl Step<'_> {
         };
         let Some(topic) = self.topic_for(item.origin) else { return false };
         let is_reading = !item.estimated;
-        self.emit(Output { topic, payload, time_ms: item.time, is_reading, freshness, ..Output::default() });
+        let sent = delivery.key_of(item).map(Sent::Reading);
+        self.emit(Output {
+            topic,
+            payload,
+            time_ms: item.time,
+            is_reading,
+            sent,
+            freshness,
+            ..Output::default()
+        });
         true
     }
 }

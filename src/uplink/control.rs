@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use gatewayd_base::message::Message;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::Now;
-use gatewayd_broker::Broker;
+use gatewayd_broker::{Broker, SpoolIndex};
 use gatewayd_config::uplink::{Transport, Uplink, Url};
 use gatewayd_config::{SiteConfig, UplinkSettings};
 use gatewayd_documents::UplinkStatus;
@@ -47,6 +47,9 @@ pub trait UplinkControl {
     /// Why it cannot.
     fn park_next(&mut self, context: &mut Context<'_>, name: &str) -> Result<UplinkStatus, ParkRefused>;
 
+    /// The spools of the bridges that may carry the messages of set-points.
+    fn bridge_spools(&self) -> Vec<SpoolIndex>;
+
     /// A link for a test. It consumes nothing.
     #[must_use]
     fn open_probe(&self, config: &UplinkSettings, url: &Url, probe: ProbeKind) -> Box<dyn Link>;
@@ -72,6 +75,10 @@ pub trait UplinkControl {
 }
 
 impl UplinkControl for Uplinks {
+    fn bridge_spools(&self) -> Vec<SpoolIndex> {
+        self.entries.values().filter(|entry| entry.config.serves_setpoints).map(|entry| entry.spool).collect()
+    }
+
     fn with_links(gateway_id: String, links: Box<dyn LinkFactory>, protocols: Protocols, seed: u64) -> Self {
         let random = Random::new(seed);
         let outputs = VecDeque::new();

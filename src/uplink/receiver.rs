@@ -261,8 +261,8 @@ impl Receiver {
         command.message.address = local.ok_or(Rejection::Unwanted)?.into();
         // An MQTT broker drops a message whatever its PUBACK says, so a refusal here is a loss.
         let is_refusal_a_loss = command.message.assurance != Assurance::AtMostOnce;
-        let Routed { gate, refused, .. } =
-            publish(context, command.message, Sent::Unknown, is_refusal_a_loss)?;
+        let sent = if command.waited { Sent::Retained } else { Sent::Unknown };
+        let Routed { gate, refused, .. } = publish(context, command.message, sent, is_refusal_a_loss)?;
         if refused {
             return Ok(Handled { result: Rejection::QueueFull.name(), verdict: Verdict::Reject, gate });
         }

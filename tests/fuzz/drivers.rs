@@ -19,7 +19,13 @@ pub fn lines(input: &[u8]) -> bool {
     let Some(DriverOutput::Open { link, .. }) = drivers.poll_output() else { panic!("it connects at once") };
     drivers.handle(context, link, LinkEvent::Opened);
 
-    let terms = WriteTerms { expires_at: context.now + MINUTE, verify: MINUTE, always: false };
+    let terms = WriteTerms {
+        expires_at: context.now + MINUTE,
+        verify: MINUTE,
+        always: false,
+        waiting_since: context.now,
+        polls_after: true,
+    };
     let write =
         DriverWrite { driver: "d", topic: "sensors/d", field: "t", value: &Scalar::parse("0.1"), terms };
     drivers.begin_write(WriteId(1), write).expect("it is connected");

@@ -87,7 +87,13 @@ impl Writes {
         let text = String::from_utf8_lossy(bytes);
         let Some((field, value)) = text.split_at_checked(1) else { return };
         let timeout = Duration::from_secs(5);
-        let terms = WriteTerms { expires_at: context.now + timeout, verify: timeout, always: false };
+        let terms = WriteTerms {
+            expires_at: context.now + timeout,
+            verify: timeout,
+            always: false,
+            waiting_since: context.now,
+            polls_after: true,
+        };
         let order = RegisterWrite {
             topic: "sensors/p/1",
             field,
@@ -107,7 +113,14 @@ impl Writes {
                     buses.release_write(context, id);
                 }
                 WriteEvent::Ended(end) => self.succeeded += u64::from(end.result.is_success()),
-                WriteEvent::Previous(_) => {}
+                WriteEvent::Shown { is_equal: Some(true), .. } => {
+                    self.succeeded += 1;
+                    buses.poll_after_write(id);
+                    buses.close_write(id);
+                }
+                WriteEvent::Shown { .. } => drop(buses.read_back_write(context, id)),
+                WriteEvent::ReadFailed => buses.close_write(id),
+                WriteEvent::Previous(_) | WriteEvent::Written { .. } => {}
             }
         }
     }

@@ -271,9 +271,7 @@ def test_commands_that_waited_in_rabbitmq_are_not_carried_out_and_a_fresh_one_is
 
 
 def test_commands_that_waited_in_mosquitto_are_not_carried_out_and_a_fresh_one_is_answered(gateway):
-    PORTS["remote"] = PORTS["wss"]
-    Path("mosquitto.conf").write_text(f"listener {PORTS['remote']} {HOST}\nallow_anonymous true\n")
-    with server((HOST, PORTS["remote"]), "mosquitto", "-c", "mosquitto.conf"):
+    with remote_mosquitto():
         with_fan(gateway, "bridge.cloud").set("bridge.cloud", url=f"mqtt://{HOST}:{PORTS['remote']}", topics=["cmd/# in 1"]).start()
         until(lambda: "running" in gateway.verb("uplink ls"), "the bridge has its session")
         gateway.stop()
@@ -287,6 +285,73 @@ def test_commands_that_waited_in_mosquitto_are_not_carried_out_and_a_fresh_one_i
         cloud.subscribe("replies/office")
         cloud.publish("cmd/set/fan", dated("OFF", "c"), ResponseTopic="replies/office")
         same((json.loads(cloud.message().payload)["result"], fan.commands), ("verified", [('{"state": "OFF"}', 0, False)]))
+
+
+def remote_mosquitto():
+    PORTS["remote"] = PORTS["wss"]
+    Path("mosquitto.conf").write_text(f"listener {PORTS['remote']} {HOST}\nallow_anonymous true\n")
+    return server((HOST, PORTS["remote"]), "mosquitto", "-c", "mosquitto.conf")
+
+
+def start_bridge(gateway, *topics, **keys):
+    gateway.set("bridge.cloud", url=f"mqtt://{HOST}:{PORTS['remote']}", topics=topics, **keys).start()
+    until(lambda: "running" in gateway.verb("uplink ls"), "the bridge is connected")
+
+
+def test_a_device_behind_a_bridge_is_set_and_no_command_waits_for_the_bridge(gateway):
+    with remote_mosquitto():
+        fan = actuator(way="remote")
+        start_bridge(with_fan(gateway), "zigbee2mqtt/fan in 1", "zigbee2mqtt/fan/set out 1")
+        same(command(gateway, "fan", "ON")["result"], "verified")
+
+        gateway.verb("uplink pause cloud")
+        assert "no connected client or bridge" in command(gateway, "fan", "OFF")["reason"]
+        # With a local receiver the command leaves, but only the plain message is spooled.
+        actuator()
+        same(command(gateway, "fan", "OFF")["result"], "verified")
+        Paho().publish("zigbee2mqtt/fan/set", "plain")
+        gateway.verb("uplink resume cloud")
+        until(lambda: len(fan.commands) > 1, "the spool is sent")
+        same([payload for payload, _, _ in fan.commands], ['{"state": "ON"}', "plain"])
+
+
+@pytest.mark.parametrize("keys", [{}, {"protocol": "mqtt311"}, {"protocol": "mqtt311", "try_private": False}])
+@pytest.mark.parametrize("sensors", [1, 70])
+def test_a_remote_retained_reading_switches_nothing_and_a_live_one_with_the_flag_does(gateway, keys, sensors):
+    with_fan(gateway, "rule.ventilate").set("rule.ventilate", topics=["sensors/+"], publish="cmd/set/fan").set("rule.ventilate.fields", value="'ON'")
+    with remote_mosquitto():
+        cloud = Paho(way="remote")
+        for number in range(sensors):
+            cloud.publish(f"sensors/{number}", '{"co2": 1200}', retain=True)
+        gateway.set("bridge.cloud", url=f"mqtt://{HOST}:{PORTS['remote']}", topics=["sensors/# in 1"], **keys)
+        fan, next_result = restart_with_device(gateway, "bridge.cloud")
+        for _ in range(sensors):
+            assert "retained at a remote broker" in next_result()["reason"]
+        assert "setpoint_failed" not in gateway.verb("status --json")
+
+        # The bridge needs one more round trip to see the end of the retained values.
+        time.sleep(1)
+        cloud.publish("sensors/0", '{"co2": 1200}', retain=True)
+        same((next_result()["result"], len(fan.commands)), ("verified", 1))
+
+
+def test_check_config_warns_of_each_rule_that_can_never_command(gateway):
+    rules = {
+        "sound": ({}, {"value": "'ON'"}, None),
+        "stranger": ({}, {"value": "'ON'"}, 'add "rule.stranger"'),
+        "alarm": ({"silent": "3s"}, {"value": "'ON'"}, "an alarm cannot command"),
+        "typo": ({"publish": "cmd/set/fen"}, {"value": "'ON'"}, "there is no set-point fen"),
+        "deep": ({"publish": "cmd/set/fan/1"}, {"value": "'ON'"}, "the name needs"),
+        "elsewhere": ({"publish": "set/fan"}, {"value": "'ON'"}, "its publish is not"),
+        "member": ({}, {"state": "'ON'"}, "its fields must"),
+        "value": ({}, {"value": "1"}, "the value must be one of"),
+    }
+    with_fan(gateway, *[f"rule.{name}" for name in rules if name != "stranger"])
+    for name, (keys, fields, _) in rules.items():
+        gateway.set(f"rule.{name}", **{"topics": ["sensors/hall"], "publish": "cmd/set/fan", **keys}).set(f"rule.{name}.fields", **fields)
+    done = subprocess.run(gateway.start().command("check-config"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
+    for name, (_, _, why) in rules.items():
+        same(f"rule.{name} can send no command: {why or ''}" in done.stdout, bool(why), done.stdout)
 
 
 @pytest.mark.parametrize("screen", ["desktop", "phone"])

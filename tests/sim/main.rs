@@ -34,6 +34,7 @@ mod mutations;
 mod network;
 mod payload;
 mod plan;
+mod pumps;
 mod queues;
 mod reading_ledger;
 mod redis;

@@ -3,11 +3,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 
-use crate::Broker;
 use crate::ledger::held::Held;
+use crate::queue::Queue;
 use crate::queue::spool::SpoolIndex;
+use crate::{Broker, Envelope, QueueIndex, Source};
 
 /// Leads some of a spool's topics past it. It is a trait so that the frozen library does not gain these calls.
 pub trait SpoolBypass {
@@ -22,6 +24,12 @@ pub trait SpoolBypass {
 
     /// The number of messages that have matched since the start and no longer wait, whether taken or dropped.
     fn passed_bypass(&self, spool: SpoolIndex) -> u64;
+
+    /// Whether a queue is the head of one of these spools, and its bypass is open.
+    fn has_open_bypass(&self, queue: QueueIndex, spools: &[SpoolIndex]) -> bool;
+
+    /// Publishes a message that takes the bypass of each of these spools to which it is routed.
+    fn publish_past_spools(&mut self, now: Now, source: Source<'_>, message: Message, spools: &[SpoolIndex]);
 }
 
 impl SpoolBypass for Broker {
@@ -45,5 +53,26 @@ impl SpoolBypass for Broker {
     fn passed_bypass(&self, spool: SpoolIndex) -> u64 {
         let bypass = &self.queues.spool(spool).bypass;
         bypass.offered - bypass.waiting()
+    }
+
+    fn has_open_bypass(&self, queue: QueueIndex, spools: &[SpoolIndex]) -> bool {
+        spools.contains(&SpoolIndex(queue))
+            && self.queues.get(queue).and_then(Queue::spool).is_some_and(|spool| spool.bypass.is_open)
+    }
+
+    fn publish_past_spools(&mut self, now: Now, source: Source<'_>, message: Message, spools: &[SpoolIndex]) {
+        self.force_bypasses(spools, true);
+        self.publish_from(now, source, message, Envelope::default());
+        self.force_bypasses(spools, false);
+    }
+}
+
+impl Broker {
+    fn force_bypasses(&mut self, spools: &[SpoolIndex], is_forced: bool) {
+        for SpoolIndex(head) in spools {
+            if let Some(spool) = self.queues.get_mut(*head).and_then(Queue::spool_mut) {
+                spool.bypass.is_forced = is_forced;
+            }
+        }
     }
 }

@@ -19,6 +19,8 @@ const MEMORY_SHARE: u64 = 16;
 pub(crate) struct Bypass {
     pub filters: Vec<Box<str>>,
     pub is_open: bool,
+    /// The message that is being routed takes this way whatever its topic.
+    pub is_forced: bool,
     /// All messages that have matched a filter since the start.
     pub offered: u64,
     /// Those that wait for the link, each with the time at which it came.
@@ -28,7 +30,7 @@ pub(crate) struct Bypass {
 
 impl Bypass {
     pub fn covers(&self, topic: &str) -> bool {
-        self.filters.iter().any(|filter| matches_text(filter, topic))
+        self.is_forced || self.filters.iter().any(|filter| matches_text(filter, topic))
     }
 
     pub fn waiting(&self) -> u64 {

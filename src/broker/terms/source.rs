@@ -2,7 +2,7 @@
 
 use gatewayd_auth::{Identity, Rights};
 use gatewayd_base::interface::{ByInterface, Interface};
-use gatewayd_base::time::Wall;
+use gatewayd_base::time::{Mono, Wall};
 
 /// When a message was sent, as far as its way in tells.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,6 +18,32 @@ pub enum Sent {
     Rerouted,
     /// A downlink has rejected it for its age, or because that is unknown.
     Expired,
+    /// A remote broker had retained it before the bridge subscribed.
+    Retained,
+    /// It is from an extra poll after a write. The last regular cycle began at this time.
+    Reread(Mono),
+    /// A rule has made it from this reading.
+    Reading(ReadingKey),
+}
+
+/// Identifies the message in which a stored reading has arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReadingKey {
+    pub topic_hash: u32,
+    /// By the wall clock, trusted or not.
+    pub arrived_ms: i64,
+    /// The reading has a time of its own.
+    pub has_timestamp: bool,
+    /// Its time is from a clock that was not trusted.
+    pub is_estimated: bool,
+}
+
+impl ReadingKey {
+    /// FNV-1a.
+    #[must_use]
+    pub fn hash(topic: &str) -> u32 {
+        topic.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+    }
 }
 
 /// Who publishes a message.

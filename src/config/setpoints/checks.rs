@@ -104,6 +104,14 @@ fn check_one(
         None => check_registers(setpoint, &polled)?,
     }
 
+    if let Some(step) = setpoint.round_to {
+        refuse_if(step.to_f64() <= 0.0, "round_to", "must be above 0")?;
+        for limit in [setpoint.min, setpoint.max] {
+            let is_multiple = limit.is_some_and(|limit| setpoint.rounded(limit) == Some(limit));
+            refuse_if(!is_multiple, "round_to", "needs a min and a max that are multiples of it")?;
+        }
+    }
+
     refuse_if(setpoint.values.len() > VALUES_MAX, "values", &format!("has more than {VALUES_MAX} values"))?;
     match (setpoint.min, setpoint.max, setpoint.values.is_empty()) {
         (Some(min), Some(max), true) => refuse_if(min > max, "min", "is above max"),

@@ -12,6 +12,7 @@ use gatewayd_base::units::{MINUTE, SECOND};
 use gatewayd_ingest::binary::{Number, Scalar};
 use gatewayd_ingest::route::Filter;
 use gatewayd_series::captions::{DEFAULT_FIELD, parse_field};
+use gatewayd_series::condition::Arithmetic;
 
 use crate::form::{Count, Flag, Labels, List, NAME, Nested, OrEmpty, Private, Required, TEXT, Text, Time};
 use crate::ingest::FILTER;
@@ -48,6 +49,8 @@ table! {
         min: Option<Number> = None, OrEmpty(Decimal, "none");
         /// The highest permitted value.
         max: Option<Number> = None, OrEmpty(Decimal, "none");
+        /// Rounds a command to the nearest multiple of this, such as a register's `scale`. It needs `min` and `max`.
+        round_to: Option<Number> = None, OrEmpty(Decimal, "no rounding");
         /// The permitted values, such as `["ON", "OFF"]`.
         values: Vec<Scalar> = Vec::new(), List(AnyScalar);
         /// Who may send commands: user names, `"rule.NAME"`, `"uplink.NAME"`, `"bridge.NAME"` or `"http.loopback"`. The
@@ -140,6 +143,14 @@ impl Setpoint {
         exact.or_else(|| self.values.iter().find(|listed| listed.means(value)))
     }
 
+    /// The nearest multiple of `round_to`. The checks have made sure that `min` and `max` are such multiples.
+    fn rounded(&self, number: Number) -> Option<Number> {
+        let Some(step) = self.round_to.map(Number::to_f64) else { return Some(number) };
+        let steps = Arithmetic::Divide.apply_in_decimal(number.to_f64(), step).round();
+        // Adding zero turns -0 into 0.
+        Number::parse(&format!("{:e}", Arithmetic::Multiply.apply_in_decimal(steps, step) + 0.0))
+    }
+
     /// The permitted value that a command asks for.
     ///
     /// # Errors
@@ -148,6 +159,7 @@ impl Setpoint {
         if let Some((min, max)) = self.min.zip(self.max) {
             let number = value.as_number().filter(|number| (min..=max).contains(number));
             return number
+                .and_then(|number| self.rounded(number))
                 .map(Scalar::Number)
                 .ok_or_else(|| format!("the value must be a number from {min} to {max}"));
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use gatewayd_base::sort::CollectTree;
+use gatewayd_broker::Sent;
 use gatewayd_documents::json::Object;
 use gatewayd_documents::{Alarm, AlarmAcknowledgement, AlarmMessage, AlarmSubject};
 use gatewayd_series::document::Payload;
@@ -41,7 +42,9 @@ impl Watch {
             reading: (!self.reading.is_empty()).then_some(&self.reading),
             ..AlarmMessage::new(subject, change.state.name(), change.was.name(), change.time_ms, &text)
         };
-        Output { payload: message.to_json().into(), time_ms: change.time_ms, ..self.empty_message() }
+        // The gateway itself observes a silence. Any other state is as old as its reading.
+        let sent = (change.state == State::Silent).then_some(Sent::Now);
+        Output { payload: message.to_json().into(), time_ms: change.time_ms, sent, ..self.empty_message() }
     }
 
     /// The message about a past alarm, and its entry for the history. The message has the present `state`, so that a

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use gatewayd_base::freshness::Freshness;
+use gatewayd_broker::Sent;
 use gatewayd_config::rules::MEMBERS_MAX;
 use gatewayd_series::{Item, Origin, Value, sparkplug};
 
@@ -203,6 +204,7 @@ impl Computed {
             date_ms: has_date.then_some(date_ms),
             sequence: self.sequence,
             is_of_earlier_start: delivery.is_of_earlier_start,
+            key: delivery.key_of(item),
             slot: position,
         });
 
@@ -370,7 +372,7 @@ impl Computed {
 
     fn output(&self, step: &mut Step<'_>, index: u32, now: Moment) -> Option<Output> {
         let (origin, Entry::Group(group)) = self.table.get(index)? else { return None };
-        let Source { time_ms, is_estimated, .. } = *self.newest(group, now)?;
+        let Source { time_ms, is_estimated, key, .. } = *self.newest(group, now)?;
         let slots = || group.parts.iter().map(|part| &self.slots[part.slot]);
 
         // The old readings of a backlog open rounds too, but say nothing about the time of the newer inputs.
@@ -385,7 +387,14 @@ impl Computed {
         let values: Vec<_> = slots().map(|slot| self.value_of(slot, now, Some(time_ms))).collect();
         let payload = formulas::payload(&self.formulas, &self.inputs, &values)?.into();
         let topic = step.topic_for(origin)?;
-        Some(Output { topic, payload, time_ms, is_reading: !is_estimated, ..Output::default() })
+        Some(Output {
+            topic,
+            payload,
+            time_ms,
+            is_reading: !is_estimated,
+            sent: key.map(Sent::Reading),
+            ..Output::default()
+        })
     }
 
     /// The input that gives a group's output its time. One from before the clock was set back does not.

@@ -1,6 +1,7 @@
 //! What a rule with `inputs` saves: the last value of each series, and the round of each group.
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
+use gatewayd_broker::ReadingKey;
 use gatewayd_series::{Origin, Value};
 
 use crate::memo::{put_option, put_signed, read_option, read_signed};
@@ -26,6 +27,8 @@ pub(crate) struct Source {
     pub sequence: u64,
     /// The gateway has been off since it arrived. Not saved, since that is so for all that is loaded.
     pub is_of_earlier_start: bool,
+    /// The reading that has given it. Not saved.
+    pub key: Option<ReadingKey>,
     /// The position of its slot. Not saved.
     pub slot: usize,
 }
@@ -129,6 +132,7 @@ impl Row for Entry {
                 value: read_value(reader)?,
                 successor: read_option(reader, read_sensor)?.map(Box::new),
                 is_of_earlier_start: true,
+                key: None,
                 slot: 0,
             })),
             1 => Some(Self::Group(Group {

@@ -23,6 +23,7 @@ use gatewayd_codec::mqtt::{
 };
 use gatewayd_config::uplink::{Protocol, Uplink, Url};
 
+use super::retained::RetainedBurst;
 use super::{
     COMMANDS_IN_FLIGHT, Command, Failure, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token,
     Verdict, Wire,
@@ -80,6 +81,8 @@ pub struct MqttLink {
     unconfirmed: BTreeMap<u16, (Token, usize)>,
     /// The bytes still to come of an inbound message that is too large.
     bytes_to_skip: usize,
+    /// Set by [`Link::mark_retained`].
+    burst: Option<RetainedBurst>,
 }
 
 impl MqttLink {
@@ -105,6 +108,7 @@ impl MqttLink {
             receive_maximum: RECEIVE_MAXIMUM_311,
             outbound_bytes_max: setup.uplink.packet_bytes_max.unwrap_or(u64::MAX),
             bytes_to_skip: 0,
+            burst: None,
             retains: setup.uplink.retain,
             last_identifier: 0,
             unconfirmed: BTreeMap::new(),
@@ -198,12 +202,18 @@ impl MqttLink {
             (true, ServerPacket::SubAck(suback)) => self.handle_suback(now, suback, wire)?,
             (true, ServerPacket::PubAck(puback)) => self.handle_puback(&puback, wire),
             (true, ServerPacket::Publish(publish)) => {
-                wire.tell(LinkEvent::Command(Box::new(command(now, &publish))))
+                let waited = self.note_publish(&publish);
+                wire.tell(LinkEvent::Command(Box::new(Command { waited, ..command(now, &publish) })));
             }
             (true, ServerPacket::PubRel(release)) => {
                 wire.output.append(|out| client::encode_pubcomp(out, release.packet_identifier));
             }
-            (true, ServerPacket::PingResp | ServerPacket::UnsubAck(_)) => {}
+            (true, ServerPacket::PingResp) => {
+                if self.burst.as_mut().is_some_and(RetainedBurst::note_pingresp) {
+                    self.ping_behind_retained(wire);
+                }
+            }
+            (true, ServerPacket::UnsubAck(_)) => {}
             (_, ServerPacket::Disconnect(end)) => {
                 let failure = failure(end.reason, end.properties);
                 let largest = self.unconfirmed.values().max_by_key(|(_, bytes)| bytes);
@@ -347,9 +357,38 @@ impl MqttLink {
         }
         if self.subscribing.is_empty() {
             self.resubscribe_at = (!self.refused.is_empty()).then(|| now.mono + RESUBSCRIBE_AFTER);
+            self.ping_behind_retained(wire);
             wire.tell(LinkEvent::Ready);
         }
         Ok(())
+    }
+
+    /// Whether live messages keep their publisher's retain flag.
+    fn gets_retain_as_published(&self) -> bool {
+        self.is_five() || self.uplink.try_private
+    }
+
+    fn ping_behind_retained(&mut self, wire: &mut Wire) {
+        if self.gets_retain_as_published()
+            && let Some(burst) = &mut self.burst
+        {
+            burst.note_ping();
+            wire.output.append(client::encode_pingreq);
+        }
+    }
+
+    /// Returns whether it is to be marked as a retained value that a subscription has brought.
+    fn note_publish(&mut self, publish: &Publish<'_>) -> bool {
+        let is_ambiguous = self.gets_retain_as_published();
+        let Some(burst) = &mut self.burst else { return false };
+        if !is_ambiguous {
+            return publish.retain;
+        }
+        let was_retained = publish.retain && (burst.is_open() || !self.subscribing.is_empty());
+        if publish.packet_identifier.is_some() {
+            burst.note_publish(was_retained.then(|| publish.topic.as_str()));
+        }
+        was_retained
     }
 
     fn properties(&self, outgoing: &Outgoing<'_>) -> PropertyList {
@@ -419,6 +458,10 @@ impl MqttLink {
 impl Link for MqttLink {
     fn resume(&mut self) {
         self.has_subscribed = true;
+    }
+
+    fn mark_retained(&mut self) {
+        self.burst = Some(RetainedBurst::default());
     }
 
     fn unsubscribe(&mut self, filters: &[String]) {
@@ -508,6 +551,9 @@ impl Link for MqttLink {
         wire.output
             .append(|out| client::encode_acknowledgement(out, kind, &answer))
             .expect("it has no properties");
+        if self.burst.as_mut().is_some_and(RetainedBurst::note_ack) {
+            self.ping_behind_retained(wire);
+        }
     }
 
     fn reply(&mut self, to: &str, reply: &Message, wire: &mut Wire) {

@@ -1,4 +1,5 @@
-//! The messages of `connected_only`. They come from the spool's bypass, and each is offered to the link once.
+//! The messages of `connected_only`, and those of set-points to their devices. They come from the spool's bypass, and
+//! each is offered to the link once.
 //!
 //! They share the window, the pace and the watchdog with all others. But they have no place in the spool, so whatever
 //! returns another message to the spool is the end of one of these.
@@ -16,7 +17,7 @@ impl Sender {
     /// Takes from the bypass and from the spool in turn. So a command does not wait behind a backlog, and a flood of
     /// such messages does not stop the spool.
     pub(super) fn take_next(&mut self, context: &mut UplinkContext<'_>, drain: Drain) -> Option<Item> {
-        if context.config.forwarding.connected_only.is_empty() {
+        if context.config.forwarding.connected_only.is_empty() && !context.config.serves_setpoints {
             return self.lanes.take(context, &self.objections, drain);
         }
         let item = if self.is_spools_turn {

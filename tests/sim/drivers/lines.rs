@@ -50,7 +50,10 @@ fn topics_units_and_an_endless_line_are_bounded() {
 fn a_driver_gets_its_secrets_and_cannot_echo_them() {
     let mut site = Site::new("settings = { key.file = '/k', node = 'g={0:1}', list = [1, 2.5, true] }");
     let line = site.requests.pop_front().unwrap();
-    assert_eq!(line, json!({ "settings": { "key": "s3cret", "node": "g={0:1}", "list": [1, 2.5, true] } }));
+    assert_eq!(
+        line,
+        json!({ "settings": { "key": "s3cret", "node": "g={0:1}", "list": [1, 2.5, true] }, "accepts": ["_warning"] })
+    );
     site.print(&line.to_string());
     site.print(r#"{"_problem": "s3cret\nis \u001b[1mwrong"}"#);
     site.hang_up();
@@ -195,4 +198,15 @@ fn a_driver_without_a_working_device_is_down() {
     let mut site = Site::new("silent = '5s'");
     site.print(r#"{"_problem":"no probe","_topic":"a"}"#);
     assert_eq!(site.status().state, "down");
+}
+
+#[test]
+fn a_warning_is_shown_by_each_test_and_is_neither_published_nor_a_problem() {
+    let mut site = Site::new("settings.key.file = '/k'");
+    site.print(r#"{"t":1,"_warning":"s3cret is weak"}"#);
+    site.begin_test();
+    site.print(r#"{"t":2}"#);
+    assert_eq!(site.tests[0].warning.as_deref(), Some("* is weak"));
+    assert!(site.problems().is_empty());
+    assert!(site.stored().iter().all(|reading| !reading.to_string().contains("weak")));
 }

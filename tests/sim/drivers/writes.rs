@@ -40,7 +40,10 @@ fn a_write_waits_for_the_open_read_and_a_later_reading_can_verify_it() {
         site.print(line);
         site.pass(1);
     }
-    assert_eq!(site.requests[1], json!({ "write": 2, "field": "t", "value": 7 }));
+    assert_eq!(
+        site.requests[1],
+        json!({ "write": 2, "field": "t", "value": 7, "expires_in_ms": 10_000, "idle_ms": 0 })
+    );
     assert_eq!((results(&site), site.requests.len()), (vec!["verified"], 4));
 }
 
@@ -69,5 +72,34 @@ fn a_device_below_the_topic_is_written_only_once_the_driver_has_named_it() {
     site.print(r#"{"_topic":"3","t":1}"#);
     site.set("t/3", "8");
     assert_eq!(results(&site), ["refused"]);
-    assert_eq!(site.requests, [json!({ "write": 1, "field": "t", "value": 8, "topic": "3" })]);
+    assert_eq!(
+        site.requests,
+        [json!({ "write": 1, "field": "t", "value": 8, "topic": "3", "expires_in_ms": 10_000 })]
+    );
+}
+
+#[test]
+fn a_write_has_the_rest_of_its_life_and_the_time_since_the_last_answer() {
+    let mut site = Site::new(&format!("every = '1h'\n{SETPOINT}"));
+    site.set("t", "7");
+    site.pass(3);
+    site.print("{}");
+    site.print(r#"{"_reply":2,"refused":"locked"}"#);
+    site.pass(2);
+    site.set("t", "8");
+    assert_eq!([&site.requests[1]["expires_in_ms"], &site.requests[2]["idle_ms"]], [7000, 2000]);
+}
+
+#[test]
+fn a_confirmed_write_that_was_not_read_back_waits_for_a_reading() {
+    for (keys, reading, result) in
+        [("", "{}", "unknown"), ("", r#"{"t":7}"#, "verified"), ("verify = '0s'", "{}", "accepted")]
+    {
+        let mut site = Site::new(&format!("{SETPOINT}{keys}"));
+        site.set("t", "7");
+        site.print(r#"{"_reply":1,"unknown":"BadCommunicationError","written":true}"#);
+        site.print(reading);
+        site.pass(5);
+        assert_eq!(results(&site), [result]);
+    }
 }

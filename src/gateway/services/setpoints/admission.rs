@@ -6,22 +6,24 @@ use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Wall};
 use gatewayd_base::units::{SECOND, show_duration};
-use gatewayd_base::write::{WriteEnd, WriteResult, WriteTerms};
+use gatewayd_base::write::{WriteResult, WriteTerms};
 use gatewayd_broker::Sent;
 use gatewayd_config::setpoints::{COMMAND_PREFIX, NAME_BYTES_MAX, Setpoint};
 use gatewayd_documents::SetpointResult;
 
 use super::command::{Command, CommandSender, json_of};
-use super::execution::{Pending, Stage};
+use super::execution::Pending;
 use super::history::Record;
+use super::queue::DEVICES_MAX;
 use super::replies::CommandRejection::{self, Forbidden, Invalid, NotFound, TooMany, Untimely};
 use super::replies::ReplyAddress;
 use super::writer::Order;
 use super::{Run, table_of};
 
+/// Those of rules do not count, so that they cannot shut out a person.
 const PENDING_MAX: usize = 1024;
-/// For one sender.
-const COMMANDS_PER_SECOND_MAX: u32 = 20;
+/// For one sender, or for the rules of one device.
+pub(super) const COMMANDS_PER_SECOND_MAX: u32 = 20;
 /// So many repeats of a command can wait for its result.
 const REPEATS_MAX: usize = 8;
 
@@ -46,6 +48,17 @@ fn expired(reason: impl Into<String>) -> Rejected {
     Rejected { kind: Untimely, result: WriteResult::Expired, reason: reason.into() }
 }
 
+fn check_age(age: Duration, expire: Duration) -> Result<(), Rejected> {
+    if age >= expire {
+        return Err(expired(format!(
+            "it is {} s old, and expire is {}",
+            age.as_secs(),
+            show_duration(expire)
+        )));
+    }
+    Ok(())
+}
+
 /// What follows from the time of a command.
 struct Timing {
     /// The span in which it was sent.
@@ -60,6 +73,10 @@ impl Run<'_, '_> {
     pub(super) fn submit(&mut self, mut command: Command) {
         let mut document = command.document(self.context.now);
         if let Err(rejected) = self.admit(&mut command, &mut document) {
+            if let Some(rule) = command.sender.rule().filter(|_| command.is_live) {
+                let id = self.state.history.next_id();
+                self.raise_failure(&document.setpoint, id, rule, rejected.result, &rejected.reason);
+            }
             let kind = rejected.kind;
             self.announce(rejected.into_document(document), command.reply, Some(kind));
         }
@@ -90,32 +107,31 @@ impl Run<'_, '_> {
         order.terms.expires_at = expires_at;
 
         // Only now is it counted, so that a backlog of old commands does not shut out the fresh one behind it.
-        self.count_command(&command.sender)?;
-        self.check_writable(&order)?;
-        if self.state.pending.len() >= PENDING_MAX {
-            return Err(refused(TooMany, format!("{PENDING_MAX} commands are waiting")));
+        if order.rule.is_none() {
+            self.count_command(&command.sender)?;
         }
+        self.check_writable(&order)?;
+        self.check_room(&order)?;
         self.state.devices.prune(now, self.context.broker, &|_| true);
         if !self.state.history.make_room(now, self.context.broker, command.sender.name()) {
             let reason = "there is no room to record it: run gatewayd setpoint ack, or raise storage.gateway_bytes_max and limits.memory_max";
             return Err(refused(TooMany, reason));
         }
 
-        let is_overtaken = self.note_order(&order, &sent);
-        if !is_overtaken {
-            self.replace_waiting(&order.name);
-        }
-        let id = self.state.history.next_id();
         let record = Record { document: document.clone(), valid };
-        let replies = vec![std::mem::take(&mut command.reply)];
-        self.state.pending.insert(id, Pending { order, record, replies, stage: Stage::Waiting });
-        if is_overtaken {
-            self.finish(
-                id,
-                WriteEnd::because(WriteResult::Replaced, "a command that was sent later has arrived first"),
-            );
-        } else {
-            self.begin_next(&command.name);
+        let pending = Pending::new(order, record, std::mem::take(&mut command.reply));
+        self.enqueue(pending, &sent, command.arrival.reread_of);
+        Ok(())
+    }
+
+    fn check_room(&mut self, order: &Order) -> Result<(), Rejected> {
+        let has_room_for_device = self.make_room_for_device(&order.name);
+        if order.rule.is_some() && !has_room_for_device {
+            return Err(refused(TooMany, format!("{DEVICES_MAX} devices have commands under way")));
+        }
+        let of_others = self.state.pending.values().filter(|pending| pending.order.rule.is_none());
+        if order.rule.is_none() && of_others.count() >= PENDING_MAX {
+            return Err(refused(TooMany, format!("{PENDING_MAX} commands are waiting")));
         }
         Ok(())
     }
@@ -208,11 +224,18 @@ impl Run<'_, '_> {
         }
         let own_life = command.time_to_live_ms.map_or(expire, Duration::from_millis);
 
+        // What has come straight from a local sender needs no wall clock.
+        let local_at = if command.sent == Sent::Now { Some(now.mono) } else { command.arrival.local_at };
+        if let (None, Some(at)) = (command.payload.time, local_at) {
+            check_age(now.mono.since(at), expire)?;
+            return Ok(Timing {
+                sent: at..at,
+                expires_at: at + own_life.min(expire),
+                valid: Range::default(),
+            });
+        }
+
         let time = match (command.payload.time, command.sent) {
-            (None, Sent::Now) => {
-                let expires_at = now.mono + own_life.min(expire);
-                return Ok(Timing { sent: now.mono..now.mono, expires_at, valid: Range::default() });
-            }
             _ if !now.wall_trusted => {
                 return Err(refused(
                     Untimely,
@@ -236,13 +259,7 @@ impl Run<'_, '_> {
             return Err(refused(Untimely, reason));
         }
         let age = Duration::from_millis(now.wall.0.saturating_sub(time.0));
-        if age >= expire {
-            return Err(expired(format!(
-                "it is {} s old, and expire is {}",
-                age.as_secs(),
-                show_duration(expire)
-            )));
-        }
+        check_age(age, expire)?;
 
         // An AMQP timestamp has whole seconds, and the gateway's two clocks are rounded differently.
         let precision = if time.0.is_multiple_of(1000) { SECOND } else { Duration::from_millis(2) };
@@ -290,20 +307,7 @@ impl Run<'_, '_> {
                 "its driver has changed in a configuration that is on trial: confirm or revert that first",
             ));
         }
-        self.writer(&order.setpoint).0.describe(order).map_err(|reason| refused(Invalid, reason))
-    }
-
-    /// Notes when the newest command for a device was sent. Returns whether this one was surely sent before that.
-    fn note_order(&mut self, order: &Order, sent: &Range<Mono>) -> bool {
-        // Whatever is older than an expired command has expired too.
-        let now = self.context.now.mono;
-        self.state.newest.retain(|_, life| now < life.end);
-
-        let newest = self.state.newest.entry(order.name.clone()).or_default();
-        if newest.start <= sent.start {
-            *newest = sent.start..sent.start + order.setpoint.expire;
-        }
-        sent.end < newest.start
+        self.writer(order.writer()).0.describe(order).map_err(|reason| refused(Invalid, reason))
     }
 }
 
@@ -322,6 +326,14 @@ fn order_of(command: &Command, setpoint: Rc<Setpoint>, topic: String) -> Result<
         return Err(refused(Invalid, "this set-point requires id and time"));
     }
 
-    let terms = WriteTerms { expires_at: Mono::ZERO, verify: setpoint.verify, always: setpoint.always };
-    Ok(Order { setpoint, name: command.name.clone(), topic, value, terms })
+    let terms = WriteTerms {
+        expires_at: Mono::ZERO,
+        verify: setpoint.verify,
+        always: setpoint.always,
+        waiting_since: Mono::ZERO,
+        // Otherwise a value that changes with each reading would have polls and writes chase each other.
+        polls_after: command.arrival.reread_of.is_none(),
+    };
+    let rule = command.sender.rule().map(str::to_owned);
+    Ok(Order { setpoint, name: command.name.clone(), topic, value, terms, rule })
 }

@@ -10,6 +10,7 @@ use gatewayd_config::setpoints::{LOOPBACK_USER, NAME_BYTES_MAX, Setpoint, is_res
 use gatewayd_documents::SetpointResult;
 use gatewayd_ingest::binary::Scalar;
 
+use super::arrivals::{Arrival, Arrivals};
 use super::payload::{CommandPayload, unix_time};
 use super::replies::Reply;
 use crate::protocols::interop::amqp091_properties;
@@ -36,6 +37,11 @@ impl CommandSender {
             Self::LoopbackAdmin => Some(LOOPBACK_USER),
             Self::ControlSocket | Self::Anonymous => None,
         }
+    }
+
+    /// Its name, if it is a rule.
+    pub(super) fn rule(&self) -> Option<&str> {
+        self.name().filter(|name| matches!(self, Self::Internal(_)) && name.starts_with("rule."))
     }
 
     /// Fails with the reason unless the set-point names this sender.
@@ -72,6 +78,10 @@ pub(super) struct Command {
     pub sent: Sent,
     /// Why it may be old, whatever time it states.
     pub staleness: Option<&'static str>,
+    /// How the reading has arrived from which a rule has made it.
+    pub arrival: Arrival,
+    /// It is meant for the present, unlike one from a delayed, replayed or long retained reading.
+    pub is_live: bool,
     pub time_to_live_ms: Option<u64>,
     pub reply: Reply,
 }
@@ -80,7 +90,18 @@ impl Command {
     pub fn of_request(SetpointRequest { name, payload, sender, force }: SetpointRequest) -> Self {
         let way = if sender == CommandSender::ControlSocket { "control" } else { Interface::Http.name() };
         let reply = Reply { way, ..Reply::default() };
-        Self { name, payload, sender, force, sent: Sent::Now, staleness: None, time_to_live_ms: None, reply }
+        Self {
+            name,
+            payload,
+            sender,
+            force,
+            sent: Sent::Now,
+            staleness: None,
+            arrival: Arrival::default(),
+            is_live: true,
+            time_to_live_ms: None,
+            reply,
+        }
     }
 
     pub fn of_message(
@@ -88,6 +109,7 @@ impl Command {
         name: &str,
         received: &ServiceMessage,
         has_passwords: bool,
+        arrivals: &Arrivals,
     ) -> Self {
         let message = &received.held.message;
         // The properties of every protocol have this form too.
@@ -109,11 +131,24 @@ impl Command {
             (Some(arrival), _) if arrival.is_estimated => Sent::Unknown,
             (Some(arrival), _) => Sent::At(stamped.map_or(arrival.at, |stamped| stamped.min(arrival.at))),
             (None, Sent::Now) => stamped.map_or(Sent::Now, Sent::At),
+            (None, Sent::Reading(reading)) if !reading.is_estimated => Sent::At(message.received_at),
             (None, sent) => sent,
         };
 
-        let staleness = staleness(received)
+        let mut staleness = staleness(received)
             .or_else(|| message.retain.then_some("a retained message is never carried out"));
+        let mut arrival = Arrival::default();
+        if let Sent::Reading(reading) = received.sent {
+            arrival = arrivals.find(reading);
+            if arrival.was_retained && !reading.has_timestamp {
+                staleness = Some("its reading was retained at a remote broker, and may be of any age");
+            }
+        }
+        // An empty message only deletes the retained alarm of a rule that was changed or removed.
+        let is_live = PROTOCOLS.freshness(message) == Freshness::Live
+            && !arrival.was_retained
+            && !message.body.is_empty();
+
         Self {
             name: name.to_owned(),
             payload: CommandPayload::parse(&message.body),
@@ -121,6 +156,8 @@ impl Command {
             force: false,
             sent,
             staleness,
+            arrival,
+            is_live,
             time_to_live_ms: message.time_to_live_ms,
             reply: Reply::to_sender(context, received, &properties),
         }
@@ -145,13 +182,14 @@ pub(super) fn staleness(received: &ServiceMessage) -> Option<&'static str> {
     let message = &received.held.message;
     match received.sent {
         Sent::Will => Some("a will is never carried out"),
+        Sent::Retained => Some("a retained message is never carried out"),
         Sent::Expired => Some("it has waited at the remote broker too long, or for an unknown time"),
         Sent::Rerouted => Some("a delayed message or a dead letter is never carried out"),
         _ if (PROTOCOLS.header)(message, "x-death").is_some() => Some("a dead letter is never carried out"),
         _ if PROTOCOLS.freshness(message) != Freshness::Live => {
             Some("a message that is marked as delayed or replayed is never carried out")
         }
-        Sent::Now | Sent::At(_) | Sent::Unknown => None,
+        Sent::Now | Sent::At(_) | Sent::Unknown | Sent::Reread(_) | Sent::Reading(_) => None,
     }
 }
 

@@ -7,6 +7,7 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer, put_stamp, 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Stamp};
 use gatewayd_base::units::DAY;
+use gatewayd_base::write::WriteId;
 use gatewayd_broker::{Broker, MemoGroup, MemoOwner, TimelineWaits};
 
 use crate::ProblemKind;
@@ -21,6 +22,8 @@ pub(super) struct Device {
     /// The first write of each bucket, and the number of its writes. Stamps outlast restarts and wrong clocks.
     buckets: Vec<(Stamp, u32)>,
     pub problem: Option<(ProblemKind, String)>,
+    /// The newest command of this run that has raised a problem.
+    pub failed: Option<WriteId>,
 }
 
 impl Device {
@@ -76,7 +79,7 @@ impl Device {
         while !reader.is_empty() {
             buckets.push((read_stamp(&mut reader)??, reader.integer32()?));
         }
-        Some((name, Self { memo, buckets, problem }))
+        Some((name, Self { memo, buckets, problem, failed: None }))
     }
 }
 

@@ -1,8 +1,5 @@
 //! The way of an admitted command: it waits for its device, is recorded on flash, leaves, and gets its result.
 
-use std::rc::Rc;
-use std::time::Duration;
-
 use gatewayd_base::time::{Mono, earliest};
 use gatewayd_base::write::{WriteEnd, WriteEvent, WriteId, WriteResult};
 use gatewayd_broker::{Broker, FlashFaults, Gate};
@@ -13,11 +10,9 @@ use super::Run;
 use super::command::json_of;
 use super::history::Record;
 use super::replies::Reply;
+use super::verifier::Verifier;
 use super::writer::{Order, Writer};
 use crate::ProblemKind;
-
-/// The longest `verify` of a command while one with another value waits: "stop" must not wait for a slow start.
-const OVERRULED_VERIFY_MAX: Duration = Duration::from_secs(1);
 
 /// A command without a result. Until it is [`Stage::Recording`], it exists only in memory.
 #[derive(Debug)]
@@ -27,10 +22,34 @@ pub(super) struct Pending {
     /// That of the command, and then those of its repeats.
     pub replies: Vec<Reply>,
     pub stage: Stage,
+    /// It is next, and waits only for this time.
+    pub begins_at: Option<Mono>,
+    /// It has joined a command whose failure is a problem, so it raises none unless it begins itself.
+    pub is_covered: bool,
+}
+
+impl Pending {
+    pub fn new(order: Order, record: Record, reply: Reply) -> Self {
+        Self {
+            order,
+            record,
+            replies: vec![reply],
+            stage: Stage::Waiting,
+            begins_at: None,
+            is_covered: false,
+        }
+    }
+
+    /// The age of a joined command matters only if it has to be written.
+    fn expires_at(&self) -> Option<Mono> {
+        (!matches!(self.stage, Stage::Joined | Stage::Left)).then_some(self.order.terms.expires_at)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Stage {
+    /// It is a rule's, and is written only if the equal command before it fails or its value goes.
+    Joined,
     /// An earlier command for its device is under way.
     Waiting,
     /// Its writer checks the device.
@@ -38,8 +57,20 @@ pub(super) enum Stage {
     /// The attempt is on its way to the flash.
     Recording,
     Released,
-    /// It could no longer be cancelled, so only its writer can end it.
+    /// It could no longer be cancelled, so only its writer or its verifier can end it.
     Left,
+}
+
+impl Stage {
+    /// The end of a command that expires at this stage.
+    pub fn expiry(self) -> WriteEnd<Scalar> {
+        let reason = match self {
+            Self::Joined | Self::Waiting => "an earlier command for the device was still under way",
+            Self::Recording => "the flash did not record it in time",
+            _ => "the device was not reached in time",
+        };
+        WriteEnd::because(WriteResult::Expired, reason)
+    }
 }
 
 /// A failing flash must not keep a pump from being stopped.
@@ -51,11 +82,20 @@ impl Run<'_, '_> {
     /// Does all that is due.
     pub(super) fn advance(&mut self) {
         let now = self.context.now.mono;
+        self.take_events();
         if self.state.wake_at.is_some_and(|at| at <= now) {
-            self.state.mqtt.handle_timeout(now);
-            self.expire(now);
+            self.handle_timeout(now);
+            self.take_events();
         }
 
+        let commands = self.state.pending.values();
+        let of_commands =
+            commands.filter_map(|pending| earliest(&[pending.expires_at(), pending.begins_at])).min();
+        let of_verifiers = self.state.verifiers.values().filter_map(Verifier::deadline).min();
+        self.state.wake_at = earliest(&[of_commands, of_verifiers]);
+    }
+
+    fn take_events(&mut self) {
         loop {
             let broker = &*self.context.broker;
             let writers: [&mut dyn Writer; 3] = [self.buses, self.drivers, &mut self.state.mqtt];
@@ -68,7 +108,10 @@ impl Run<'_, '_> {
                             pending.record.document.old = json_of(Some(&old));
                         }
                     }
-                    WriteEvent::Ended(end) => self.finish(id, end),
+                    WriteEvent::Written { answer, shown } => self.begin_verification(id, answer, shown),
+                    WriteEvent::Shown { value, is_equal } => self.observe(id, value, is_equal),
+                    WriteEvent::ReadFailed => self.note_failed_read(id),
+                    WriteEvent::Ended(end) => self.take_end(id, end),
                 }
             } else if let Some((_, id)) =
                 self.state.recording.pop_front_if(|(gate, _)| is_recorded(gate, broker))
@@ -78,10 +121,6 @@ impl Run<'_, '_> {
                 break;
             }
         }
-
-        let expiring = self.state.pending.values().filter(|pending| pending.stage != Stage::Left);
-        let expiry = expiring.map(|pending| pending.order.terms.expires_at).min();
-        self.state.wake_at = earliest(&[expiry, self.state.mqtt.deadline()]);
     }
 
     /// The newest come first, so that ending one does not begin another of the list.
@@ -90,34 +129,28 @@ impl Run<'_, '_> {
         wanted.map(|(id, pending)| (*id, pending.stage)).collect()
     }
 
-    fn expire(&mut self, now: Mono) {
-        for (id, stage) in self.select(&|pending| pending.order.terms.expires_at <= now) {
-            let reason = match stage {
-                Stage::Waiting => "an earlier command for the device was still under way",
-                Stage::Recording => "the flash did not record it in time",
-                _ => "the device was not reached in time",
-            };
-            self.withdraw(id, WriteEnd::because(WriteResult::Expired, reason));
+    fn handle_timeout(&mut self, now: Mono) {
+        for (id, stage) in self.select(&|pending| pending.expires_at().is_some_and(|at| at <= now)) {
+            self.withdraw(id, stage.expiry());
         }
-    }
+        self.advance_verifiers();
 
-    /// Makes way for a newer command. One that has begun goes on, or a stream of commands would never write.
-    pub(super) fn replace_waiting(&mut self, name: &str) {
-        for (id, stage) in self.select(&|pending| pending.order.name == name) {
-            let setpoint = Rc::clone(&self.state.pending[&id].order.setpoint);
-            if stage == Stage::Waiting || self.writer(&setpoint).0.is_queued(id) {
-                self.withdraw(
-                    id,
-                    WriteEnd::because(WriteResult::Replaced, "a newer command has taken its place"),
-                );
+        let mut due = Vec::new();
+        for pending in self.state.pending.values_mut() {
+            if pending.begins_at.take_if(|at| *at <= now).is_some() {
+                due.push(pending.order.name.clone());
             }
         }
+        for name in due {
+            self.begin_next(&name);
+        }
     }
 
-    /// Refuses all commands that have not left.
+    /// Refuses all commands that have not left, but for a joined one whose value the device shows.
     pub(super) fn withdraw_all(&mut self, reason: &str) {
         for (id, _) in self.select(&|_| true) {
-            self.withdraw(id, WriteEnd::refused(reason));
+            let end = self.end_without_write(id).unwrap_or_else(|| WriteEnd::refused(reason));
+            self.withdraw(id, end);
         }
     }
 
@@ -125,6 +158,7 @@ impl Run<'_, '_> {
     pub(super) fn stop(&mut self) {
         self.state.is_stopping = true;
         self.withdraw_all("the gateway is stopping");
+        self.state.verifiers.retain(|_, verifier| !verifier.is_watching);
         for (id, _) in self.select(&|_| true) {
             self.finish(
                 id,
@@ -139,44 +173,27 @@ impl Run<'_, '_> {
     /// Gives their results to the attempts that a power cut has interrupted.
     pub(super) fn report_interrupted(&mut self) {
         for (id, record) in std::mem::take(&mut self.state.interrupted) {
-            let end = WriteEnd::because(WriteResult::Unknown, "the gateway was interrupted during the write");
+            let reason = "the gateway was interrupted during the write";
+            let rule = record.document.user.as_deref().filter(|user| user.starts_with("rule."));
+            self.raise(&record.document.setpoint, id, rule, ProblemKind::SetpointUnknown, reason);
+            let end = WriteEnd::because(WriteResult::Unknown, reason);
             self.conclude(id, record, vec![Reply::default()], end);
             self.context.broker.commit(self.context.now);
         }
     }
 
     /// Ends a command unless it has left.
-    fn withdraw(&mut self, id: WriteId, end: WriteEnd<Scalar>) {
+    pub(super) fn withdraw(&mut self, id: WriteId, end: WriteEnd<Scalar>) {
         let Some(pending) = self.state.pending.get(&id).filter(|pending| pending.stage != Stage::Left) else {
             return;
         };
-        let setpoint = Rc::clone(&pending.order.setpoint);
-        if pending.stage == Stage::Waiting || self.writer(&setpoint).0.cancel(id) {
+        let kind = pending.order.writer();
+        if pending.stage <= Stage::Waiting || self.writer(kind).0.cancel(id) {
             self.finish(id, end);
         } else if let Some(pending) =
             self.state.pending.get_mut(&id).filter(|pending| pending.stage == Stage::Released)
         {
             pending.stage = Stage::Left;
-        }
-    }
-
-    /// Hands the oldest command for a device to its writer, or has it end soon if a newer one overrules it.
-    pub(super) fn begin_next(&mut self, name: &str) {
-        let mut of_device = self.state.pending.iter_mut().filter(|(_, pending)| pending.order.name == name);
-        let Some((&id, pending)) = of_device.next() else { return };
-        if pending.stage != Stage::Waiting {
-            if of_device.any(|(_, newer)| !newer.order.value.means(&pending.order.value)) {
-                let setpoint = Rc::clone(&pending.order.setpoint);
-                self.writer(&setpoint).0.limit_verify(id, OVERRULED_VERIFY_MAX);
-            }
-            return;
-        }
-        pending.stage = Stage::Preparing;
-
-        let order = pending.order.clone();
-        let (writer, context) = self.writer(&order.setpoint);
-        if let Err(reason) = writer.begin(context, id, &order) {
-            self.finish(id, WriteEnd::refused(reason));
         }
     }
 
@@ -197,7 +214,7 @@ impl Run<'_, '_> {
         let Some(pending) = self.state.pending.get(&id) else { return };
         let name = pending.order.name.clone();
         if let Err(reason) = self.check_daily_limit(&pending.order, pending.record.document.forced) {
-            self.set_problem(&name, Some((ProblemKind::SetpointLimit, reason.clone())));
+            self.raise(&name, id, None, ProblemKind::SetpointLimit, &reason);
             return self.withdraw(id, WriteEnd::refused(reason));
         }
 
@@ -221,16 +238,27 @@ impl Run<'_, '_> {
             return;
         };
         pending.stage = Stage::Released;
-        let setpoint = Rc::clone(&pending.order.setpoint);
-        let (writer, context) = self.writer(&setpoint);
+        self.state.reports.note_release(&pending.order);
+        if let Some(queue) = self.state.queues.get_mut(&pending.order.name) {
+            queue.note_release(now, &pending.order);
+        }
+
+        let kind = pending.order.writer();
+        let (writer, context) = self.writer(kind);
         writer.release(context, id);
     }
 
     pub(super) fn finish(&mut self, id: WriteId, end: WriteEnd<Scalar>) {
         let now = self.context.now;
-        let Some(Pending { order, record, replies, stage }) = self.state.pending.remove(&id) else { return };
+        let Some(pending) = self.state.pending.remove(&id) else { return };
         self.state.recording.retain(|(_, recorded)| *recorded != id);
+        self.dequeue(id, &pending, end.result);
+        if !self.is_watched(id) {
+            self.remove_verifier(id);
+        }
+        self.update_problem(id, &pending, &end);
 
+        let Pending { order, record, replies, stage, .. } = pending;
         let was_attempted = stage >= Stage::Recording;
         let has_changed_nothing = matches!(end.result, WriteResult::Refused | WriteResult::Expired);
         if was_attempted && has_changed_nothing && order.setpoint.per_day_max.is_some() {
@@ -247,26 +275,16 @@ impl Run<'_, '_> {
         self.begin_next(&order.name);
     }
 
-    fn conclude(&mut self, id: WriteId, mut record: Record, replies: Vec<Reply>, end: WriteEnd<Scalar>) {
+    /// Records and announces a result.
+    pub(super) fn conclude(
+        &mut self,
+        id: WriteId,
+        mut record: Record,
+        replies: Vec<Reply>,
+        end: WriteEnd<Scalar>,
+    ) {
         let WriteEnd { result, reason, reported } = end;
         let document = &mut record.document;
-        let problem = |kind| Some((kind, reason.clone().unwrap_or_default()));
-        let device = self.state.devices.by_name.get(&document.setpoint);
-        let is_limited =
-            device.is_some_and(|device| matches!(device.problem, Some((ProblemKind::SetpointLimit, _))));
-        match result {
-            WriteResult::Unknown => {
-                self.set_problem(&document.setpoint, problem(ProblemKind::SetpointUnknown))
-            }
-            WriteResult::Differs => {
-                self.set_problem(&document.setpoint, problem(ProblemKind::SetpointDiffers))
-            }
-            // Without a write, nothing shows that the limit lets one pass again.
-            WriteResult::Unchanged if is_limited => {}
-            _ if result.is_success() => self.set_problem(&document.setpoint, None),
-            _ => {}
-        }
-
         result.name().clone_into(&mut document.result);
         document.reason = reason;
         document.reported = json_of(reported.as_ref());
@@ -278,11 +296,5 @@ impl Run<'_, '_> {
         for (index, reply) in replies.into_iter().enumerate() {
             self.announce(SetpointResult { repeated: index > 0, ..record.document.clone() }, reply, None);
         }
-    }
-
-    pub(super) fn set_problem(&mut self, name: &str, problem: Option<(ProblemKind, String)>) {
-        self.state
-            .devices
-            .change(self.context.now, self.context.broker, name, |device, _| device.problem = problem);
     }
 }

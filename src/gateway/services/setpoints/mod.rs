@@ -3,13 +3,15 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `payload`, `command` | what a command asks for; who has sent it, and when |
-//! | `admission`, `execution` | the checks on its arrival; its way to a result |
+//! | `payload`, `command`, `arrivals` | what a command asks for; who has sent it, and when; how a rule's reading came |
+//! | `admission`, `queue`, `execution` | the checks on its arrival; its turn at the device; its way to a result |
 //! | `writer`, `mqtt_writer`, `reports` | the ways to write; what devices report |
+//! | `verifier`, `verification`, `problems` | whether a write has taken effect; what follows from that; who is told |
 //! | `history`, `devices` | what is on flash about commands, and about devices |
 //! | `replies`, `calls` | where results go; the calls of the shell |
 
 mod admission;
+mod arrivals;
 pub(crate) mod calls;
 pub(crate) mod command;
 mod devices;
@@ -17,17 +19,19 @@ mod execution;
 mod history;
 mod mqtt_writer;
 pub(crate) mod payload;
+mod problems;
+mod queue;
 pub(crate) mod replies;
 mod reports;
+mod verification;
+mod verifier;
 mod writer;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::rc::Rc;
 
 use gatewayd_base::interface::Interface;
 use gatewayd_base::sort::CollectTree;
-use gatewayd_base::text::{replace_controls, shell_word};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::write::{WriteId, WriteResult};
 use gatewayd_broker::{
@@ -38,20 +42,22 @@ use gatewayd_config::setpoints::{COMMAND_PREFIX, Setpoint};
 use gatewayd_documents::Problem;
 use gatewayd_drivers::Drivers;
 use gatewayd_modbus::Buses;
-use gatewayd_uplink::Uplinks;
+use gatewayd_uplink::{UplinkControl, Uplinks};
 
 use super::buses::publish_readings;
 use super::{Service, ServiceContext, Services, Setup};
-use crate::problem::with_remedies;
-use crate::{ProblemKind, SiteSettings, UplinkMode};
+use crate::{SiteSettings, UplinkMode};
+use arrivals::{Arrivals, has_match};
 use command::Command;
 use devices::Devices;
 use execution::{Pending, is_recorded};
 use history::{History, Record};
 use mqtt_writer::MqttWriter;
+use queue::DeviceQueue;
 use replies::SetpointOutput;
 use reports::Reports;
-use writer::Writer;
+use verifier::Verifier;
+use writer::{Writer, WriterKind};
 
 /// The name of the set-points in traces and loss receipts.
 const PUBLISHER: &str = "setpoint";
@@ -74,8 +80,10 @@ pub struct Setpoints {
     /// The attempts that wait for the flash, in the order of their batches.
     recording: VecDeque<(Gate, WriteId)>,
     wake_at: Option<Mono>,
-    /// When each device's newest command was sent, and when it expires.
-    newest: BTreeMap<String, Range<Mono>>,
+    /// By the name of the device.
+    queues: BTreeMap<String, DeviceQueue>,
+    verifiers: BTreeMap<WriteId, Verifier>,
+    arrivals: Arrivals,
     /// When each sender's present second began, and its commands since.
     rates: BTreeMap<Option<String>, (Mono, u32)>,
     mqtt: MqttWriter,
@@ -104,7 +112,9 @@ impl Service for Setpoints {
             pending: BTreeMap::new(),
             recording: VecDeque::new(),
             wake_at: None,
-            newest: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            verifiers: BTreeMap::new(),
+            arrivals: Arrivals::new(),
             rates: BTreeMap::new(),
             mqtt: MqttWriter::default(),
             reports: Reports::new(&Tables::new()),
@@ -125,22 +135,7 @@ impl Service for Setpoints {
     fn problems(&self, _: Now, _: &Broker) -> Vec<Problem> {
         let problems = self.devices.by_name.iter().filter_map(|(name, device)| {
             let (kind, reason) = device.problem.as_ref()?;
-            let fix = match kind {
-                ProblemKind::SetpointLimit => {
-                    "find what sends so many commands; an admin can pass the limit with --force"
-                }
-                ProblemKind::SetpointDiffers => "check the device's own limits and mode, or raise verify",
-                _ => "check which value the device has",
-            };
-            let shown = replace_controls(name, ' ');
-            let advice = format!(
-                "{fix}; a successful command or `gatewayd setpoint ack {}` clears this warning",
-                shell_word(&shown)
-            );
-            Some(with_remedies(
-                kind.about(name, format!("set-point {shown}: {reason}"), &advice),
-                &["acknowledge_setpoint"],
-            ))
+            Some(problems::describe(name, *kind, reason))
         });
         problems.collect()
     }
@@ -161,11 +156,11 @@ struct Run<'r, 'c> {
 }
 
 impl<'c> Run<'_, 'c> {
-    fn writer(&mut self, setpoint: &Setpoint) -> (&mut dyn Writer, &mut ServiceContext<'c>) {
-        let writer: &mut dyn Writer = match (&setpoint.send, &setpoint.driver) {
-            (Some(_), _) => &mut self.state.mqtt,
-            (None, Some(_)) => self.drivers,
-            (None, None) => self.buses,
+    fn writer(&mut self, kind: WriterKind) -> (&mut dyn Writer, &mut ServiceContext<'c>) {
+        let writer: &mut dyn Writer = match kind {
+            WriterKind::Mqtt => &mut self.state.mqtt,
+            WriterKind::Driver => self.drivers,
+            WriterKind::Modbus => self.buses,
         };
         (writer, self.context)
     }
@@ -180,10 +175,11 @@ impl<'c> Run<'_, 'c> {
             .iter()
             .map(|(name, table)| (name.to_owned(), Rc::new(table.clone())))
             .collect_tree();
-        let mut last = std::mem::take(&mut state.reports.last);
-        last.retain(|name, _| tables.get(table_of(name)) == state.tables.get(table_of(name)));
-        state.reports = Reports::new(&tables);
-        state.reports.last = last;
+        state
+            .reports
+            .configure(&tables, &|name| tables.get(table_of(name)) == state.tables.get(table_of(name)));
+        state.arrivals.configure(config);
+        state.mqtt.bridges = self.uplinks.bridge_spools();
         state.counts.retain(|name, _| tables.contains_key(name));
         for name in tables.keys() {
             let zeros = || WriteResult::ALL.iter().map(|result| (result.name().to_owned(), 0)).collect_tree();
@@ -195,14 +191,31 @@ impl<'c> Run<'_, 'c> {
         // Without set-points, the topics of commands are like any others.
         let commands =
             ServiceSubscription::new(SubscriptionMode::Answer, |topic| topic.starts_with(COMMAND_PREFIX));
-        let subscriptions =
-            if state.tables.is_empty() { Vec::new() } else { vec![commands, state.reports.subscription()] };
+        let observed = [Rc::clone(&state.reports.index), Rc::clone(&state.arrivals.topics)];
+        let readings = ServiceSubscription::new(SubscriptionMode::Observe, move |topic| {
+            // A wildcard may match a command's topic too, and the command must arrive only once.
+            observed.iter().any(|index| has_match(index, topic)) && !topic.starts_with(COMMAND_PREFIX)
+        });
+        let subscriptions = if state.tables.is_empty() { Vec::new() } else { vec![commands, readings] };
         self.context.broker.subscribe_service(SubscribingService::Setpoints, subscriptions);
+
+        // A changed table may mean another device, whose reports say nothing about the watched value.
+        let mut changed = Vec::new();
+        for (id, Verifier { order, is_watching, .. }) in &state.verifiers {
+            if *is_watching && state.tables.get(table_of(&order.name)) != Some(&order.setpoint) {
+                changed.push(*id);
+            }
+        }
+        for id in changed {
+            self.remove_verifier(id);
+        }
 
         self.report_interrupted();
         let Setpoints { devices, tables, .. } = self.state;
-        let is_configured =
-            |name: &str| tables.get(table_of(name)).is_some_and(|table| table.topic_of(name).is_some());
+        let is_configured = |name: &str| {
+            tables.contains_key(name)
+                || tables.get(table_of(name)).is_some_and(|table| table.topic_of(name).is_some())
+        };
         devices.prune(self.context.now, self.context.broker, &is_configured);
     }
 
@@ -212,10 +225,13 @@ impl<'c> Run<'_, 'c> {
             return;
         }
         if let Some(name) = received.held.message.address.strip_prefix(COMMAND_PREFIX) {
-            return self.submit(Command::of_message(self.context, name, received, self.state.has_passwords));
+            let Setpoints { has_passwords, arrivals, .. } = &*self.state;
+            return self.submit(Command::of_message(self.context, name, received, *has_passwords, arrivals));
         }
-        let Setpoints { reports, mqtt, .. } = self.state;
-        reports.take(received, |name, value| mqtt.take_report(name, value));
+        self.state.arrivals.note(self.context.now.mono, received);
+        for (name, value) in self.state.reports.take(received) {
+            self.take_report(&name, value, received.interface);
+        }
     }
 }
 
@@ -262,7 +278,7 @@ impl Services {
     /// Follows each timeout, and each event of a bus or a driver.
     #[inline]
     pub(crate) fn advance_setpoints(&mut self, context: &mut ServiceContext<'_>) {
-        if !self.setpoints.pending.is_empty() {
+        if !self.setpoints.pending.is_empty() || !self.setpoints.verifiers.is_empty() {
             self.with_setpoints(context, |_| ());
         }
     }

@@ -1,11 +1,10 @@
 //! What the devices of set-points report on their topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use gatewayd_base::interface::Interface;
-use gatewayd_broker::{ServiceMessage, ServiceSubscription, SubscriptionMode, TopicIndex, mqtt_levels};
-use gatewayd_config::setpoints::{COMMAND_PREFIX, NAME_BYTES_MAX, Setpoint, VALUE_BYTES_MAX};
+use gatewayd_broker::{ServiceMessage, TopicIndex, mqtt_levels};
+use gatewayd_config::setpoints::{NAME_BYTES_MAX, Setpoint, VALUE_BYTES_MAX};
 use gatewayd_ingest::binary::Scalar;
 use gatewayd_series::Path;
 use gatewayd_series::captions::DEFAULT_FIELD;
@@ -13,6 +12,8 @@ use serde_json::value::RawValue;
 
 use super::Tables;
 use super::command::staleness;
+use super::verifier::shows;
+use super::writer::Order;
 
 /// The last values of so many devices are kept. Further devices can be set and verified all the same.
 const DEVICES_MAX: usize = 4096;
@@ -20,10 +21,12 @@ const DEVICES_MAX: usize = 4096;
 #[derive(Debug)]
 pub(super) struct Reports {
     /// Finds positions in `watched`.
-    index: Rc<TopicIndex<()>>,
+    pub index: Rc<TopicIndex<()>>,
     watched: Vec<Watched>,
     /// By the name of the device, such as `supply/3`.
     pub last: BTreeMap<String, Scalar>,
+    /// Those of them that were sent another value since.
+    outdated: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -47,40 +50,47 @@ impl Reports {
                 .collect();
             watched.push(Watched { table: table.clone(), setpoint: Rc::clone(setpoint), paths });
         }
-        Self { index: Rc::new(index), watched, last: BTreeMap::new() }
+        Self { index: Rc::new(index), watched, last: BTreeMap::new(), outdated: BTreeSet::new() }
     }
 
-    pub fn subscription(&self) -> ServiceSubscription {
-        let index = Rc::clone(&self.index);
-        ServiceSubscription::new(SubscriptionMode::Observe, move |topic| {
-            let mut is_watched = false;
-            index.matches(topic, &mut |_, ()| is_watched = true);
-            // A wildcard may match a command's topic too, and the command must arrive only once.
-            is_watched && !topic.starts_with(COMMAND_PREFIX)
-        })
+    /// Takes the tables of a reload, and keeps the values of the devices that are `is_unchanged`.
+    pub fn configure(&mut self, tables: &Tables, is_unchanged: &dyn Fn(&str) -> bool) {
+        Self { index: self.index, watched: self.watched, .. } = Self::new(tables);
+        self.last.retain(|name, _| is_unchanged(name));
+        self.outdated.retain(|name| is_unchanged(name));
     }
 
-    /// Notes the values in a message, and passes each to `found` with the name of its device.
-    pub fn take(&mut self, received: &ServiceMessage, mut found: impl FnMut(&str, &Scalar)) {
-        let message = &received.held.message;
-        // A connected device that asks to retain its state reports it now. A bridge may bring an old retained value.
-        let may_be_old = message.retain && received.interface == Some(Interface::Uplink);
-        if may_be_old || staleness(received).is_some() {
-            return;
+    /// The device's last report, if it has the ordered value and no other was sent since.
+    pub fn showing(&self, order: &Order) -> Option<&Scalar> {
+        let last = self.last.get(&order.name)?;
+        (shows(last, &order.value) && !self.outdated.contains(&order.name)).then_some(last)
+    }
+
+    pub fn note_release(&mut self, order: &Order) {
+        if self.last.get(&order.name).is_some_and(|last| !shows(last, &order.value)) {
+            self.outdated.insert(order.name.clone());
         }
-        let Ok(text) = str::from_utf8(&message.body) else { return };
+    }
+
+    /// Notes the values in a message, and returns each with the name of its device.
+    pub fn take(&mut self, received: &ServiceMessage) -> Vec<(String, Scalar)> {
+        let message = &received.held.message;
+        let mut found = Vec::new();
+        let (None, Ok(text)) = (staleness(received), str::from_utf8(&message.body)) else { return found };
 
         self.index.matches(&message.address, &mut |position, ()| {
             let watched = &self.watched[position as usize];
             let Some(value) = watched.value_in(text.trim()) else { return };
             let name = watched.setpoint.name_of(&watched.table, &message.address);
-            found(&name, &value);
+            found.push((name.clone(), value.clone()));
+            self.outdated.remove(&name);
             if name.len() <= NAME_BYTES_MAX
                 && (self.last.len() < DEVICES_MAX || self.last.contains_key(&name))
             {
                 self.last.insert(name, value);
             }
         });
+        found
     }
 }
 

@@ -1,7 +1,6 @@
 //! A way to write to a device. The checks, records and results of commands are the same for all.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use gatewayd_base::write::{WriteEvent, WriteId, WriteTerms};
 use gatewayd_config::setpoints::Setpoint;
@@ -21,9 +20,26 @@ pub(super) struct Order {
     pub topic: String,
     pub value: Scalar,
     pub terms: WriteTerms,
+    /// `rule.NAME`, if a rule has sent it.
+    pub rule: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum WriterKind {
+    Mqtt,
+    Modbus,
+    Driver,
 }
 
 impl Order {
+    pub fn writer(&self) -> WriterKind {
+        match (&self.setpoint.send, &self.setpoint.driver) {
+            (Some(_), _) => WriterKind::Mqtt,
+            (None, Some(_)) => WriterKind::Driver,
+            (None, None) => WriterKind::Modbus,
+        }
+    }
+
     pub fn for_register(&self) -> RegisterWrite<'_> {
         let Self { setpoint, topic, value, terms, .. } = self;
         RegisterWrite { topic, field: &setpoint.field, value, function: setpoint.function, terms: *terms }
@@ -36,8 +52,8 @@ impl Order {
     }
 }
 
-/// A write leaves at most once, and only after `release`. It ends with a successful `cancel`, or with exactly one
-/// [`WriteEvent::Ended`]. An error says why nothing can be written.
+/// A write leaves at most once, and only after `release`. It ends with a successful `cancel`, with
+/// [`WriteEvent::Ended`], or with `close` after [`WriteEvent::Written`]. An error says why nothing can be written.
 pub(super) trait Writer {
     /// What would be sent.
     fn describe(&self, order: &Order) -> Result<String, String>;
@@ -47,11 +63,21 @@ pub(super) trait Writer {
 
     fn release(&mut self, context: &mut ServiceContext<'_>, id: WriteId);
 
-    /// Shortens the time that the device has to show the value, which counts from the write.
-    fn limit_verify(&mut self, id: WriteId, verify_max: Duration);
+    /// Reads a written value once more. Returns false if the device cannot be asked.
+    fn read_back(&mut self, _context: &mut ServiceContext<'_>, _id: WriteId) -> bool {
+        false
+    }
+
+    /// Has the device's values published, if reading them back does not do that.
+    fn publish_soon(&mut self, _id: WriteId) {}
+
+    /// Forgets a write whose verification has ended.
+    fn close(&mut self, _id: WriteId) {}
 
     /// Whether no work has been spent on a write yet.
-    fn is_queued(&mut self, id: WriteId) -> bool;
+    fn is_queued(&mut self, _id: WriteId) -> bool {
+        false
+    }
 
     /// Forgets a write unless it has left or ended. Returns whether it did.
     fn cancel(&mut self, id: WriteId) -> bool;
@@ -72,8 +98,16 @@ impl Writer for Buses {
         self.release_write(context.for_polling(), id);
     }
 
-    fn limit_verify(&mut self, id: WriteId, verify_max: Duration) {
-        self.limit_write_verify(id, verify_max);
+    fn read_back(&mut self, context: &mut ServiceContext<'_>, id: WriteId) -> bool {
+        self.read_back_write(context.for_polling(), id)
+    }
+
+    fn close(&mut self, id: WriteId) {
+        self.close_write(id);
+    }
+
+    fn publish_soon(&mut self, id: WriteId) {
+        self.poll_after_write(id);
     }
 
     fn is_queued(&mut self, id: WriteId) -> bool {
@@ -102,12 +136,12 @@ impl Writer for Drivers {
         self.release_write(context.for_polling(), id);
     }
 
-    fn limit_verify(&mut self, id: WriteId, verify_max: Duration) {
-        self.limit_write_verify(id, verify_max);
+    fn read_back(&mut self, context: &mut ServiceContext<'_>, id: WriteId) -> bool {
+        self.read_back_write(context.for_polling(), id)
     }
 
-    fn is_queued(&mut self, _: WriteId) -> bool {
-        false
+    fn close(&mut self, id: WriteId) {
+        self.close_write(id);
     }
 
     fn cancel(&mut self, id: WriteId) -> bool {

@@ -238,3 +238,16 @@ fn verified_of_ten(dead_units: &[u8], answer_ms: u64) -> usize {
 fn a_batch_reaches_the_live_units_beside_dead_ones_and_on_a_busy_bus() {
     assert_eq!([verified_of_ten(&[1, 2, 3], 5), verified_of_ten(&[], 100)], [7, 10]);
 }
+
+#[test]
+fn coils_and_registers_that_are_given_only_together_are_read_as_the_poll_does() {
+    for (field, first) in [("on", 20), ("target", 7)] {
+        let mut station =
+            Station::new(TCP, &format!("{POLL}fields.other.coil = 21\n{}", setpoint(field, "")));
+        station.site.plant.quirks.pair = Some(first);
+        station.site.plant.registers.insert(first, 0);
+        assert_eq!(station.set(&format!("{field}/1"), "1").result, "verified");
+        station.pass_ms(6000);
+        assert_eq!((station.written(), station.problems()), (vec![1], vec![]));
+    }
+}

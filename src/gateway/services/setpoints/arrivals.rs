@@ -1,0 +1,123 @@
+//! How the readings have arrived from which rules make commands. A stored reading does not say that.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use std::time::Duration;
+
+use gatewayd_base::time::Mono;
+use gatewayd_broker::{ReadingKey, Sent, ServiceMessage, TopicIndex, mqtt_levels};
+use gatewayd_config::SiteConfig;
+use gatewayd_config::rules::{feeds_rule, relayed_topics};
+use gatewayd_config::setpoints::overlap;
+
+use crate::services::uplinks::PROTOCOLS;
+
+/// The commands of rules that are further behind than so many messages go by the wall clock.
+const ARRIVALS_MAX: usize = 16_384;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Arrival {
+    /// When a local client, poll or driver has handed it over.
+    pub local_at: Option<Mono>,
+    /// See [`Sent::Reread`].
+    pub reread_of: Option<Mono>,
+    /// See [`Sent::Retained`].
+    pub was_retained: bool,
+}
+
+/// The hash of a topic, and a time of arrival by the wall clock.
+type Key = (u32, i64);
+
+#[derive(Debug)]
+pub(super) struct Arrivals {
+    /// The topics from which a rule may make a command.
+    pub topics: Rc<TopicIndex<()>>,
+    /// The longest `expire`.
+    keep: Duration,
+    by_key: BTreeMap<Key, Arrival>,
+    /// The oldest first.
+    order: VecDeque<(Mono, Key)>,
+}
+
+pub(super) fn has_match(index: &TopicIndex<()>, topic: &str) -> bool {
+    let mut is_found = false;
+    index.matches(topic, &mut |_, ()| is_found = true);
+    is_found
+}
+
+impl Arrivals {
+    pub fn new() -> Self {
+        let topics = Rc::new(TopicIndex::new(0));
+        Self { topics, keep: Duration::ZERO, by_key: BTreeMap::new(), order: VecDeque::new() }
+    }
+
+    pub fn configure(&mut self, config: &SiteConfig) {
+        let mut index = TopicIndex::new(0);
+        for (filter, position) in commanding_filters(config).into_iter().zip(0..) {
+            index.insert(mqtt_levels(filter), position, ());
+        }
+        self.topics = Rc::new(index);
+        self.keep = config.setpoints.iter().map(|(_, setpoint)| setpoint.expire).max().unwrap_or_default();
+    }
+
+    pub fn note(&mut self, now: Mono, received: &ServiceMessage) {
+        let message = &received.held.message;
+        if !has_match(&self.topics, &message.address) {
+            return;
+        }
+        let local = Arrival { local_at: Some(now), ..Arrival::default() };
+        let arrival = match received.sent {
+            // Another gateway connects like a local client, but sends from its spool.
+            Sent::Now if PROTOCOLS.first_arrival(message).is_none() => local,
+            Sent::Reread(cycle_began) => Arrival { reread_of: Some(cycle_began), ..local },
+            Sent::Retained => Arrival { was_retained: true, ..Arrival::default() },
+            // Passing through a rule makes a reading neither younger nor local.
+            Sent::Reading(reading) => self.find(reading),
+            _ => Arrival::default(),
+        };
+
+        while let Some(&(at, oldest)) = self.order.front()
+            && (at + self.keep < now || self.order.len() >= ARRIVALS_MAX)
+        {
+            self.order.pop_front();
+            self.by_key.remove(&oldest);
+        }
+        let key = (ReadingKey::hash(&message.address), message.received_at.0.cast_signed());
+        if self.by_key.insert(key, arrival).is_none() {
+            self.order.push_back((now, key));
+        }
+    }
+
+    /// Nothing is known of a reading of an earlier run.
+    pub fn find(&self, reading: ReadingKey) -> Arrival {
+        let key = (reading.topic_hash, reading.arrived_ms);
+        if !reading.has_timestamp {
+            return self.by_key.get(&key).copied().unwrap_or_default();
+        }
+        // Its arrival is taken from its offset, which can be a little later. Only its timestamp tells its age.
+        let nearest = self.by_key.range((reading.topic_hash, i64::MIN)..=key).next_back();
+        nearest.map_or_else(Arrival::default, |(_, arrival)| Arrival { local_at: None, ..*arrival })
+    }
+}
+
+/// The topics of the rules in any set-point's `users`, and of the rules that may pass readings on to them.
+fn commanding_filters(config: &SiteConfig) -> Vec<&str> {
+    let mut filters = Vec::new();
+    let mut is_relayed = false;
+    for (name, rule) in &config.rules {
+        let user = format!("rule.{name}");
+        if config.setpoints.iter().any(|(_, setpoint)| setpoint.users.contains(&user)) {
+            let relayed = relayed_topics(config, &rule.collection);
+            for filter in &rule.topics {
+                is_relayed |= relayed.iter().any(|relayed| overlap(relayed, &filter.plain));
+                filters.push(filter.plain.as_str());
+            }
+        }
+    }
+    for (name, rule) in &config.rules {
+        if is_relayed && feeds_rule(config, name, rule) {
+            filters.extend(rule.topics.iter().map(|filter| filter.plain.as_str()));
+        }
+    }
+    filters
+}

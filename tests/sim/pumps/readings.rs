@@ -1,0 +1,75 @@
+//! Which readings may command.
+
+use serde_json::json;
+
+use super::site::{PROTOCOLS, Plan, Protocol, Site};
+
+const WITHOUT_TIME_SERVER: Plan = Plan { is_clock_trusted: false, every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+
+#[test]
+fn a_local_reading_needs_no_time_server() {
+    for protocol in PROTOCOLS {
+        let plan = Plan { is_clock_trusted: false, ..Plan::of(protocol) };
+        let mut site = Site::new(plan, &plan.config());
+        site.fill();
+        site.pass(6);
+        assert_eq!((site.tanks[0].run, &*site.problems()), (0, ""));
+    }
+}
+
+#[test]
+fn without_a_time_server_a_reading_that_may_be_old_switches_nothing() {
+    let stories: [fn(&mut Site); 3] = [
+        |site| site.publish("sensors/tank/1", &json!({ "level": 10, "ts": site.world.now.wall.0 })),
+        |site| {
+            site.publish("sensors/tank/1", &json!({ "level": 10 }));
+            site.pass(11);
+        },
+        |site| {
+            site.world.send("sensor", r#"PUBLISH topic=sensors/tank/1 qos=1 id=1 payload="{\"level\":10}""#);
+            site.pass(1);
+            site.cut_power();
+        },
+    ];
+    for (story, reason) in stories.into_iter().zip(["not synchronised", "11 s old", "not synchronised"]) {
+        let mut site = Site::new(WITHOUT_TIME_SERVER, &WITHOUT_TIME_SERVER.config());
+        site.world.hold_pages = true;
+        story(&mut site);
+        site.world.hold_pages = false;
+        site.pass(1);
+        assert!(site.tanks[0].writes.is_empty() && site.problems().contains(reason), "{:?}", site.results);
+    }
+}
+
+#[test]
+fn a_slow_clock_is_a_problem_and_a_delayed_reading_is_none() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let mut site = Site::new(plan, &plan.config());
+    let now_ms = site.world.now.wall.0;
+    for (level, age_ms, is_problem) in [(50, 20_000, false), (90, 30_000, false), (90, 15_000, true)] {
+        site.publish("sensors/tank/1", &json!({ "level": level, "ts": now_ms - age_ms }));
+        site.pass(1);
+        assert_eq!(site.problems().contains("pump/1"), is_problem);
+    }
+    assert_eq!(site.outcomes(), ["refused", "expired"]);
+}
+
+#[test]
+fn a_computed_value_a_passed_on_reading_and_a_dead_sensor_need_no_time_server() {
+    let command = "[rule.other]\npublish = 'cmd/set/pump/1'";
+    for rules in [
+        format!("{command}\ninputs.a = {{ topic = 'sensors/well', field = 'cm' }}\nfields.value = 'a * 0'"),
+        "[rule.other]\ntopics = ['sensors/well']\nfields.level = 'cm / 10'\npublish = 'sensors/tank/1'"
+            .to_owned(),
+        format!(
+            "{command}\ntopics = ['alarms/dead/#']\nwhere = \"state = 'silent'\"\nfields.value = '0'\n\
+             [rule.dead]\ntopics = ['sensors/well']\nsilent = '3s'"
+        ),
+    ] {
+        let config = WITHOUT_TIME_SERVER.config().replace("users = [", "users = ['rule.other', ") + &rules;
+        let mut site = Site::new(WITHOUT_TIME_SERVER, &config);
+        site.publish("sensors/well", &json!({ "cm": 900 }));
+        site.pass(5);
+        assert_eq!(site.tanks[0].writes, [0], "{rules}: {:?}", site.results);
+    }
+}

@@ -1,0 +1,280 @@
+//! The results and problems of a rule's commands, and how many of them are written.
+
+use gatewayd_gateway::SetpointCalls;
+use serde_json::json;
+
+use super::site::{Behaviour, PROTOCOLS, Plan, Protocol, Site};
+
+/// A site whose controller reports only when it is written, so that the test sends the levels.
+fn quiet_site(protocol: Protocol, keys: &str) -> Site {
+    let plan = Plan { every_s: 3600, ..Plan::of(protocol) };
+    Site::new(plan, &(plan.config() + keys))
+}
+
+fn send_level(site: &mut Site, level: u8) {
+    site.publish("sensors/tank/1", &json!({ "level": level }));
+    site.pass(1);
+}
+
+#[test]
+fn a_refused_stop_is_a_problem_until_a_success_or_an_acknowledgement() {
+    for protocol in PROTOCOLS {
+        let mut site = quiet_site(protocol, "");
+        site.tanks[0].run = 1;
+        site.tanks[0].behaviour = Behaviour::Rejects;
+        site.set_linked(protocol != Protocol::Mqtt);
+        send_level(&mut site, 90);
+        site.cut_power();
+        let (problem, reason) = (site.problems(), site.results[0].reason.as_ref().unwrap());
+        assert!(
+            problem.starts_with("setpoint_failed: set-point pump/1:") && problem.ends_with(reason),
+            "{problem}"
+        );
+
+        assert_eq!(site.world.gateway.acknowledge_setpoint(site.world.now, "pump", &|_| true), ["pump/1"]);
+        site.pass(4);
+        send_level(&mut site, 90);
+        assert_eq!(site.problems(), problem);
+
+        site.tanks[0].behaviour = Behaviour::Obeys;
+        site.set_linked(true);
+        send_level(&mut site, 90);
+        assert_eq!((site.tanks[0].run, &*site.problems()), (0, ""));
+    }
+}
+
+#[test]
+fn a_stranger_raises_no_problem_and_an_earlier_success_clears_none() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let mut site = Site::new(plan, &plan.config().replace(", 'rule.stop'", ""));
+    site.publish("cmd/set/pump/1", &json!(0));
+    assert_eq!(site.problems(), "");
+
+    for level in [10, 11, 90] {
+        send_level(&mut site, level);
+    }
+    site.pass(10);
+    assert_eq!(site.outcomes(), ["refused", "verified", "refused", "unchanged"]);
+    assert!(site.problems().contains("rule.stop is not in"));
+}
+
+#[test]
+fn the_problems_of_made_up_devices_are_bounded_and_block_no_command() {
+    let mut site = quiet_site(Protocol::Driver, "");
+    for unit in 2..600 {
+        site.publish(&format!("sensors/tank/{unit}"), &json!({ "level": 90 }));
+    }
+    send_level(&mut site, 10);
+    site.cut_power();
+    let problems = site.problems();
+    assert!(problems.lines().count() <= 257 && problems.contains("set-point pump:"), "{problems}");
+    assert_eq!(site.tanks[0].run, 1);
+}
+
+#[test]
+fn a_value_that_goes_within_verify_is_a_problem_after_one_prompt_result() {
+    for protocol in PROTOCOLS {
+        let mut site = quiet_site(protocol, "");
+        site.tanks[0].behaviour = Behaviour::Forgets;
+        site.set("1");
+        site.pass(1);
+        assert_eq!(site.outcomes(), ["verified"]);
+        site.pass(5);
+        assert!(site.problems().starts_with("setpoint_differs"), "{protocol:?}");
+
+        site.tanks[0].behaviour = Behaviour::Obeys;
+        for value in ["1", "0"] {
+            site.set(value);
+            site.pass(1);
+            assert_eq!(site.problems(), "");
+        }
+        site.pass(10);
+        assert_eq!((site.outcomes(), &*site.problems()), (vec!["verified"; 3], ""));
+    }
+}
+
+#[test]
+fn the_problem_of_a_forgetful_device_stands_while_the_rule_tries_again() {
+    for protocol in PROTOCOLS {
+        let mut site = Site::with(protocol, "");
+        site.fill();
+        site.tanks[0].behaviour = Behaviour::Forgets;
+        site.pass(12);
+        for _ in 0..20 {
+            site.pass(1);
+            assert!(site.problems().starts_with("setpoint_differs"), "{protocol:?}");
+        }
+    }
+}
+
+#[test]
+fn a_joined_command_runs_when_verify_ends_if_the_value_has_gone() {
+    for protocol in PROTOCOLS {
+        for (behaviour, keys, second, writes) in [
+            (Behaviour::Obeys, "expire = '2s'", "unchanged", 1),
+            (Behaviour::Forgets, "", "verified", 2),
+            (Behaviour::Forgets, "expire = '2s'", "expired", 1),
+        ] {
+            let mut site = quiet_site(protocol, keys);
+            site.tanks[0].behaviour = behaviour;
+            send_level(&mut site, 10);
+            send_level(&mut site, 11);
+            site.pass(2);
+            assert_eq!(site.tanks[0].writes, [1]);
+            site.pass(2);
+            assert_eq!((site.outcomes(), site.tanks[0].writes.len()), (vec!["verified", second], writes));
+        }
+    }
+}
+
+#[test]
+fn only_a_rule_joins_and_only_the_newest_command() {
+    for protocol in [Protocol::Mqtt, Protocol::Driver] {
+        let mut site = quiet_site(protocol, "");
+        send_level(&mut site, 10);
+        for value in ["1", "0"] {
+            site.set(value);
+            site.pass(1);
+        }
+        for level in [10, 10, 90] {
+            send_level(&mut site, level);
+        }
+        site.pass(10);
+        assert_eq!((&*site.tanks[0].writes, &*site.problems()), (&[1, 1, 0, 1, 0][..], ""));
+    }
+}
+
+#[test]
+fn a_reload_and_a_stop_give_a_joined_command_its_result_without_a_problem() {
+    for protocol in PROTOCOLS {
+        let mut site = quiet_site(protocol, "");
+        send_level(&mut site, 10);
+        send_level(&mut site, 10);
+        site.world.reload(site.world.setup.config.clone());
+        send_level(&mut site, 10);
+        assert_eq!(site.outcomes(), ["verified", "unchanged"]);
+        site.world.stop();
+        assert_eq!(site.problems(), "");
+    }
+}
+
+#[test]
+fn the_reading_after_a_write_causes_no_equal_write() {
+    for (protocol, keys) in [
+        (Protocol::Mqtt, ""),
+        (Protocol::Driver, ""),
+        (Protocol::Driver, "verify = '0s'"),
+        (Protocol::Driver, "verify = '2s'"),
+        (Protocol::Modbus, "always = true"),
+    ] {
+        for clock_lag_ms in [None, Some(0)] {
+            let mut site = Site::with(protocol, keys);
+            site.clock_lag_ms = clock_lag_ms;
+            site.tanks[0].level = 10;
+            site.pass(20);
+            let writes = site.tanks[0].writes.len();
+            let expected = if keys.is_empty() { 2..=4 } else { 4..=4 };
+            assert!(expected.contains(&writes), "{writes} writes over {protocol:?} with {keys}");
+            assert_eq!(site.problems(), "");
+        }
+    }
+}
+
+/// The rule that stops the pump sends the level instead.
+fn following(plan: Plan, keys: &str) -> Site {
+    let config = plan.config().replace("value = '0'", "value = 'level'") + keys;
+    Site::new(plan, &config.replace("values = [0, 1]", "min = 0\nmax = 255"))
+}
+
+#[test]
+fn a_value_that_changes_with_each_reading_forms_no_loop_with_a_poll() {
+    for protocol in [Protocol::Modbus, Protocol::Driver] {
+        let mut site = following(Plan::of(protocol), "");
+        site.fill();
+        site.tanks[0].is_noisy = true;
+        site.pass(20);
+        assert!(site.tanks[0].writes.len() <= 8, "{:?}", site.tanks);
+    }
+}
+
+#[test]
+fn the_last_command_of_a_burst_is_written() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let mut site = following(plan, "verify = '0s'");
+    for level in 100..150 {
+        site.publish("sensors/tank/1", &json!({ "level": level }));
+    }
+    send_level(&mut site, 90);
+    site.pass(1);
+    assert_eq!((site.tanks[0].run, site.tanks[0].writes.len(), &*site.problems()), (90, 21, ""));
+}
+
+#[test]
+fn thirty_pumps_on_one_rule_all_stop() {
+    for protocol in PROTOCOLS {
+        let plan = Plan { tanks: 30, ..Plan::of(protocol) };
+        let mut site = Site::new(plan, &plan.config());
+        site.fill();
+        site.pass(12);
+        assert!(site.tanks.iter().all(|tank| tank.run == 0), "{protocol:?}");
+        assert_eq!(site.problems(), "");
+    }
+}
+
+#[test]
+fn no_device_starves_on_a_link_that_is_too_slow_for_all() {
+    for protocol in [Protocol::Modbus, Protocol::Driver] {
+        let mut site = following(Plan { tanks: 16, every_s: 12, ..Plan::of(protocol) }, "");
+        site.answer_ms = if protocol == Protocol::Modbus { 200 } else { 900 };
+        for level in 90..140 {
+            site.tanks.iter_mut().for_each(|tank| tank.level = level);
+            site.pass(1);
+        }
+        assert!(site.tanks.iter().all(|tank| !tank.writes.is_empty()), "{protocol:?}: {:?}", site.tanks);
+    }
+}
+
+#[test]
+fn a_relay_that_reports_only_changes_is_no_problem_unless_another_value_was_sent() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let mut site = Site::new(plan, &plan.config().replace("[0, 1]", "[0, 1, 'unheard']"));
+    site.tanks[0].behaviour = Behaviour::ReportsChanges;
+    for level in [10, 11] {
+        send_level(&mut site, level);
+        site.pass(6);
+    }
+    assert_eq!((site.outcomes(), &*site.problems()), (vec!["verified", "unknown"], ""));
+
+    site.set("unheard");
+    site.pass(6);
+    site.world.gateway.acknowledge_setpoint(site.world.now, "pump", &|_| true);
+    send_level(&mut site, 10);
+    site.pass(6);
+    assert!(site.problems().starts_with("setpoint_unknown"));
+}
+
+#[test]
+fn a_value_is_rounded_on_request_and_its_32_bit_float_verifies_it() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let config = plan.config().replace("values = [0, 1]", "min = 5\nmax = 30\nround_to = 0.1");
+    let mut site = Site::new(plan, &config);
+    for (wanted, reported) in
+        [("21.3", 21.299_999), ("21.28", 21.3), ("21.15", 21.2), ("21.3", 21.299), ("30.01", 30.0)]
+    {
+        site.set(wanted);
+        site.pass(1);
+        site.publish("sensors/tank/1", &json!({ "run": reported }));
+        site.pass(5);
+    }
+    assert_eq!(site.outcomes(), ["verified", "verified", "verified", "differs", "refused"]);
+}
+
+#[test]
+fn one_overruled_write_is_no_problem_but_a_stream_of_them_is() {
+    let mut site = following(Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) }, "");
+    site.tanks[0].behaviour = Behaviour::Rejects;
+    for (level, is_problem) in [(90, false), (91, false), (92, true)] {
+        send_level(&mut site, level);
+        assert_eq!(!site.problems().is_empty(), is_problem, "{level}");
+    }
+}
