@@ -15,6 +15,7 @@
 //! | `paging` | stories of one alarm, whose pages no import, replay or restart may change |
 //! | `watching` | stories of an operator who names, limits, groups and replaces sensors, none of which may go unwatched |
 //! | `failing_card` | stories of a read-only or full card, which must not end alarms or forwarding |
+//! | `backfill` | outages that are longer than the spool, after which no stored reading may be missing |
 //! | `heap` | what a burst leaves on the heap, without a large story |
 //!
 //! ```text
@@ -31,6 +32,7 @@
 #![expect(clippy::print_stderr, reason = "findings and stories are the test's report")]
 
 mod audit;
+mod backfill;
 mod binary;
 mod books;
 mod clients;
