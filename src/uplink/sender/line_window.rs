@@ -18,6 +18,8 @@ const QUEUE_TIME: Duration = Duration::from_millis(500);
 /// A longer time without a confirm counts as this long. So the window of a broker that confirms rarely and in bulk
 /// spans several of its answers, and grows too.
 const SILENCE_MAX: Duration = Duration::from_millis(125);
+/// Confirms that come within this time count as one answer.
+const BULK_TIME: Duration = Duration::from_millis(10);
 
 /// The measurements of one connection.
 #[derive(Debug, Default)]
@@ -31,6 +33,8 @@ pub(super) struct LineWindow {
     /// The recent confirms: their time on that clock, and the number of messages. `confirmed` is the sum.
     recent: VecDeque<(Duration, usize)>,
     confirmed: usize,
+    /// When the first full window had its first confirm, and how many messages were confirmed together with that.
+    first_answer: Option<(Mono, usize)>,
 }
 
 impl LineWindow {
@@ -59,6 +63,11 @@ impl LineWindow {
             return;
         }
 
+        // A slow line spreads the confirms of a window over time. If they come at once, all of `in_flight` is allowed.
+        // Only the first window tells, since the end of a stall looks the same.
+        let is_bulk = self.completes_first_window_at_once(now, messages, floor(config));
+        let messages = if is_bulk { usize::from(config.in_flight) } else { messages };
+
         self.clock += now.since(self.last_confirm_at).min(SILENCE_MAX);
         self.last_confirm_at = now;
         self.confirmed += messages;
@@ -75,6 +84,19 @@ impl LineWindow {
             self.recent.pop_front();
             self.confirmed -= count;
         }
+    }
+
+    /// Counts a confirm. True when the connection's first full window has thereby been confirmed in one answer.
+    fn completes_first_window_at_once(&mut self, now: Mono, messages: usize, window: usize) -> bool {
+        if self.first_answer.is_none() && self.unanswered + messages < window {
+            return false;
+        }
+        let (began_at, count) = self.first_answer.get_or_insert((now, 0));
+        if now.since(*began_at) > BULK_TIME {
+            return false;
+        }
+        *count += messages;
+        *count >= window
     }
 }
 

@@ -60,13 +60,24 @@ fn on_seeded_lines_a_backlog_uses_the_line_and_fresh_readings_stay_quick() {
 }
 
 #[test]
-fn a_broker_that_confirms_rarely_and_in_bulk_gets_the_whole_window() {
-    let mut site = after_outage(AMQP, "in_flight = 700", 4000);
+fn a_broker_that_confirms_rarely_and_in_bulk_gets_the_whole_window_with_its_first_answer() {
+    let mut site = after_outage(AMQP, "in_flight = 900", 3000);
     let mut line = SlowLine::new(100, 10_000_000);
-    // The first confirms are quick, so the shortest round trip says nothing about the later ones.
+    line.answer_interval_ms = 2000;
+    pass_until_first_arrival(&mut line, &mut site);
+
+    let before = site.cloud.stored.len();
+    line.pass(&mut site, 4000);
+    assert_eq!(site.cloud.stored.len() - before, 2 * 900);
+}
+
+#[test]
+fn the_window_also_grows_when_confirms_become_rare_after_a_short_round_trip() {
+    let mut site = after_outage(AMQP, "in_flight = 700", 6000);
+    let mut line = SlowLine::new(100, 300_000);
     pass_until_first_arrival(&mut line, &mut site);
     line.answer_interval_ms = 3000;
-    line.pass(&mut site, 6000);
+    line.pass(&mut site, 10_000);
 
     let before = site.cloud.stored.len();
     line.pass(&mut site, 6000);
