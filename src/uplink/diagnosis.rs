@@ -92,17 +92,12 @@ impl Machine {
     fn capacity_advice(&self, status: &UplinkStatus, config: &UplinkSettings) -> String {
         let table = table_of(config);
         let raise = format!("to keep more messages, raise {table}.messages_max and bytes_max");
-        if status.backfill.is_some() {
-            format!("{raise}; the backfill makes up for dropped readings that a collection holds")
-        } else if self.could_backfill(config) {
+        let could_backfill = !self.sources.collections.is_empty() && config.backfill_refusal().is_none();
+        if could_backfill && status.backfill.is_none() {
             format!("{raise}; with backfill = true, dropped readings are sent from their collection")
         } else {
             raise
         }
-    }
-
-    fn could_backfill(&self, config: &UplinkSettings) -> bool {
-        !self.sources.collections.is_empty() && config.backfill_refusal().is_none()
     }
 }
 
@@ -119,6 +114,7 @@ fn describe_spool(status: &UplinkStatus, overflow: Overflow) -> String {
 
     let when = match status.full_in_s {
         Some(seconds) => format!("in about {}", span(seconds.saturating_mul(1000))),
+        None if status.fill >= 1.0 => "now".to_owned(),
         None => "when full,".to_owned(),
     };
     let effect = match overflow {

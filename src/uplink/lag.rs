@@ -21,7 +21,7 @@ const DELAY_MIN_MS: u64 = 60_000;
 /// The course of an uplink's backlog.
 #[derive(Debug, Default)]
 pub(super) struct Lag {
-    /// The last poll at which the uplink was sending.
+    /// The last poll at which the uplink was sending; `None` if it had no backlog then.
     previous: Option<Sample>,
     /// It has been down or paused since then.
     was_interrupted: bool,
@@ -60,7 +60,7 @@ impl Lag {
 
     fn add(&mut self, sample: Sample, delay_ms: u64) {
         let was_interrupted = std::mem::take(&mut self.was_interrupted);
-        let Some(previous) = self.previous.replace(sample) else { return };
+        let previous = self.previous.replace(sample).unwrap_or(Sample { ready: 0, ..sample });
         let growth = &mut self.growth;
         let passed = sample.at.since(previous.at);
         if was_interrupted {

@@ -90,6 +90,7 @@ impl View<'_> {
         }
         if lost > 0 {
             what = format!("{what}; it has dropped {lost} messages");
+            advice.extend(status.backfill.iter().flat_map(|backfill| backfill.notes.clone()));
             // This comes last, because it ends the suggestion of the replay.
             advice.push("then acknowledge the loss with `gatewayd losses ack`".to_owned());
         }
