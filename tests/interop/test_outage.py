@@ -1,5 +1,6 @@
 """An outage as people see it on a terminal and in the console, and as scripts see it."""
 
+import base64
 import json
 import shlex
 import urllib.request
@@ -59,3 +60,21 @@ def test_the_console_shows_one_incident_and_offers_no_purge(gateway, screen):
     gateway.set("uplink.cloud", url=f"amqp://{gateway.address('amqps')}", messages_max=20, backfill=True).start()
     run("node", PROGRAMS / "page_outage.cjs", f"http://{gateway.address('http')}", screen, cwd=ROOT, timeout=280)
     assert "backfill 0 of 10" in gateway.verb("uplink ls")
+
+
+def test_an_incident_hides_a_refused_topic_from_a_user_who_may_not_read_it(gateway):
+    # No queue is bound there, so every message is returned.
+    cloud = gateway.sibling("cloud").set("gateway", id="centre").start()
+    gateway.users(ada="secret", otto="secret").rules(ada="topic #", otto="topic hall/#").set("auth", operators=["ada", "otto"])
+    gateway.set("uplink.cloud", url=f"amqp://{cloud.address('amqp')}", source=["badges/#"]).start()
+
+    def ask(user, path, body=None):
+        headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:secret".encode()).decode()}
+        with urllib.request.urlopen(urllib.request.Request(f"http://{gateway.address('http')}/api/v1/{path}", body, headers)) as answer:
+            return answer.read().decode()
+
+    ask("ada", "publish?topic=badges/anna", b"1")
+    until(lambda: "anna" in str(json.loads(gateway.verb("status --json"))["incidents"]), "the refusal")
+    for path in ["status", "doctor?incidents=true"]:
+        answer = ask("otto", path)
+        assert "uplink cloud is blocked" in answer and "anna" not in answer
