@@ -142,6 +142,36 @@ impl Gateway {
         Ok(readings)
     }
 
+    /// True when the cloud has confirmed all that was spooled.
+    pub fn is_spool_empty(&self) -> bool {
+        self.uplinks().is_ok_and(|uplinks| uplinks.iter().all(|uplink| uplink["waiting_messages"] == 0))
+    }
+
+    /// The messages that the spool has dropped and the backfill is to make up for.
+    pub fn dropped_messages(&self) -> io::Result<u64> {
+        Ok(self.uplinks()?.iter().filter_map(|uplink| uplink["backfill"]["messages"].as_u64()).sum())
+    }
+
+    /// Gives the uplink another `messages_max`, by a reload.
+    pub fn limit_spool(&self, messages_max: u32) -> io::Result<()> {
+        const TABLE: &str = "[uplink.cloud]\n";
+        let path = self.state.with_extension("toml");
+        let text =
+            fs::read_to_string(&path)?.replace(TABLE, &format!("{TABLE}messages_max = {messages_max}\n"));
+        fs::write(path, text)?;
+        match self.client().send("POST", "/api/v1/reload", &[])? {
+            (200, _) => Ok(()),
+            (status, body) => {
+                Err(self.error(&format!("refuses the reload: {}", refusal(status, &body.text()?))))
+            }
+        }
+    }
+
+    fn uplinks(&self) -> io::Result<Vec<Value>> {
+        let (_, body) = self.client().send("GET", "/api/v1/uplinks", &[])?;
+        Ok(serde_json::from_reader(BufReader::new(body))?)
+    }
+
     /// An error that says what the gateway did and shows the end of its log, which is about to be removed.
     pub fn error(&self, what: &str) -> io::Error {
         io::Error::other(format!("the {} gateway {what}\n{}", self.name, self.log_end()))
@@ -200,6 +230,7 @@ time = "time"
 [uplink.cloud]
 url = "amqp://{line}"
 source = ["sensors/#"]
+backfill = true
 backoff = {{ first = "200ms", max = "1s" }}
 
 # A freezer that is too warm, or says nothing, raises an alarm. A real store would wait for minutes.

@@ -28,6 +28,8 @@ const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Another program may take a port in the moment before the gateway does, so a first start is tried this
 /// often.
 const START_ATTEMPTS: u32 = 3;
+/// In a run with failures, the spool holds about four seconds of readings.
+const SPOOL_MESSAGES_MAX: u32 = 40;
 
 /// The running demo. Its fields are dropped in this order, so the clients end before their gateways.
 pub(super) struct Scenario<'a> {
@@ -135,6 +137,12 @@ impl<'a> Scenario<'a> {
     }
 
     pub fn run_with_failures(&mut self, duration: Duration) -> Result<Exit, Stop> {
+        // The history would not fit into the small spool.
+        if !self.wait_for(|scenario| scenario.site.is_spool_empty())? {
+            return Err(self.site.error("does not forward the history").into());
+        }
+        self.site.limit_spool(SPOOL_MESSAGES_MAX)?;
+
         let schedule = Schedule::of(duration);
         self.tally = Tally::new(sensors::wall_ms());
         self.start_measuring(duration)?;
@@ -156,6 +164,10 @@ impl<'a> Scenario<'a> {
         self.say(&format!("restarted the site gateway; the sensors have kept {held} for it"))?;
 
         self.wait_until(schedule.restore)?;
+        let dropped = self.site.dropped_messages()?;
+        if dropped > 0 {
+            self.say(&format!("the spool of {SPOOL_MESSAGES_MAX} messages has dropped {dropped}; the backfill will send them"))?;
+        }
         self.line.restore();
         let held = self.missing_at(Stage::Cloud);
         self.say(&format!("restored the line; the uplink has {held} to send"))?;
