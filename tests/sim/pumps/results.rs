@@ -67,7 +67,7 @@ fn the_problems_of_made_up_devices_are_bounded_and_block_no_command() {
     send_level(&mut site, 10);
     site.cut_power();
     let problems = site.problems();
-    assert!(problems.lines().count() <= 257 && problems.contains("set-point pump:"), "{problems}");
+    assert!(site.troubled_devices().len() <= 257 && problems.contains("set-point pump:"), "{problems}");
     assert_eq!(site.tanks[0].run, 1);
 }
 

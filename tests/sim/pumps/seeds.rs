@@ -98,13 +98,19 @@ impl Story {
             self.readable_at_ms = site.now_ms + 1000 * RECONNECT_S;
         }
         let problems = site.problems();
+        let counted =
+            if problems.contains("more of this kind") { site.troubled_devices() } else { Vec::new() };
         for ((tank, unnoticed_s), unit) in site.tanks.iter().zip(&mut self.unnoticed_s).zip(1..) {
             let overflows = tank.level > 80 && tank.run == 1 && site.now_ms > self.readable_at_ms;
-            let is_named = problems.contains(&format!("pump/{unit}:"));
+            let is_named =
+                problems.contains(&format!("pump/{unit}:")) || counted.contains(&format!("pump/{unit}"));
             *unnoticed_s = if overflows && !is_named { *unnoticed_s + 1 } else { 0 };
             // A power cut or a reload may cost one attempt.
             let patience_s = 2 * (plan.every_s + self.verify_s) + 2 + plan.tanks as u64 / 5;
-            assert!(*unnoticed_s <= patience_s, "tank {unit} overflows unnoticed: {tank:?}, {plan:?}");
+            assert!(
+                *unnoticed_s <= patience_s,
+                "tank {unit} overflows unnoticed: {tank:?}, {plan:?}\n{problems}"
+            );
         }
     }
 

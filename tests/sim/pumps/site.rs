@@ -209,6 +209,13 @@ impl Site {
         Vec::from_iter(own.map(|problem| format!("{}: {}", problem.name, problem.what))).join("\n")
     }
 
+    /// The devices with a problem in `setpoint ls`. The list of problems names only the first few of a kind.
+    pub fn troubled_devices(&self) -> Vec<String> {
+        let list = self.world.gateway.setpoint_list(self.world.now, &CommandSender::ControlSocket, &|_| true);
+        let devices = list.into_iter().flat_map(|setpoint| setpoint.devices);
+        devices.filter(|device| device.problem.is_some()).map(|device| device.name).collect()
+    }
+
     pub fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds * 1000 / TICK_MS {
             self.tick();
