@@ -3,22 +3,49 @@
 //! Loading a program can renumber nodes and namespaces within a session, and a server need not announce it. So nodes are
 //! located before each use, and the result of that use counts only if they are still the same afterwards.
 
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+
 use opcua_core::ResponseMessage;
 use opcua_types::{
-    BrowsePath, BrowsePathResult, NodeId, ObjectId, QualifiedName, ReferenceTypeId, RelativePath,
-    RelativePathElement, StatusCode, TranslateBrowsePathsToNodeIdsRequest,
+    BrowseDirection, BrowsePath, BrowsePathResult, NodeId, ObjectId, QualifiedName, ReferenceTypeId,
+    RelativePath, RelativePathElement, StatusCode, TranslateBrowsePathsToNodeIdsRequest,
 };
 
 use crate::address::Address;
 use crate::failure::{Failure, status_name};
-use crate::session::Session;
+use crate::session::{PATHS_PER_REQUEST_MAX, Session};
+use crate::settings::NODES_MAX;
+use crate::tree;
 
 /// A node, or its field's entry in `_errors`.
 pub type Located = Result<NodeId, String>;
 
 /// The node of each address, in their order. Only paths cost requests.
 pub async fn nodes(session: &mut Session, addresses: &[&Address]) -> Result<Vec<Located>, Failure> {
-    descendants(session, addresses, &[]).await
+    let mut folders = BTreeMap::<_, Vec<_>>::new();
+    for (index, address) in addresses.iter().enumerate() {
+        if let Address::Path(path) = address
+            && let Some(folder) = path.parent()
+        {
+            folders.entry(folder).or_default().push((index, path));
+        }
+    }
+
+    // A server may search a folder anew for each path, which takes quadratic time. So a folder whose paths would fill
+    // more than a request is listed instead.
+    let mut located = vec![None; addresses.len()];
+    for (folder, paths) in folders.into_iter().filter(|(_, paths)| paths.len() > PATHS_PER_REQUEST_MAX) {
+        let children = children_by_name(session, folder).await.unwrap_or_default();
+        for (index, path) in paths {
+            let name = path.resolve(&session.namespaces).and_then(|mut names| names.pop());
+            located[index] = name.and_then(|name| children.get(&name).cloned());
+        }
+    }
+
+    let rest = addresses.iter().zip(&located).filter(|(_, node)| node.is_none()).map(|(address, _)| *address);
+    let mut rest = descendants(session, &Vec::from_iter(rest), &[]).await?.into_iter();
+    Ok(located.into_iter().filter_map(|node| node.or_else(|| rest.next())).collect())
 }
 
 pub async fn node(session: &mut Session, address: &Address) -> Result<Located, Failure> {
@@ -78,6 +105,27 @@ pub fn keeps_changing() -> Failure {
         StatusCode::BadInvalidState,
         "the server's nodes or namespaces keep changing: it may be loading a program",
     )
+}
+
+/// `None` unless the whole folder can be listed. Asking for its paths one by one then gives the reason.
+async fn children_by_name(
+    session: &mut Session,
+    folder: &str,
+) -> Option<HashMap<Rc<QualifiedName>, Located>> {
+    let folder = descendants(session, &[&folder.parse().ok()?], &[]).await.ok()?.pop()?.ok()?;
+    let references = tree::neighbours(session, &folder, BrowseDirection::Forward).await.ok()?;
+    if references.len() > NODES_MAX {
+        return None;
+    }
+
+    let mut children = HashMap::new();
+    for reference in references {
+        let child = children.entry(reference.name).or_insert_with(|| Ok(reference.node.clone()));
+        if *child != Ok(reference.node) {
+            *child = Err(AMBIGUOUS_PATH.into());
+        }
+    }
+    Some(children)
 }
 
 fn browse_path(starting_node: NodeId, names: impl Iterator<Item = QualifiedName>) -> BrowsePath {

@@ -37,6 +37,16 @@ impl NodePath {
         }
         Some(names)
     }
+
+    /// The text of the parent's path.
+    pub fn parent(&self) -> Option<&str> {
+        let (uri, name) = steps(&self.0)?.pop()?;
+        let rest = self.0.strip_suffix(name)?;
+        match uri {
+            Some(uri) => rest.strip_suffix(&format!("/nsu={uri};")),
+            None => rest.strip_suffix('/'),
+        }
+    }
 }
 
 impl FromStr for NodePath {
@@ -107,6 +117,10 @@ mod tests {
             let names = |indexes: [u16; 5]| indexes.map(|index| QualifiedName::new(index, text.as_str()));
             let path = NodePath::of(&names([0, 1, 1, 2, 0]), &before).unwrap();
             assert_eq!(path.resolve(&after).unwrap(), names([0, 2, 2, 1, 0]), "{path}");
+            assert_eq!(
+                path.parent().unwrap(),
+                NodePath::of(&names([0, 1, 1, 2, 0])[..4], &before).unwrap().0
+            );
             assert_eq!(path.resolve(&before[..2]), None);
         }
     }

@@ -231,7 +231,7 @@ fn policy_of(endpoint: &EndpointDescription) -> SecurityPolicy {
 
 const NODES_PER_READ_MAX: usize = 500;
 /// A path is longer than an ID, and more work for the server.
-const PATHS_PER_REQUEST_MAX: usize = 100;
+pub const PATHS_PER_REQUEST_MAX: usize = 100;
 const PRODUCT_URI: &str = "urn:gatewayd:opcua";
 /// Short, because a small PLC has only a few sessions, and keeps a lost one for this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);

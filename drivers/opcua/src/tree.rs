@@ -120,9 +120,9 @@ fn bounded(name: &QualifiedName) -> Rc<QualifiedName> {
     Rc::new(QualifiedName::new(name.namespace_index, text))
 }
 
-struct Reference {
-    node: NodeId,
-    name: Rc<QualifiedName>,
+pub struct Reference {
+    pub node: NodeId,
+    pub name: Rc<QualifiedName>,
     class: NodeClass,
 }
 
@@ -138,7 +138,7 @@ fn listed(reference: ReferenceDescription) -> Option<Reference> {
 }
 
 /// The objects and variables right below or above a node. The list is whole unless it has more than `NODES_MAX`.
-async fn neighbours(
+pub async fn neighbours(
     session: &mut Session,
     node: &NodeId,
     browse_direction: BrowseDirection,
@@ -174,16 +174,21 @@ async fn neighbours(
         }
 
         references.extend(page.references.into_iter().flatten().filter_map(listed));
-        if page.continuation_point.is_null_or_empty() || references.len() > NODES_MAX {
+        if page.continuation_point.is_null_or_empty() {
             return Ok(references);
         }
 
+        // A session has only a few continuation points, so the rest of a list that is too long is released.
+        let is_too_long = references.len() > NODES_MAX;
         let request = BrowseNextRequest {
             request_header: channel.header(),
-            release_continuation_points: false,
+            release_continuation_points: is_too_long,
             continuation_points: Some(vec![page.continuation_point]),
         };
         response = channel.send(request).await?;
+        if is_too_long {
+            return Ok(references);
+        }
     }
     Err(Failure::unexpected_answer())
 }

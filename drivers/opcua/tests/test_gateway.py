@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from peers import PROGRAM, ROOT, SERVERS, Plc
+from peers import PROGRAM, ROOT, SERVERS, Plc, ProgrammablePlc
 
 GATEWAY = Path(os.environ.get("GATEWAYD_PROGRAM", ROOT / "target/debug/gatewayd")).resolve()
 
@@ -78,6 +78,38 @@ def test_the_guide_works_as_typed_and_a_restart_stores_no_wrong_value(kind, tmp_
 
     stored = [json.loads(line) for line in (tmp_path / "stored").read_text().splitlines()]
     assert {reading["pressure"] for reading in stored} == {4.2}
+
+
+def test_a_set_point_follows_its_variable_and_expires(tmp_path):
+    program = [[["level"], 10.0], [["target"], 40.0]]
+    plc = ProgrammablePlc(tmp_path, program=program)
+    script = f"""
+        start_plc {shlex.join(plc.arguments())}
+        gatewayd-opcua browse {plc.url} --security none | sed s/5s/5m/ >/etc/gateway.d/plc.toml
+        echo 'nodes.by_id = "nsu=urn:plant;i=1"' >>/etc/gateway.d/plc.toml
+        echo 'setpoint.t = {{ topic = "sensors/plc", field = "target", min = 35, max = 55, users = ["ann"], expire = "2s" }}' \\
+            >/etc/gateway.d/target.toml
+        gatewayd reload
+        gatewayd driver test plc >tested
+
+        kill -KILL $plc
+        start_plc {shlex.join(plc.arguments(read_s=1.2))}
+        gatewayd driver test plc
+        gatewayd setpoint set t 50 &>late || true
+        cat log >>late
+
+        kill -KILL $plc
+        start_plc {shlex.join(plc.arguments(program=[[["speed"], 1450.0], *program]))}
+        gatewayd setpoint set t 45 | grep verified
+        readings >stored
+    """
+    run_on_a_machine(tmp_path, script)
+
+    tested, late, stored = ((tmp_path / name).read_text() for name in ["tested", "late", "stored"])
+    assert "not protected" in tested and tested.endswith(": by_id\n")
+    assert "expired" in late and "wrote" not in late
+    assert {json.loads(line)["level"] for line in stored.splitlines()} == {10} and "_warning" not in stored
+    assert plc.writes() == [[["target"], 45]]
 
 
 def test_a_thousand_nodes_and_every_type_are_stored(tmp_path):

@@ -11,27 +11,32 @@ SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("SEEDS", 1 if "SEED" i
 # The same names in several folders, so that a name alone identifies nothing.
 FOLDERS = [[], ["Tank 1"], ["Tank 2"], ["Hall!", "Tank 1"]]
 PATHS = [[*folder, name] for folder in FOLDERS for name in ["level", "target", 'm³/h; 5%2F "x"!']]
+# So many in one folder are located by listing it.
+CROWD = [["Tank 1", f"n{number}"] for number in range(101)]
 TANK = [[["Tank", "level"], 10.0, "m"], [["Tank", "target"], 40.0]]
 
 
 def owner(value):
     """The oracle: the thousands of every value say which variable it belongs to."""
-    return PATHS[int(value // 1000)]
+    return (PATHS + CROWD)[int(value // 1000)]
 
 
 def value_for(path, chance):
-    return 1000.0 * PATHS.index(path) + chance.randrange(1000)
+    return 1000.0 * (PATHS + CROWD).index(path) + chance.randrange(1000)
 
 
-def any_program(chance):
-    return [[path, value_for(path, chance)] for path in chance.sample(PATHS, chance.randint(8, len(PATHS)))]
+def any_program(chance, is_crowded):
+    paths = chance.sample(PATHS, chance.randint(8, len(PATHS))) + (CROWD if is_crowded else [])
+    chance.shuffle(paths)
+    return [[path, value_for(path, chance)] for path in paths]
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_wrong_value_and_no_wrong_write(seed, programmed, stack):
     print(f"repeat with: SEED={seed} drivers/opcua/check servers -k no_wrong_write")
     chance = random.Random(seed)
-    program = any_program(chance)
+    is_crowded = seed % 3 == 2
+    program = any_program(chance, is_crowded)
     ids = ["number", "text", "guid", "bytes"][seed % 4]
     plc = programmed(program, ids=ids, paths_per_request=chance.choice([3, 500]))
     driver = stack.enter_context(Driver(plc.browsed_settings()))
@@ -54,7 +59,7 @@ def test_no_wrong_value_and_no_wrong_write(seed, programmed, stack):
 
     restart_step = chance.randrange(30)
     for step in range(30):
-        program = any_program(chance)
+        program = any_program(chance, is_crowded)
         if step == restart_step:
             plc.kill()
             plc.start(program=program, has_decoy=chance.random() < 0.5)
@@ -92,13 +97,17 @@ def test_browse_prints_the_whole_path_from_any_start(programmed):
         assert plc.browsed_settings(start)["nodes"]["level"] == f"{tank}/level"
 
 
-def test_a_path_with_two_variables_is_not_used(programmed, stack):
-    plc = programmed(TANK)
-    driver = stack.enter_context(Driver(plc.browsed_settings()))
-    plc.change(program=[*TANK, TANK[1]])
-    assert driver.read() == {"tank_level": 10, "_errors": {"tank_target": "ambiguous_path"}}
+@pytest.mark.parametrize("others", [0, 101])
+def test_a_path_with_two_variables_is_not_used(others, programmed, stack):
+    program = TANK + [[["Tank", f"n{number}"], 0] for number in range(others)]
+    plc = programmed(program)
+    settings = plc.browsed_settings()
+    plc.change(program=[*program, TANK[1]])
+
+    driver = stack.enter_context(Driver(settings))
+    assert driver.read()["_errors"] == {"tank_target": "ambiguous_path"}
     assert "refused" in driver.write("tank_target", 45)
-    assert list(plc.browsed_settings()["nodes"]) == ["tank_level"]
+    assert settings["nodes"].keys() ^ plc.browsed_settings()["nodes"].keys() == {"tank_target"}
 
 
 def test_a_server_that_cannot_follow_paths(programmed, stack):

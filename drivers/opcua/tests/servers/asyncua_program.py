@@ -25,7 +25,13 @@ IDENTIFIERS = {
 
 async def load(program):
     """A program is a list of [path, value] or [path, value, unit]. Names with a `!` are in a vendor's namespace."""
-    await server.delete_nodes([server.get_node(node) for node in paths])
+    # `server.delete_nodes` would search all nodes for references to each.
+    objects = server.nodes.objects
+    for reference in await objects.get_children_descriptions():
+        if reference.NodeId in paths:
+            await objects.delete_reference(reference.NodeId, reference.ReferenceTypeId, bidirectional=False)
+    deletions = [ua.DeleteNodesItem(node, DeleteTargetReferences=False) for node in paths]
+    await server.iserver.isession.delete_nodes(ua.DeleteNodesParameters(deletions))
     paths.clear()
     plant, vendor = [await server.register_namespace(uri) for uri in ["urn:plant", "http://example.com/a;b/"]]
     identifiers = map(IDENTIFIERS[options.get("ids", "number")], itertools.count(1))
@@ -82,6 +88,11 @@ async def translate_browsepaths_to_nodeids(answer, params):
         raise ServiceError(ua.StatusCodes.BadServiceUnsupported)
     if len(params) > options.get("paths_per_request", 500):
         raise ServiceError(ua.StatusCodes.BadTooManyOperations)
+    return await answer()
+
+
+@intercept
+async def browse(answer, _):
     return await answer()
 
 
