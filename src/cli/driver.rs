@@ -43,7 +43,7 @@ fn driver_lines(driver: &DriverStatus) -> Vec<String> {
 }
 
 fn test_text(answer: &[u8]) -> serde_json::Result<String> {
-    let DriverTest { topic, payload, units, .. } = serde_json::from_slice(answer)?;
+    let DriverTest { topic, payload, units, warning, .. } = serde_json::from_slice(answer)?;
     let Some(topic) = topic else { return Ok(String::new()) };
     let Some(payload) = payload else {
         return Ok("the driver answers, and has nothing to publish\n".to_owned());
@@ -51,5 +51,6 @@ fn test_text(answer: &[u8]) -> serde_json::Result<String> {
 
     let mut lines = vec![format!("{topic} would get"), payload];
     lines.extend(listing("units", units.iter().map(|(field, unit)| format!("{field} in {unit}"))));
+    lines.extend(warning.map(|warning| format!("warning: {warning}")));
     Ok(block(&lines))
 }
