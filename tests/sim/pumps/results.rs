@@ -278,3 +278,15 @@ fn one_overruled_write_is_no_problem_but_a_stream_of_them_is() {
         assert_eq!(!site.problems().is_empty(), is_problem, "{level}");
     }
 }
+
+#[test]
+fn rules_that_are_behind_by_more_than_verify_form_no_loop() {
+    let mut site = quiet_site(Protocol::Mqtt, "");
+    site.tanks[0].level = 10;
+    site.set("1");
+    site.world.hold_pages = true;
+    site.pass(7);
+    site.world.hold_pages = false;
+    site.pass(1);
+    assert_eq!((site.outcomes(), site.tanks[0].writes.len()), (vec!["verified", "unchanged"], 1));
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 use gatewayd_base::time::{Mono, Wall};
 use gatewayd_base::units::{SECOND, show_duration};
 use gatewayd_base::write::{WriteResult, WriteTerms};
-use gatewayd_broker::Sent;
+use gatewayd_broker::{MemoOwner, MemoSpace, Sent};
 use gatewayd_config::setpoints::{COMMAND_PREFIX, NAME_BYTES_MAX, Setpoint};
 use gatewayd_documents::SetpointResult;
 
@@ -93,7 +93,6 @@ impl Run<'_, '_> {
 
     /// It takes the command's reply, unless it fails.
     fn admit(&mut self, command: &mut Command, document: &mut SetpointResult) -> Result<(), Rejected> {
-        let now = self.context.now;
         let (setpoint, topic) = self.authorize(command)?;
         let mut order = order_of(command, setpoint, topic)?;
         document.wanted = json_of(Some(&order.value));
@@ -112,16 +111,27 @@ impl Run<'_, '_> {
         }
         self.check_writable(&order)?;
         self.check_room(&order)?;
-        self.state.devices.prune(now, self.context.broker, &|_| true);
-        if !self.state.history.make_room(now, self.context.broker, command.sender.name()) {
+        if !self.make_room_on_flash(command) {
             let reason = "there is no room to record it: run gatewayd setpoint ack, or raise storage.gateway_bytes_max and limits.memory_max";
             return Err(refused(TooMany, reason));
         }
 
         let record = Record { document: document.clone(), valid };
         let pending = Pending::new(order, record, std::mem::take(&mut command.reply));
-        self.enqueue(pending, &sent, command.arrival.reread_of);
+        self.enqueue(pending, &sent, command.arrival);
         Ok(())
+    }
+
+    /// Forgets what is no longer needed. Returns whether the command can be recorded.
+    fn make_room_on_flash(&mut self, command: &Command) -> bool {
+        let (now, broker) = (self.context.now, &mut *self.context.broker);
+        // This looks at every record, which is too much for each reading of a rule.
+        if command.sender.rule().is_some() && command.payload.id.is_none() && now.mono < self.state.tidy_at {
+            return broker.has_memo_room(MemoOwner::Setpoints);
+        }
+        self.state.tidy_at = now.mono + SECOND;
+        self.state.devices.prune(now, broker, &|_| true);
+        self.state.history.make_room(now, broker, command.sender.name())
     }
 
     fn check_room(&mut self, order: &Order) -> Result<(), Rejected> {

@@ -40,6 +40,10 @@ impl Pending {
         }
     }
 
+    fn deadline(&self) -> Option<Mono> {
+        earliest(&[self.expires_at(), self.begins_at])
+    }
+
     /// The age of a joined command matters only if it has to be written.
     fn expires_at(&self) -> Option<Mono> {
         (!matches!(self.stage, Stage::Joined | Stage::Left)).then_some(self.order.terms.expires_at)
@@ -83,16 +87,23 @@ impl Run<'_, '_> {
     pub(super) fn advance(&mut self) {
         let now = self.context.now.mono;
         self.take_events();
-        if self.state.wake_at.is_some_and(|at| at <= now) {
-            self.handle_timeout(now);
-            self.take_events();
+        let is_idle = self.state.pending.is_empty() && self.state.verifiers.is_empty();
+        if !is_idle && self.state.wake_at.is_none_or(|at| now < at) {
+            return;
         }
+        self.handle_timeout(now);
+        self.take_events();
 
-        let commands = self.state.pending.values();
-        let of_commands =
-            commands.filter_map(|pending| earliest(&[pending.expires_at(), pending.begins_at])).min();
+        let of_commands = self.state.pending.values().filter_map(Pending::deadline).min();
         let of_verifiers = self.state.verifiers.values().filter_map(Verifier::deadline).min();
         self.state.wake_at = earliest(&[of_commands, of_verifiers]);
+    }
+
+    /// Follows each change that may bring a deadline forward. So only a timeout looks at all commands, and no reading does.
+    pub(super) fn wake_for(&mut self, id: WriteId) {
+        let of_command = self.state.pending.get(&id).and_then(Pending::deadline);
+        let of_verifier = self.state.verifiers.get(&id).and_then(Verifier::deadline);
+        self.state.wake_at = earliest(&[self.state.wake_at, of_command, of_verifier]);
     }
 
     fn take_events(&mut self) {
@@ -251,7 +262,9 @@ impl Run<'_, '_> {
     pub(super) fn finish(&mut self, id: WriteId, end: WriteEnd<Scalar>) {
         let now = self.context.now;
         let Some(pending) = self.state.pending.remove(&id) else { return };
-        self.state.recording.retain(|(_, recorded)| *recorded != id);
+        if pending.stage == Stage::Recording {
+            self.state.recording.retain(|(_, recorded)| *recorded != id);
+        }
         self.dequeue(id, &pending, end.result);
         if !self.is_watched(id) {
             self.remove_verifier(id);

@@ -91,6 +91,8 @@ pub struct Setpoints {
 
     history: History,
     devices: Devices,
+    /// From then on, a rule's command has these two forget what is old.
+    tidy_at: Mono,
     /// The attempts of the last run that have no result.
     interrupted: Vec<(WriteId, Record)>,
     /// By table and result.
@@ -120,6 +122,7 @@ impl Service for Setpoints {
             reports: Reports::new(&Tables::new()),
             interrupted: history.unfinished(),
             history,
+            tidy_at: Mono::ZERO,
             devices: Devices::load(setup.broker),
             counts: BTreeMap::new(),
             outputs: VecDeque::new(),

@@ -10,6 +10,7 @@ use gatewayd_ingest::binary::Scalar;
 
 use super::Run;
 use super::admission::COMMANDS_PER_SECOND_MAX;
+use super::arrivals::Arrival;
 use super::execution::{Pending, Stage};
 use super::writer::Order;
 
@@ -29,6 +30,8 @@ pub(super) struct DeviceQueue {
     /// The value of the last write, and when that write or its verification ended.
     written: Option<Scalar>,
     pub active_at: Mono,
+    /// Until when that value was watched, if it has stayed.
+    pub held_until: Mono,
     /// When `verify` ends for that write.
     retry_at: Mono,
     /// It outlasts commands that expire or are replaced, so that the device keeps its place on a busy link.
@@ -43,6 +46,7 @@ pub(super) struct DeviceQueue {
 impl DeviceQueue {
     pub fn note_release(&mut self, now: Mono, order: &Order) {
         self.written = Some(order.value.clone());
+        self.held_until = Mono::ZERO;
         self.retry_at = now + order.terms.verify;
     }
 
@@ -73,8 +77,8 @@ impl Run<'_, '_> {
         queues.len() < DEVICES_MAX
     }
 
-    /// Queues an admitted command. `reread_of` is the start of the cycle in which an extra poll has caused it.
-    pub(super) fn enqueue(&mut self, mut pending: Pending, sent: &Range<Mono>, reread_of: Option<Mono>) {
+    /// Queues an admitted command.
+    pub(super) fn enqueue(&mut self, mut pending: Pending, sent: &Range<Mono>, arrival: Arrival) {
         let id = self.state.history.next_id();
         let order = &pending.order;
         let name = order.name.clone();
@@ -98,9 +102,18 @@ impl Run<'_, '_> {
                 Some(last) => last.order.rule.is_some(),
                 None => true,
             };
-        } else if let Some(cycle_began) = reread_of {
-            let was_written = queue.written.as_ref().is_some_and(|written| written.means(&order.value));
-            if is_equal || newest.is_none() && was_written && cycle_began <= queue.active_at {
+        } else {
+            let repeats_last =
+                newest.is_none() && queue.written.as_ref().is_some_and(|written| written.means(&order.value));
+            let is_from_extra_poll = arrival
+                .reread_of
+                .is_some_and(|cycle_began| is_equal || repeats_last && cycle_began <= queue.active_at);
+            // Rules that are behind by more than `verify` would otherwise answer each report with another write.
+            let joins_late = may_join
+                && repeats_last
+                && arrival.local_at.is_some_and(|at| at < queue.held_until)
+                && self.state.reports.showing(order).is_some();
+            if is_from_extra_poll || joins_late {
                 let end = self.end_of_repeat(order);
                 return self.conclude(id, pending.record, pending.replies, end);
             }
@@ -112,7 +125,7 @@ impl Run<'_, '_> {
         self.begin_next(&name);
     }
 
-    /// The result of a command that only the extra poll after an equal write has caused.
+    /// The result of a command that only the reading after an equal write has caused.
     fn end_of_repeat(&self, order: &Order) -> WriteEnd<Scalar> {
         self.state.reports.showing(order).map_or_else(
             || WriteEnd::because(WriteResult::Replaced, "it comes from the extra poll after an equal write"),
@@ -164,6 +177,13 @@ impl Run<'_, '_> {
 
     /// Hands the oldest command for a device to its writer, or has it end soon if a newer one overrules it.
     pub(super) fn begin_next(&mut self, name: &str) {
+        self.begin_oldest(name);
+        for (id, _) in self.commands_of(name) {
+            self.wake_for(id);
+        }
+    }
+
+    fn begin_oldest(&mut self, name: &str) {
         let now = self.context.now.mono;
         let Some(&(id, stage)) = self.commands_of(name).first() else { return };
         if stage > Stage::Waiting {
@@ -210,7 +230,6 @@ impl Run<'_, '_> {
         }
         if let Some(verifier) = self.state.verifiers.get_mut(&id) {
             verifier.limit(now, OVERRULED_VERIFY_MAX);
-            self.state.wake_at = Some(now);
         }
     }
 

@@ -95,8 +95,13 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Gives the command its result if that is known, or ends the watch over its value if that is due.
     fn review(&mut self, id: WriteId) {
+        self.end_if_due(id);
+        self.wake_for(id);
+    }
+
+    /// Gives the command its result if that is known, or ends the watch over its value if that is due.
+    fn end_if_due(&mut self, id: WriteId) {
         let now = self.context.now.mono;
         let Some(verifier) = self.state.verifiers.get_mut(&id) else { return };
         if verifier.is_watching {
@@ -135,6 +140,9 @@ impl Run<'_, '_> {
             return;
         }
 
+        if let Some(queue) = self.state.queues.get_mut(name) {
+            queue.held_until = self.context.now.mono;
+        }
         if self.problem_of(name) == Some(ProblemKind::SetpointDiffers) {
             self.clear(name, id);
         }
