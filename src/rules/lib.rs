@@ -92,7 +92,7 @@ pub use status::{
     AlarmFilter, awaiting_fields, awaiting_topics, faulty_inputs, history_complete_after_ms, rule_inputs,
     rule_statuses, waits_for_flash,
 };
-pub use step::Output;
+pub use step::{Output, arrival_hash};
 pub use trial::{ReplayRefused, Trial, joins_series, run_trial};
 use turn::Turn;
 pub use watchers::{UnwatchedTile, Watcher, unwatched_tiles, watchers};

@@ -5,6 +5,7 @@ use gatewayd_base::freshness::Freshness;
 use gatewayd_base::time::Mono;
 use gatewayd_broker::{ReadingKey, Sent};
 use gatewayd_documents::Alarm;
+use gatewayd_ingest::DATABASE_TOPICS;
 use gatewayd_series::{Item, Origin};
 
 use crate::plan::Plan;
@@ -46,11 +47,19 @@ pub(crate) struct Delivery {
     pub has_timestamp: bool,
 }
 
+/// The hash for a [`ReadingKey`], which is the same for the topic of a message and those of its readings. They differ
+/// in a write to InfluxDB's API, where each reading adds its measurement.
+#[must_use]
+pub fn arrival_hash(topic: &str) -> u32 {
+    let name_bytes = topic.strip_prefix(DATABASE_TOPICS).and_then(|rest| rest.find('/'));
+    ReadingKey::hash(name_bytes.map_or(topic, |bytes| &topic[..DATABASE_TOPICS.len() + bytes]))
+}
+
 impl Delivery {
     pub fn key_of(self, item: &Item<'_>) -> Option<ReadingKey> {
         Some(ReadingKey {
             arrived_ms: self.arrived_ms?,
-            topic_hash: ReadingKey::hash(&item.origin.topic),
+            topic_hash: arrival_hash(&item.origin.topic),
             has_timestamp: self.has_timestamp,
             is_estimated: item.estimated,
         })

@@ -73,3 +73,12 @@ fn a_computed_value_a_passed_on_reading_and_a_dead_sensor_need_no_time_server() 
         assert_eq!(site.tanks[0].writes, [0], "{rules}: {:?}", site.results);
     }
 }
+
+#[test]
+fn a_write_to_the_influxdb_api_needs_no_time_server() {
+    let config = WITHOUT_TIME_SERVER.config().replace("['sensors/tank/+unit']", "['influx/readings/+unit']");
+    let mut site = Site::new(WITHOUT_TIME_SERVER, &config);
+    site.world.gateway.write_lines(site.world.now, "readings", None, "1 level=90\n").unwrap();
+    site.pass(2);
+    assert_eq!(site.tanks[0].writes, [0], "{:?}", site.results);
+}

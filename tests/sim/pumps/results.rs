@@ -290,3 +290,68 @@ fn rules_that_are_behind_by_more_than_verify_form_no_loop() {
     site.pass(1);
     assert_eq!((site.outcomes(), site.tanks[0].writes.len()), (vec!["verified", "unchanged"], 1));
 }
+
+#[test]
+fn a_joined_command_is_not_unchanged_if_the_device_can_no_longer_be_read() {
+    for protocol in [Protocol::Modbus, Protocol::Driver] {
+        for keys in ["", "expire = '2s'"] {
+            let mut site = quiet_site(protocol, keys);
+            send_level(&mut site, 10);
+            send_level(&mut site, 10);
+            site.set_linked(false);
+            site.pass(12);
+            assert!(site.problems().starts_with("setpoint_failed"), "{protocol:?}: {:?}", site.results);
+        }
+    }
+}
+
+#[test]
+fn a_retry_that_is_only_accepted_does_not_hide_a_pump_that_runs_on() {
+    let mut site = Site::with(Protocol::Driver, "");
+    site.fill();
+    site.tanks[0].behaviour = Behaviour::Ignores;
+    site.pass(12);
+    for _ in 0..20 {
+        site.pass(1);
+        assert!(site.problems().starts_with("setpoint_differs"));
+    }
+
+    site.tanks[0].run = 0;
+    site.pass(12);
+    assert_eq!(site.problems(), "");
+}
+
+#[test]
+fn a_last_report_excuses_no_silence_once_an_undated_one_contradicts_it() {
+    for run in [0, 1] {
+        let mut site = quiet_site(Protocol::Mqtt, "");
+        site.tanks[0].behaviour = Behaviour::ReportsChanges;
+        send_level(&mut site, 10);
+        site.pass(6);
+
+        let will = json!({ "run": run }).to_string();
+        site.world
+            .send("old", &format!("CONNECT client=old will_topic=sensors/tank/1 will_payload={will:?}"));
+        site.pass(1);
+        site.world.reset("old");
+        send_level(&mut site, 10);
+        site.pass(6);
+        assert_eq!(site.problems().starts_with("setpoint_unknown"), run == 0);
+    }
+}
+
+#[test]
+fn the_advice_for_a_value_that_the_register_cannot_hold_is_to_round_it() {
+    for kind in ["u16", "f32"] {
+        let plan = Plan::of(Protocol::Modbus);
+        let config = plan
+            .config()
+            .replace("fields.level.holding = 0", &format!("enabled = false\nfields.run.type = '{kind}'"))
+            .replace("value = '0'", "value = 'level / 7'")
+            .replace("values = [0, 1]", "min = 0\nmax = 255");
+        let mut site = Site::new(plan, &config);
+        send_level(&mut site, 90);
+        let problems = format!("{:?}", site.world.gateway.view().problems(site.world.now));
+        assert!(problems.contains("round_to"), "{problems}");
+    }
+}

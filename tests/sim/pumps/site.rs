@@ -33,6 +33,8 @@ pub enum Behaviour {
     Forgets,
     /// Over MQTT, it answers only a command that changes something.
     ReportsChanges,
+    /// It keeps its value, and its driver confirms the write without reading back.
+    Ignores,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -53,7 +55,7 @@ impl Tank {
         self.writes.push(value);
         self.level = self.level.wrapping_add(self.is_noisy.into());
         match self.behaviour {
-            Behaviour::Rejects => return false,
+            Behaviour::Rejects | Behaviour::Ignores => return false,
             Behaviour::Forgets => drop(self.reverts.get_or_insert((now_ms + FORGET_MS, self.run))),
             Behaviour::Obeys | Behaviour::ReportsChanges => self.reverts = None,
         }
@@ -321,6 +323,8 @@ impl Site {
             let tank = &mut self.tanks[unit.parse::<usize>().unwrap() - 1];
             lines.push(if tank.write(self.now_ms, request["value"].to_string().parse().unwrap()) {
                 json!({ "_reply": request["write"], "value": tank.run })
+            } else if tank.behaviour == Behaviour::Ignores {
+                json!({ "_reply": request["write"] })
             } else {
                 json!({ "_reply": request["write"], "refused": "rejected" })
             });

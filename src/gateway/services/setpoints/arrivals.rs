@@ -7,8 +7,10 @@ use std::time::Duration;
 use gatewayd_base::time::Mono;
 use gatewayd_broker::{ReadingKey, Sent, ServiceMessage, TopicIndex, mqtt_levels};
 use gatewayd_config::SiteConfig;
-use gatewayd_config::rules::{feeds_rule, relayed_topics};
+use gatewayd_config::rules::{Rule, feeds_rule, relayed_topics};
 use gatewayd_config::setpoints::overlap;
+use gatewayd_ingest::DATABASE_TOPICS;
+use gatewayd_rules::arrival_hash;
 
 use crate::services::uplinks::PROTOCOLS;
 
@@ -54,7 +56,7 @@ impl Arrivals {
     pub fn configure(&mut self, config: &SiteConfig) {
         let mut index = TopicIndex::new(0);
         for (filter, position) in commanding_filters(config).into_iter().zip(0..) {
-            index.insert(mqtt_levels(filter), position, ());
+            index.insert(mqtt_levels(&filter), position, ());
         }
         self.topics = Rc::new(index);
         self.keep = config.setpoints.iter().map(|(_, setpoint)| setpoint.expire).max().unwrap_or_default();
@@ -82,7 +84,7 @@ impl Arrivals {
             self.order.pop_front();
             self.by_key.remove(&oldest);
         }
-        let key = (ReadingKey::hash(&message.address), message.received_at.0.cast_signed());
+        let key = (arrival_hash(&message.address), message.received_at.0.cast_signed());
         if self.by_key.insert(key, arrival).is_none() {
             self.order.push_back((now, key));
         }
@@ -101,7 +103,7 @@ impl Arrivals {
 }
 
 /// The topics of the rules in any set-point's `users`, and of the rules that may pass readings on to them.
-fn commanding_filters(config: &SiteConfig) -> Vec<&str> {
+fn commanding_filters(config: &SiteConfig) -> Vec<String> {
     let mut filters = Vec::new();
     let mut is_relayed = false;
     for (name, rule) in &config.rules {
@@ -110,14 +112,20 @@ fn commanding_filters(config: &SiteConfig) -> Vec<&str> {
             let relayed = relayed_topics(config, &rule.collection);
             for filter in &rule.topics {
                 is_relayed |= relayed.iter().any(|relayed| overlap(relayed, &filter.plain));
-                filters.push(filter.plain.as_str());
             }
+            filters.extend(filters_of(rule));
         }
     }
     for (name, rule) in &config.rules {
         if is_relayed && feeds_rule(config, name, rule) {
-            filters.extend(rule.topics.iter().map(|filter| filter.plain.as_str()));
+            filters.extend(filters_of(rule));
         }
     }
     filters
+}
+
+/// The topics of the messages that bring a rule's readings. A write to InfluxDB's API has that of its database.
+fn filters_of(rule: &Rule) -> impl Iterator<Item = String> {
+    let database = format!("{DATABASE_TOPICS}{}", rule.collection);
+    rule.topics.iter().map(|filter| filter.plain.clone()).chain([database])
 }

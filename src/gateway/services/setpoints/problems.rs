@@ -24,6 +24,9 @@ pub(super) fn describe(name: &str, kind: ProblemKind, reason: &str) -> Problem {
     let fix = match kind {
         SetpointLimit => "find what sends so many commands; an admin can pass the limit with --force",
         SetpointDiffers => "check the device's own limits and mode, or raise verify",
+        SetpointFailed if reason.contains("between two steps") || reason.contains("too many digits") => {
+            "give the set-point a round_to, such as the register's scale"
+        }
         SetpointFailed => "check the device, since the rule has not set it",
         _ => "check which value the device has",
     };
@@ -74,6 +77,9 @@ impl Run<'_, '_> {
                     Some(SetpointLimit) if end.result == WriteResult::Unchanged => {}
                     // The value has to stay first. Otherwise each retry would hide a device that keeps losing it.
                     Some(SetpointDiffers) if rule.is_some() && is_watched && self.has_lost_value(name) => {}
+                    // A driver that does not read back accepts each retry, so only its readings can tell.
+                    Some(SetpointDiffers)
+                        if rule.is_some() && is_watched && end.result == WriteResult::Accepted => {}
                     _ => self.clear(name, id),
                 }
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use gatewayd_broker::{ServiceMessage, TopicIndex, mqtt_levels};
+use gatewayd_broker::{Sent, ServiceMessage, TopicIndex, mqtt_levels};
 use gatewayd_config::setpoints::{NAME_BYTES_MAX, Setpoint, VALUE_BYTES_MAX};
 use gatewayd_ingest::binary::Scalar;
 use gatewayd_series::Path;
@@ -25,7 +25,7 @@ pub(super) struct Reports {
     watched: Vec<Watched>,
     /// By the name of the device, such as `supply/3`.
     pub last: BTreeMap<String, Scalar>,
-    /// Those of them that were sent another value since.
+    /// Those of them that were sent another value since, or have another one in a retained message or a will.
     outdated: BTreeSet<String>,
 }
 
@@ -76,12 +76,24 @@ impl Reports {
     pub fn take(&mut self, received: &ServiceMessage) -> Vec<(String, Scalar)> {
         let message = &received.held.message;
         let mut found = Vec::new();
-        let (None, Ok(text)) = (staleness(received), str::from_utf8(&message.body)) else { return found };
+        let is_undated = matches!(received.sent, Sent::Retained | Sent::Will);
+        if staleness(received).is_some() && !is_undated {
+            return found;
+        }
+        let Ok(text) = str::from_utf8(&message.body) else { return found };
 
         self.index.matches(&message.address, &mut |position, ()| {
             let watched = &self.watched[position as usize];
             let Some(value) = watched.value_in(text.trim()) else { return };
             let name = watched.setpoint.name_of(&watched.table, &message.address);
+            // It verifies nothing, but the device may have changed while the gateway could not hear it.
+            if is_undated {
+                if self.last.get(&name).is_some_and(|last| !last.means(&value)) {
+                    self.outdated.insert(name);
+                }
+                return;
+            }
+
             found.push((name.clone(), value.clone()));
             self.outdated.remove(&name);
             if name.len() <= NAME_BYTES_MAX

@@ -7,7 +7,7 @@ use gatewayd_ingest::binary::Scalar;
 use super::Run;
 use super::execution::Stage;
 use super::verifier::Verifier;
-use super::writer::WriterKind;
+use super::writer::{Order, WriterKind};
 use crate::ProblemKind;
 
 impl Run<'_, '_> {
@@ -57,6 +57,7 @@ impl Run<'_, '_> {
 
     pub(super) fn note_failed_read(&mut self, id: WriteId) {
         if let Some(verifier) = self.state.verifiers.get_mut(&id) {
+            verifier.is_unread = true;
             verifier.end_read(self.context.now.mono);
             self.review(id);
         }
@@ -66,6 +67,7 @@ impl Run<'_, '_> {
     pub(super) fn take_end(&mut self, id: WriteId, end: WriteEnd<Scalar>) {
         match self.state.verifiers.get_mut(&id) {
             Some(verifier) if verifier.is_watching || verifier.shows_other() => {
+                verifier.is_unread = true;
                 verifier.end(self.context.now.mono);
                 self.review(id);
             }
@@ -141,12 +143,21 @@ impl Run<'_, '_> {
         }
 
         if let Some(queue) = self.state.queues.get_mut(name) {
-            queue.held_until = self.context.now.mono;
+            queue.held_until = verifier.unread_since().unwrap_or(self.context.now.mono);
         }
         if self.problem_of(name) == Some(ProblemKind::SetpointDiffers) {
             self.clear(name, id);
         }
-        if let Some(&(joined, Stage::Joined)) = self.commands_of(name).first() {
+
+        let Some(&(joined, Stage::Joined)) = self.commands_of(name).first() else { return };
+        let Some(pending) = self.state.pending.get_mut(&joined) else { return };
+        // A value from before the command does not show that it is needless. One that only the extra poll has caused
+        // is exempt, or a driver whose readings lack the field would be written without end.
+        let Order { terms, setpoint, .. } = &pending.order;
+        let sent_at = terms.expires_at - setpoint.expire;
+        if terms.polls_after && verifier.unread_since().is_some_and(|at| at < sent_at) {
+            pending.is_covered = false;
+        } else {
             self.finish(joined, verifier.result_of_joined());
         }
     }

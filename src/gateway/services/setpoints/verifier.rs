@@ -32,6 +32,8 @@ pub(super) struct Verifier {
     pub shown_as: Option<Scalar>,
     /// The command has succeeded, and the value is only watched.
     pub is_watching: bool,
+    /// A read since `last` has brought no value, or the link has ended.
+    pub is_unread: bool,
     read_at: Option<Mono>,
     /// `None` while only the outcome of a read can end it.
     ends_at: Option<Mono>,
@@ -49,6 +51,7 @@ impl Verifier {
             last: None,
             shown_as: None,
             is_watching: false,
+            is_unread: false,
             read_at: None,
             ends_at: None,
         };
@@ -84,6 +87,7 @@ impl Verifier {
             self.shown_as.clone_from(&value);
         }
         self.last = Some(Observation { value, is_wanted, at: now });
+        self.is_unread = false;
         self.end_read(now);
     }
 
@@ -124,6 +128,7 @@ impl Verifier {
 
     /// The writer has agreed to that read.
     pub fn begin_read(&mut self, now: Mono) {
+        self.is_unread = true;
         if self.is_watching {
             self.ends_at = Some(now + LAST_READ_TIMEOUT);
         }
@@ -144,6 +149,11 @@ impl Verifier {
     /// Whether the device has shown the value, and now shows another.
     pub fn is_gone(&self) -> bool {
         self.shown_as.is_some() && self.shows_other()
+    }
+
+    /// When the device last showed a value, if it could not be read afterwards.
+    pub fn unread_since(&self) -> Option<Mono> {
+        self.last.as_ref().filter(|_| self.is_unread).map(|last| last.at)
     }
 
     fn reported(&self) -> Option<Scalar> {
