@@ -146,6 +146,10 @@ impl<'d> Decoder<'d> {
         let taken = self.taken;
         let done = match self.route.map(|route| (route.format, route)) {
             _ if self.is_write => self.lines(WRITE_TIME_FORMAT),
+            Some((format, _)) if self.is_decoded_already(format) => {
+                self.layout = None;
+                self.fields(String::from_utf8_lossy(&taken.payload), None)
+            }
             Some((PayloadFormat::LineProtocol, route)) => self.lines(route.time_format),
             Some((PayloadFormat::Cbor, _)) => {
                 from_cbor(&taken.payload).and_then(|json| self.document(json.into()))
@@ -173,6 +177,16 @@ impl<'d> Decoder<'d> {
             declined: self.declined,
             has_failed: false,
         }
+    }
+
+    /// Another gateway replays a reading as the JSON that it has stored. Read as CSV or as bytes, that would give
+    /// wrong values.
+    fn is_decoded_already(&self, format: PayloadFormat) -> bool {
+        let reads_bytes = self.layout.is_some_and(|layout| layout.bytes_from.is_none());
+        self.taken.freshness == Freshness::History
+            && self.taken.forwarded.is_some()
+            && (reads_bytes || matches!(format, PayloadFormat::Csv | PayloadFormat::Cbor))
+            && matches!(Payload::of(&self.taken.payload), Payload::Object(_))
     }
 
     /// The readings of a write, each made when it is asked for: thousands of them at once

@@ -49,6 +49,23 @@ fn the_advice_after_two_outages_brings_the_dropped_readings_and_no_badges() {
 }
 
 #[test]
+fn a_centre_with_the_same_route_does_not_decode_a_backfilled_reading_again() {
+    let route = "[ingest.rows]\ntopics = ['sensors/csv']\ncollection = 'readings'\nformat = 'csv'\ncolumns = ['n', 'x']";
+    let mut network = Network::new(route);
+    let north =
+        network.add("north", CENTRE, "mqtt5", &format!("messages_max = 10\nbackfill = true\n{route}"));
+    network.set_line(north, false);
+    for n in 0..20 {
+        network.publish(north, "sensors/csv", &format!("{n},3"));
+        network.pass(10);
+    }
+    network.set_line(north, true);
+    network.pass(5000);
+    let stored: Vec<_> = network.stored().into_iter().map(|(.., payload)| payload).collect();
+    assert_eq!(stored, Vec::from_iter((0..20).map(|n| format!(r#"{{"n":{n},"x":3}}"#))));
+}
+
+#[test]
 fn merged_sites_keep_their_series_and_the_advised_tag_parts_them() {
     let rules = format!("{WARM}for = '5s'\n{PAGER}");
     let mut network = Network::new(&rules);
