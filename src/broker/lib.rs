@@ -92,6 +92,7 @@ pub use calls::service_subscriptions::{
     ServiceMessage, ServiceSubscription, ServiceSubscriptions, SubscribingService, SubscriptionMode,
 };
 pub use calls::spool_alarms::SpoolAlarmQueue;
+pub use calls::spool_losses::SpoolLosses;
 pub use calls::timekeeping::TimelineWaits;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};

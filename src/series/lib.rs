@@ -41,7 +41,7 @@ pub use query::meters::{MeteredSource, Meters};
 pub use query::permission::Allowed;
 pub use query::snapshot::{Member, Snapshot, Snapshots};
 pub use query::states::{STATES_MAX, State, StateTotal};
-pub use query::stream::{StreamPages, StreamStart};
+pub use query::stream::{StreamPages, StreamStart, scan_by_arrival};
 pub use query::window::Alignment;
 pub use query::{
     Bucket, CounterReport, Query, QueryError, Report, Scan, Sink, Source, Succession, condition, run,

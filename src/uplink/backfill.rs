@@ -13,13 +13,15 @@ use std::time::Duration;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Wall};
 use gatewayd_base::topic::matches_text;
-use gatewayd_broker::{Broker, LossSpan, SpanCause, SpoolIndex, next_reading};
+use gatewayd_broker::{Broker, LossSpan, SpanCause, SpoolIndex, SpoolLosses, next_reading};
 use gatewayd_documents::AlarmMessage;
 use gatewayd_series::{StreamPage, StreamReading, offset_of};
 use serde::{Deserialize, Serialize};
 
 use super::machine::Machine;
 use super::replay::{spool_reading, stores, topic_of};
+use super::rerouted::Rerouted;
+use super::sender::Sender;
 use super::{Replay, UplinkContext, UplinkOutput, Uplinks};
 
 /// After so many readings the backfill waits until all are confirmed. That bounds what it repeats if one is dropped.
@@ -90,11 +92,11 @@ impl Backfill {
     }
 
     /// Spools the readings of a page as far as there is room. The rest is read again.
-    pub fn spool_page(&mut self, context: &mut UplinkContext<'_>, page: StreamPage) {
+    pub fn spool_page(&mut self, context: &mut UplinkContext<'_>, rerouted: &Rerouted, page: StreamPage) {
         let skipped = context.config.filters_without_backfill();
         self.spooled.offset = (!page.caught_up).then_some(page.next);
         for reading in page.readings {
-            if !self.sends(context, &skipped, &reading) {
+            if !self.sends(context, &skipped, rerouted, &reading) {
                 continue;
             }
             if context.broker.replay_room_percent(context.spool) == 0 {
@@ -106,10 +108,21 @@ impl Backfill {
         }
     }
 
-    fn sends(&self, context: &UplinkContext<'_>, skipped: &[String], reading: &StreamReading) -> bool {
+    fn sends(
+        &self,
+        context: &UplinkContext<'_>,
+        skipped: &[String],
+        rerouted: &Rerouted,
+        reading: &StreamReading,
+    ) -> bool {
         let topic = topic_of(&self.collections[self.collections_done], &reading.origin);
         let earlier = &self.collections[..self.collections_done];
-        let mut routes = context.shared.lines.routes.iter();
+        let mut routes = context
+            .shared
+            .lines
+            .routes
+            .iter()
+            .filter(|route| !rerouted.collections.contains(&route.collection));
         context.config.filters().any(|filter| matches_text(filter, &topic))
             && !skipped.iter().any(|filter| matches_text(filter, &topic))
             && !routes.any(|route| earlier.contains(&route.collection) && stores(route, &topic))
@@ -143,6 +156,10 @@ impl Backfill {
 impl Machine {
     pub(super) fn poll_backfill(&mut self, context: &mut UplinkContext<'_>) {
         let UplinkContext { now, spool, config, .. } = *context;
+        if self.ends_at.is_some() {
+            // The backfill of a removed uplink waits for a move, as its spool does.
+            return;
+        }
         if !config.options.backfill {
             return self.cancel_backfill(context);
         }
@@ -155,7 +172,7 @@ impl Machine {
             backfill.spooled = backfill.confirmed;
             backfill.phase = Phase::PausedUntil(now.mono + PAUSE_AFTER_DROP);
             has_changed = true;
-        } else if waiting_replayed(context.broker, spool) == 0 {
+        } else if has_sent_replayed(context.broker, spool, &self.sender) {
             backfill.confirmed = backfill.spooled;
             if backfill.spooled.offset.is_none() {
                 backfill.collections_done += 1;
@@ -194,11 +211,13 @@ impl Machine {
             return;
         }
 
-        // The collection that keeps its readings longest has most of the span. Of equal ones, the older has.
-        let mut carried: Vec<_> =
-            context.broker.collections().filter(|(_, name)| self.carries_collection(config, name)).collect();
-        carried.compact_sort_by_key(|(queue, name)| (Reverse(self.sources.collections.get(*name)), *queue));
-        let collections = carried.iter().map(|(_, name)| (*name).to_owned()).collect();
+        // The collection that keeps its readings longest has most of the span.
+        let rerouted = &self.saved.rerouted.collections;
+        let names = context.broker.collections().map(|(_, name)| name.to_owned());
+        let mut collections: Vec<_> =
+            names.filter(|name| self.carries_collection(config, name) && !rerouted.contains(name)).collect();
+        collections.compact_sort_by_key(|name| Reverse(self.sources.collections.get(name)));
+        collections.extend(rerouted.iter().cloned());
 
         let span = context.broker.edit_loss_spans(now, spool).open.remove(at);
         let backfill = self.saved.backfill.insert(Backfill {
@@ -229,8 +248,8 @@ impl Machine {
         self.begin_backfill(context, done.earlier_messages + messages, done.readings());
     }
 
-    /// The key was switched off, so the span is the operator's again.
-    fn cancel_backfill(&mut self, context: &mut UplinkContext<'_>) {
+    /// Makes its span an open one again.
+    pub(super) fn cancel_backfill(&mut self, context: &mut UplinkContext<'_>) {
         let Some(Backfill { first_ms, last_ms, messages, .. }) = self.saved.backfill.take() else { return };
         let span = LossSpan::new(SpanCause::Size, Wall(first_ms), Wall(last_ms), messages);
         context.broker.edit_loss_spans(context.now, context.spool).insert(span);
@@ -243,6 +262,14 @@ pub(super) fn has_ready_messages(broker: &Broker, spool: SpoolIndex) -> bool {
     let set_aside = broker.set_aside_segment(spool);
     let mut segments = broker.spool_queues(spool).segments.iter().filter(|queue| Some(**queue) != set_aside);
     segments.any(|queue| broker.queue_facts(*queue).is_some_and(|facts| facts.ready > 0))
+}
+
+/// True when every replayed reading has had its answer. A refused one stays until a later message is confirmed, so
+/// the backfill must not wait for it.
+fn has_sent_replayed(broker: &Broker, spool: SpoolIndex, sender: &Sender) -> bool {
+    let queue = broker.spool_queues(spool).replay;
+    waiting_replayed(broker, spool) == 0
+        || sender.is_empty() && broker.queue_facts(queue).is_some_and(|facts| facts.ready == 0)
 }
 
 /// The replayed readings in the spool, with those in flight.

@@ -102,7 +102,7 @@ impl UplinkControl for Uplinks {
         let wanted: Vec<_> = config.uplink_settings(&self.shared.gateway_id).collect();
         self.configure_entries(context, config, &wanted);
         self.prepare_lines(context, config, take);
-        self.note_carried_collections(config);
+        self.note_carried_collections(context, config);
     }
 
     fn statuses(&self, now: Now, broker: &Broker) -> Vec<UplinkStatus> {

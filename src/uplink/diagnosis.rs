@@ -18,6 +18,8 @@ pub struct Diagnosis {
     pub status: UplinkStatus,
     /// Its table in the configuration, such as `bridge.cloud`.
     pub table: String,
+    /// When it stopped sending, which may have been before the last restart.
+    pub stopped_at_ms: u64,
     /// What limits it and what to do, if it falls behind.
     pub lag: Option<(String, String)>,
     /// What waits in the spool and when that will be full; empty if nothing waits.
@@ -45,6 +47,10 @@ pub fn diagnoses(uplinks: &Uplinks, now: Now, broker: &Broker) -> Vec<Diagnosis>
         let status = machine.status(now, broker, *spool, config);
         Diagnosis {
             table: table_of(config),
+            stopped_at_ms: machine
+                .saved
+                .stopped_at_ms
+                .unwrap_or_else(|| now.wall.0.saturating_sub(status.state_age_ms)),
             lag: machine.explain_lag(machine.state(now.mono, config), config),
             spool: describe_spool(&status, config.overflow),
             capacity_advice: machine.capacity_advice(&status, config),

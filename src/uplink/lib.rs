@@ -42,6 +42,7 @@ mod receiver;
 mod refused_logins;
 pub mod replay;
 mod reporting;
+mod rerouted;
 mod resend;
 mod saved_state;
 mod seen;

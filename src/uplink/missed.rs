@@ -3,14 +3,14 @@
 
 use gatewayd_base::time::{Wall, calendar};
 use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
-use gatewayd_broker::{Broker, LossReason, LossSpan, SpanCause, SpoolIndex};
+use gatewayd_broker::{Broker, LossReason, LossSpan, SpanCause, SpoolAlarmQueue, SpoolIndex, SpoolLosses};
 use gatewayd_config::UplinkSettings;
 use gatewayd_documents::{BackfillStatus, MissedSpan};
 use gatewayd_ingest::Route;
 use gatewayd_ingest::route::PayloadFormat;
 use gatewayd_series::DATABASE_TOPICS;
 
-use super::backfill::waiting_replayed;
+use super::backfill::{has_ready_messages, waiting_replayed};
 use super::machine::Machine;
 use super::replay::source_queues;
 use super::{Replay, UplinkContext};
@@ -26,6 +26,15 @@ impl Machine {
         let settled = self.sender.tally.confirmed + self.sender.tally.parked.values().sum::<u64>();
         let has_settled = std::mem::replace(&mut self.settled_seen, settled) != settled;
         let Some(spans) = context.broker.loss_spans(spool).filter(|spans| !spans.open.is_empty()) else {
+            // Once the uplink has caught up, only today's routes can have stored what it drops.
+            if has_settled
+                && !self.saved.rerouted.collections.is_empty()
+                && self.saved.backfill.is_none()
+                && !has_ready_messages(context.broker, spool)
+            {
+                self.saved.rerouted.collections.clear();
+                self.saved.write(context);
+            }
             return;
         };
         if has_settled && spans.is_growing() {
@@ -104,6 +113,12 @@ impl Machine {
             let text = "the backfill sends the dropped readings by itself, once the spool is sent";
             return (is_pending && !carried.is_empty()).then(|| text.to_owned());
         }
+        if self.saved.replay.is_some() {
+            return Some(
+                "a replay is running; when it has ended, `gatewayd uplink ls` shows what is still missing"
+                    .to_owned(),
+            );
+        }
         let more = commands.len().saturating_sub(COMMANDS_MAX);
         commands.truncate(COMMANDS_MAX);
         let what = if has_unstored {
@@ -111,7 +126,7 @@ impl Machine {
         } else {
             "sends dropped readings again"
         };
-        let mut advice = format!("{} {what}", commands.join(" and then "));
+        let mut advice = format!("{} {what}", commands.join(" and, when that has ended, "));
         if more > 0 {
             advice += &format!("; `gatewayd uplink ls` then goes on with the other {more}");
         }
@@ -172,7 +187,16 @@ impl Machine {
                  by an earlier version"
             ));
         }
-        if messages > 0 || not_stored > 0 {
+        let receipts = || broker.spool_receipts(spool).filter(|receipt| receipt.unacknowledged > 0);
+        let alarm_queue =
+            broker.alarm_queue(spool).and_then(|queue| broker.queue_facts(queue)).map(|facts| facts.name);
+        let of_alarms = receipts().filter(|receipt| Some(&*receipt.queue) == alarm_queue);
+        let alarms: u64 = of_alarms.map(|receipt| receipt.unacknowledged).sum();
+        if alarms > 0 {
+            notes.push(format!("{alarms} dropped alarm messages are not backfilled; only the last state of each alarm is sent"));
+        }
+        // A message that was split into several readings hides others from the count, so these notes do not depend on it.
+        if messages > 0 || not_stored > 0 || receipts().next().is_some() {
             notes.extend(self.sources.backfill_notes.iter().cloned());
         }
         Some(BackfillStatus { messages, sent, not_stored, notes })

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use gatewayd_base::ids::BatchNumber;
-use gatewayd_broker::{Broker, QueueIndex, Settlement, SpoolAlarmQueue, SpoolIndex, SpoolLane};
+use gatewayd_broker::{Broker, QueueIndex, Settlement, SpoolAlarmQueue, SpoolIndex, SpoolLane, SpoolLosses};
 
 use super::parcel::{Item, Parcel};
 use super::sources::{MOVES_MAX, fits};
@@ -63,7 +63,10 @@ impl Entry {
         let now = outer.now;
         let (machine, context) = &mut self.machine_and_context(outer, shared);
         let has_parked = alarms::has_parked(context);
-        if now.mono < ends_at && (has_parked || context.broker.spool_account(context.spool).waiting > 0) {
+        let has_backfill = machine.saved.backfill.is_some();
+        if now.mono < ends_at
+            && (has_parked || has_backfill || context.broker.spool_account(context.spool).waiting > 0)
+        {
             return false;
         }
 
@@ -97,6 +100,35 @@ impl Uplinks {
         self.config(to).filter(|config| config.enabled).map(drop).ok_or(MoveRefused::NoSuchTarget)
     }
 
+    /// What the old spool has dropped is missed under the new name too.
+    fn move_losses(&mut self, outer: &mut Context<'_>, from: &str, to: &str) {
+        let is_target_busy = self.entries[to].machine.saved.backfill.is_some();
+        let old = self.entries.get_mut(from).expect("the move was checked");
+        let (machine, context) = &mut old.machine_and_context(outer, &mut self.shared);
+        if is_target_busy {
+            machine.cancel_backfill(context);
+        }
+        let backfill = machine.saved.backfill.take();
+        if backfill.is_none()
+            && context.broker.loss_spans(context.spool).is_none_or(|spans| spans.open.is_empty())
+        {
+            return;
+        }
+        let spans = std::mem::take(&mut context.broker.edit_loss_spans(context.now, context.spool).open);
+        let rerouted = std::mem::take(&mut machine.saved.rerouted.collections);
+        machine.saved.write(context);
+
+        let new = self.entries.get_mut(to).expect("the move was checked");
+        let (machine, context) = &mut new.machine_and_context(outer, &mut self.shared);
+        for span in spans {
+            context.broker.edit_loss_spans(context.now, context.spool).insert(span);
+        }
+        machine.saved.backfill = machine.saved.backfill.take().or(backfill);
+        machine.saved.rerouted.collections.extend(rerouted);
+        machine.saved.write(context);
+        machine.wake(Some(context.now.mono));
+    }
+
     /// Moves the next messages of each spool that is being moved, as far as its target has room. Each leaves
     /// the old spool in the batch in which it enters the new one.
     pub(super) fn move_spools(&mut self, context: &mut Context<'_>) {
@@ -107,13 +139,8 @@ impl Uplinks {
             .filter(|(to, from)| self.may_move(from, to).is_ok())
             .collect();
         for (to, from) in moves {
+            self.move_losses(context, &from, &to);
             let old = &self.entries[&from];
-            // What the old spool has dropped is missed under the new name too.
-            while context.broker.loss_spans(old.spool).is_some_and(|spans| !spans.open.is_empty()) {
-                let span = context.broker.edit_loss_spans(context.now, old.spool).open.remove(0);
-                context.broker.edit_loss_spans(context.now, self.entries[&to].spool).insert(span);
-            }
-
             let queues = context.broker.spool_queues(old.spool);
             // The parked messages are the oldest.
             let parking = context.broker.named_queue(&old.config.parking_queue());
@@ -137,13 +164,13 @@ impl Uplinks {
                     break;
                 }
                 // The two spools may have given out the same serial numbers. That of a replayed reading is its own.
-                let message = if item.is_replayed() {
-                    item.held.message.clone()
+                let (lane, message) = if item.is_replayed() {
+                    (SpoolLane::Replay, item.held.message.clone())
                 } else {
                     machine.sender.unsynced_serials.note_next(context.broker, context.spool);
-                    alarms::moved(&item.held.message)
+                    (SpoolLane::Live, alarms::moved(&item.held.message))
                 };
-                context.broker.add_to_spool(context.now, context.spool, SpoolLane::Live, message);
+                context.broker.add_to_spool(context.now, context.spool, lane, message);
                 context.settle(std::iter::once((queue, item.tag)), Settlement::Accept);
                 machine.sources.has_arrivals = true;
             }

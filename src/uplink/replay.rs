@@ -7,7 +7,7 @@ use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Wall;
 use gatewayd_base::topic::{TopicFilter, filters_overlap, matches_text};
-use gatewayd_broker::{Broker, SpoolIndex, SpoolLane};
+use gatewayd_broker::{Broker, SpoolIndex, SpoolLane, SpoolLosses};
 use gatewayd_codec::batch::PATH_HEADER;
 use gatewayd_codec::mqtt::PropertyList;
 use gatewayd_config::SiteConfig;
@@ -17,7 +17,7 @@ use gatewayd_ingest::import::{Imported, MessageWriter};
 use gatewayd_ingest::route::{GATEWAY_TEMPLATE, gateway_tags};
 use gatewayd_series::{
     Allowed, ArrivalSpan, DATABASE_TOPICS, ExactTime, Item, Origin, Query, QueryError, Scan, StreamPage,
-    StreamReading, StreamStart, Twins, offset_of,
+    StreamReading, StreamStart, Twins, offset_of, scan_by_arrival,
 };
 use serde::{Deserialize, Serialize};
 
@@ -161,7 +161,7 @@ pub fn leaves_out_everything(
             !sends_one && member.origin().is_none()
         };
         if let Some(span) = &query.arrived {
-            scan.by_arrival(&[member], span, &mut wants_next)?;
+            scan_by_arrival(&mut scan, &[member], span, &mut wants_next)?;
         } else {
             scan.fields(&[member], &query, &[], &mut |item, _| wants_next(item))?;
         }
@@ -217,7 +217,7 @@ pub fn spool_page(uplinks: &mut Uplinks, context: &mut Context<'_>, request: Pag
         if let Some(backfill) = &mut machine.saved.backfill
             && backfill.next_page() == Some(replay)
         {
-            backfill.spool_page(context, page);
+            backfill.spool_page(context, &machine.saved.rerouted, page);
             machine.saved.write(context);
         }
         return;
@@ -271,8 +271,8 @@ pub(super) fn spool_message(
 
 impl Uplinks {
     /// Finds the collections of each uplink anew, after a change of uplinks or routes.
-    pub(super) fn note_carried_collections(&mut self, site: &SiteConfig) {
-        let with_retention = |route: &Route| {
+    pub(super) fn note_carried_collections(&mut self, context: &mut Context<'_>, site: &SiteConfig) {
+        let with_retention = |route: &&Route| {
             let settings = site.collections.get(&route.collection).copied().unwrap_or_default();
             (route.collection.clone(), settings.retention.unwrap_or(Duration::MAX))
         };
@@ -280,11 +280,16 @@ impl Uplinks {
             (Ok(one), Ok(other)) => filters_overlap(one, other),
             _ => false,
         };
-        for Entry { config, machine, .. } in self.entries.values_mut() {
-            let routes = self.shared.lines.routes.iter().filter(|route| {
+        for entry in self.entries.values_mut() {
+            let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+            let config = context.config;
+            let routes = Vec::from_iter(site.routes.iter().filter(|route| {
                 route.filters.iter().any(|stored| config.filters().any(|sent| overlap(&stored.plain, sent)))
-            });
-            machine.sources.collections = routes.map(with_retention).collect_tree();
+            }));
+            if config.enabled && machine.saved.rerouted.note(&routes) {
+                machine.saved.write(context);
+            }
+            machine.sources.collections = routes.iter().map(with_retention).collect_tree();
             machine.sources.backfill_notes = backfill_notes(config, &site.routes);
         }
     }

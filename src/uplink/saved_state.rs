@@ -16,6 +16,7 @@ use super::alarms::SavedAlarm;
 use super::backfill::Backfill;
 use super::parcel::RECEIPT_MARK;
 use super::replay::ReplayScope;
+use super::rerouted::Rerouted;
 
 /// The most lines of a bridge's earlier `topics` that are remembered.
 const FORMER_TOPICS_MAX: usize = 64;
@@ -33,6 +34,10 @@ pub(super) struct SavedState {
     pub replay_scope: ReplayScope,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backfill: Option<Backfill>,
+    pub rerouted: Rerouted,
+    /// When the present outage began, by a trusted clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped_at_ms: Option<u64>,
     /// The uplink into whose spool the messages move, once this one is no longer configured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moves_to: Option<String>,

@@ -18,6 +18,8 @@ use super::{EscalationCounts, Reason, UplinkContext, UplinkOutput, Uplinks};
 
 /// The interval at which the log repeats a troubled state.
 const REMINDER: Duration = Duration::from_secs(3600);
+/// The beginning of an outage is saved after this time, so that a flapping link costs no writes.
+const OUTAGE_SAVED_AFTER: Duration = Duration::from_secs(30);
 /// The log gets a line when a spool fills beyond each of these fractions.
 const FILL_MARKS: [f64; 3] = [0.5, 0.8, 0.95];
 
@@ -115,6 +117,25 @@ impl Machine {
                 .push_back(UplinkOutput::Notice { troubled: is_troubled || is_worse, line });
         }
         self.wake(is_troubled.then(|| self.logged.logged_at + REMINDER));
+        self.save_outage(context, state);
+    }
+
+    /// Keeps the beginning of an outage across restarts. An idle gateway writes nothing for that.
+    fn save_outage(&mut self, context: &mut UplinkContext<'_>, state: State) {
+        let now = context.now;
+        let stopped_at_ms = match (state, self.saved.stopped_at_ms) {
+            (State::Running | State::Idle, Some(_)) => None,
+            (State::Down | State::Blocked | State::Paused, None) if now.wall_trusted => {
+                let age = self.logged.since.map_or(Duration::ZERO, |since| now.mono.since(since));
+                if age < OUTAGE_SAVED_AFTER || context.broker.spool_account(context.spool).waiting == 0 {
+                    return;
+                }
+                Some(now.wall.0.saturating_sub(millis(age)))
+            }
+            _ => return,
+        };
+        self.saved.stopped_at_ms = stopped_at_ms;
+        self.saved.write(context);
     }
 
     /// Publishes the link's state when it changes. Connecting changes nothing until it succeeds or fails.

@@ -19,6 +19,7 @@ mod room;
 pub(crate) mod service_subscriptions;
 mod sessions;
 pub(crate) mod spool_alarms;
+pub(crate) mod spool_losses;
 mod spools;
 mod streams;
 mod subscribers;

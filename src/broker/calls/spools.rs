@@ -9,7 +9,6 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 
 use crate::Broker;
-use crate::context::loss_spans::LossSpans;
 use crate::context::receipt::LossReceipt;
 use crate::ledger::Urgency;
 use crate::ledger::held::Held;
@@ -175,33 +174,6 @@ impl Broker {
     pub fn spool_receipts(&self, spool: SpoolIndex) -> impl Iterator<Item = &LossReceipt> {
         let head = &*self.queues.spool_queue(spool.0).name;
         self.loss_receipts().filter(move |receipt| receipt.queue.split('/').next() == Some(head))
-    }
-
-    /// What the spool has dropped, and its remote broker still misses.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn loss_spans(&self, spool: SpoolIndex) -> Option<&LossSpans> {
-        self.losses.spans.get(&self.queues.spool_queue(spool.0).name)
-    }
-
-    /// The same for a change, which the open batch stores.
-    #[doc(hidden)]
-    pub fn edit_loss_spans(&mut self, now: Now, spool: SpoolIndex) -> &mut LossSpans {
-        let (spans, record) = self.losses.spans.edit(&self.queues.spool_queue(spool.0).name);
-        self.ledger.touch_soon(now.mono, record);
-        spans
-    }
-
-    /// How much is free of the space that replayed readings can take without pushing out other messages.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn replay_room_percent(&self, spool: SpoolIndex) -> u64 {
-        let usage = self.usage();
-        if usage.is_window_nearly_full() || usage.is_memory_nearly_full() {
-            return 0;
-        }
-        let used_bytes = self.queues.spool_queue(self.spool_queues(spool).replay).bytes;
-        100u64.saturating_sub(used_bytes * 100 / usage.replay_bytes_max())
     }
 
     /// The batch that holds the changes made now.

@@ -1,9 +1,10 @@
 //! The open table of `[uplink.NAME]` and `[bridge.NAME]`. A new key of both sections is one row here.
 
 use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
-use gatewayd_ingest::DATABASE_TOPICS;
+use gatewayd_ingest::route::PayloadFormat;
+use gatewayd_series::DATABASE_TOPICS;
 
-use super::{Drain, Transport, Uplink};
+use super::{BatchForm, Body, Drain, Transport, Uplink};
 use crate::findings::Findings;
 use crate::form::Flag;
 use crate::futile_keys::table_of;
@@ -37,10 +38,12 @@ impl UplinkSettings {
                 "does not work with e-mail, json or escalate_after, since old readings would arrive as \
                  notifications; give the readings an uplink of their own",
             )
-        } else if self.transport == Transport::Mqtt311 && self.batch.messages == 1 {
+        } else if self.transport == Transport::Mqtt311
+            && (self.batch.messages == 1 || self.batch_form == BatchForm::Cheapest)
+        {
             Some(
                 "does not work over MQTT 3.1.1, which cannot mark a reading as old; use protocol = \"mqtt5\", or \
-                 batches",
+                 batches with batch_form = \"lines\"",
             )
         } else {
             None
@@ -86,6 +89,14 @@ pub(super) fn warnings(config: &SiteConfig, warn: &mut dyn FnMut(&str, String)) 
         {
             warn(&format!("{table}.backfill"), format!("has no effect: {why}"));
         }
+        if uplink.options.backfill
+            && let Some(route) = route_that_loses_tags(config, &uplink)
+        {
+            let text = format!(
+                "sends the readings of route {route} as JSON, without the tags that the route has taken out of them"
+            );
+            warn(&format!("{table}.backfill"), text);
+        }
         if uplink.options.alarms_first && uplink.drain != Drain::Fifo {
             let text = "has no effect: alarms always pass readings unless drain is \"fifo\"";
             warn(&format!("{table}.alarms_first"), text.to_owned());
@@ -116,4 +127,17 @@ fn why_nothing_is_backfilled(config: &SiteConfig, uplink: &UplinkSettings) -> Op
         return Some("no route stores the topics that it forwards; add them to a table [ingest.NAME]");
     }
     None
+}
+
+/// A replayed reading has its topic and its stored payload. Only line protocol also has a place for its tags.
+fn route_that_loses_tags<'c>(config: &'c SiteConfig, uplink: &UplinkSettings) -> Option<&'c str> {
+    let is_sent = |stored: &str| {
+        let mut sent = uplink.filters().filter_map(|sent| TopicFilter::parse(sent).ok());
+        TopicFilter::parse(stored).is_ok_and(|stored| sent.any(|sent| filters_overlap(stored, sent)))
+    };
+    let route = config.routes.iter().find(|route| {
+        (route.format == PayloadFormat::LineProtocol || route.tags_from.is_some())
+            && route.filters.iter().any(|filter| is_sent(&filter.plain))
+    })?;
+    (uplink.body != Body::LineProtocol).then_some(&route.name)
 }

@@ -45,12 +45,12 @@ impl View<'_> {
     pub(super) fn incidents(&self, now: Now, problems: &[Problem]) -> Vec<Incident> {
         let uplinks = diagnoses(&self.services.uplinks, now, self.broker);
         let mut incidents: Vec<_> =
-            uplinks.iter().filter_map(|uplink| self.incident(now, uplink, problems)).collect();
+            uplinks.iter().filter_map(|uplink| self.incident(uplink, problems)).collect();
         incidents.compact_sort_by_key(|incident| !incident.critical);
         incidents
     }
 
-    fn incident(&self, now: Now, uplink: &Diagnosis, problems: &[Problem]) -> Option<Incident> {
+    fn incident(&self, uplink: &Diagnosis, problems: &[Problem]) -> Option<Incident> {
         let status = &uplink.status;
         let name = &status.name;
         let members: Vec<_> =
@@ -61,7 +61,7 @@ impl View<'_> {
         let cause = member(ProblemKind::UplinkTroubled).or_else(|| member(ProblemKind::UplinkBehind));
         let mut since_ms = cause.or_else(|| members.iter().min_by_key(|problem| problem.since_ms))?.since_ms;
         if is_stopped(uplink) {
-            since_ms = since_ms.min(now.wall.0.saturating_sub(status.state_age_ms));
+            since_ms = since_ms.min(uplink.stopped_at_ms);
         }
 
         let (mut what, mut advice) = explain_cause(uplink);

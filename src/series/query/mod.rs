@@ -69,7 +69,7 @@ pub struct Query {
     pub since: Option<i64>,
     /// Before this time.
     pub until: Option<i64>,
-    /// Only readings that have arrived then. It applies to pages of a stream, and to [`Scan::by_arrival`].
+    /// Only readings that have arrived then. It applies to pages of a stream, and to [`crate::scan_by_arrival`].
     pub arrived: Option<crate::storage::arrivals::ArrivalSpan>,
     /// Topics, as an MQTT filter.
     pub topic: Option<Box<str>>,

@@ -215,31 +215,30 @@ impl SeriesStore {
     }
 }
 
-impl Scan<'_> {
-    /// Calls `each` with every reading that has arrived within the span of the snapshot's query, until it returns false.
-    ///
-    /// # Errors
-    /// See [`QueryError`].
-    #[doc(hidden)]
-    pub fn by_arrival(
-        &mut self,
-        members: &[&Member],
-        span: &ArrivalSpan,
-        each: &mut dyn FnMut(&Item<'_>) -> bool,
-    ) -> Result<(), QueryError> {
-        let arrivals = &self.0.file.arrivals;
-        let mut from = 0;
-        let mut goes_on = true;
-        while goes_on && let Some(offsets) = arrivals.next_offsets(span, from..i64::MAX.cast_unsigned()) {
-            from = offsets.end;
-            self.by_offset(members, offsets.start.cast_signed()..from.cast_signed(), &mut |offset, item| {
-                goes_on = !arrivals.selects(span, offset, item) || each(item);
-                goes_on
-            })?;
-        }
-        Ok(())
+/// Calls `each` with every reading that has arrived within the span of the snapshot's query, until it returns false.
+///
+/// # Errors
+/// See [`QueryError`].
+pub fn scan_by_arrival(
+    scan: &mut Scan<'_>,
+    members: &[&Member],
+    span: &ArrivalSpan,
+    each: &mut dyn FnMut(&Item<'_>) -> bool,
+) -> Result<(), QueryError> {
+    let arrivals = &scan.0.file.arrivals;
+    let mut from = 0;
+    let mut goes_on = true;
+    while goes_on && let Some(offsets) = arrivals.next_offsets(span, from..i64::MAX.cast_unsigned()) {
+        from = offsets.end;
+        scan.by_offset(members, offsets.start.cast_signed()..from.cast_signed(), &mut |offset, item| {
+            goes_on = !arrivals.selects(span, offset, item) || each(item);
+            goes_on
+        })?;
     }
+    Ok(())
+}
 
+impl Scan<'_> {
     /// Calls `each` with the offset and the reading, without its payload, of each reading within `offsets`.
     ///
     /// # Errors

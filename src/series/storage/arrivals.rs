@@ -236,7 +236,8 @@ mod tests {
         assert!(stored.len() < 2600, "{} bytes", stored.len());
         assert_eq!(Arrivals::read(&stored).as_ref(), Some(&index));
 
-        for (day, found_max) in [(20_059, 300), (20_053, 800), (20_001, 1500)] {
+        // The oldest blocks are joined, so a span there reaches ten minutes further.
+        for (day, found_max) in [(20_059, 300), (20_053, 800), (20_001, 1600)] {
             let ms = day * DAY_MS + 100_000..day * DAY_MS + 200_000;
             let span = ArrivalSpan { ms, includes_corrected: false };
             let found = index.next_offsets(&span, 0..u64::MAX).expect("readings have arrived then");

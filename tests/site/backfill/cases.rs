@@ -4,7 +4,7 @@ use gatewayd_base::time::{calendar, moment, zone};
 use gatewayd_gateway::prepare_replay;
 use gatewayd_test_support::setup::parse_config;
 use gatewayd_uplink::replay::ReplayScope;
-use gatewayd_uplink::{Order, Replay};
+use gatewayd_uplink::{Order, Replay, diagnoses};
 
 use super::site::{AMQP, BRIDGE, Clock, Site};
 
@@ -70,6 +70,34 @@ fn a_purge_is_not_made_up_for() {
     site.purge();
     site.outage(80);
     assert_eq!(site.outcome(), (0, 60, 0));
+}
+
+#[test]
+fn readings_are_found_although_the_routes_change_during_the_outage() {
+    let longer = "[ingest.long]\ntopics = ['sensors/#']\n[collection.long]\nretention = '90d'\n";
+    for routes in [longer.to_owned(), format!("{longer}[ingest.readings]\n")] {
+        let mut site = Site::of(&keys("backfill = true"));
+        site.set_line(false);
+        site.sense(50, 10, false);
+        site.reload_all(&format!("{routes}{}", keys("backfill = true")));
+        site.pass(5000);
+        site.cut_power(Clock::Right);
+        site.outage(50);
+        assert_eq!(site.outcome(), (0, 70, 0), "{routes}");
+    }
+}
+
+#[test]
+fn an_outage_keeps_its_beginning_across_a_power_cut() {
+    let mut site = Site::new(&keys(""));
+    let began_ms = site.near.now.wall.0;
+    site.set_line(false);
+    site.sense(10, 10_000, false);
+    site.cut_power(Clock::Right);
+    site.pass(1000);
+    let gateway = &site.near.gateway;
+    let uplink = diagnoses(gateway.uplinks(), site.near.now, gateway.broker()).remove(0);
+    assert!(uplink.stopped_at_ms.abs_diff(began_ms) < 2000);
 }
 
 #[test]
@@ -201,21 +229,32 @@ fn a_dropped_replayed_reading_is_sent_again() {
 
 #[test]
 fn a_renamed_uplink_takes_its_spans_along() {
-    let mut site = Site::new(&keys("backfill = true").replace("uplink.up", "uplink.old"));
+    let mut site = Site::new(&keys("backfill = true"));
     site.set_line(false);
     site.sense(50, 10, false);
-    site.reload(&keys("backfill = true"));
-    site.near.gateway.order_uplink(site.near.now, "old", Order::Move("up".into())).unwrap();
-    site.reconnect();
+    site.reload(&keys("backfill = true").replace("uplink.up", "uplink.new"));
+    site.set_line(true);
+    site.order(Order::Move("new".into()));
+    site.pass(30_000);
     assert_eq!(site.outcome(), (0, 20, 0));
+}
+
+#[test]
+fn a_rename_in_the_middle_of_a_backfill_repeats_nothing() {
+    let mut site = Site::new(&keys("backfill = true\nrate = 10"));
+    site.outage(150);
+    site.reload(&keys("backfill = true").replace("uplink.up", "uplink.new"));
+    site.order(Order::Move("new".into()));
+    site.pass(5000);
+    assert_eq!((site.outcome(), site.dropped()), ((0, 120, 0), 120));
 }
 
 #[test]
 fn a_receiver_that_would_take_old_readings_for_news_gets_no_backfill() {
     let pager = "[uplink.up]\nurl = 'https://far.test'\njson = { text = '{topic}' }\n".to_owned();
-    for (table, why) in
-        [(pager, "notifications"), (format!("{BRIDGE}protocol = 'mqtt311'\n"), "mark a reading")]
-    {
+    let old = format!("{BRIDGE}protocol = 'mqtt311'\n");
+    let singly = format!("{old}batch.messages = 10\nbatch_form = 'cheapest'\n");
+    for (table, why) in [(pager, "notifications"), (old, "mark a reading"), (singly, "mark a reading")] {
         let refusal = parse_config(&format!("{table}backfill = true")).unwrap_err();
         assert!(refusal.contains(why), "{refusal}");
     }

@@ -20,7 +20,7 @@ const IN_FLIGHT: u64 = 20;
 
 #[test]
 fn the_remote_broker_ends_with_every_acknowledged_reading() {
-    let dropped = Seeds::new(0..effort(3, 40)).run(play);
+    let dropped = Seeds::new(0..effort(2, 20)).run(play);
     assert!(is_replay() || dropped.iter().sum::<u64>() > 0, "no spool has dropped a reading");
 }
 

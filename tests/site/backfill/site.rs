@@ -134,8 +134,12 @@ impl Site {
 
     pub fn reload(&mut self, uplink: &str) {
         self.trace(format_args!("reload {uplink:?}"));
+        self.reload_all(&format!("{SITE}{uplink}"));
+    }
+
+    pub fn reload_all(&mut self, toml: &str) {
         let World { setup, workers, gateway, now, .. } = &mut self.near;
-        setup.config = config(&format!("{SITE}{uplink}"));
+        setup.config = config(toml);
         workers.reload(gateway, setup, *now);
         self.pass(1);
     }
