@@ -52,7 +52,7 @@ pub(crate) struct Delivery {
 #[must_use]
 pub fn arrival_hash(topic: &str) -> u32 {
     let name_bytes = topic.strip_prefix(DATABASE_TOPICS).and_then(|rest| rest.find('/'));
-    ReadingKey::hash(name_bytes.map_or(topic, |bytes| &topic[..DATABASE_TOPICS.len() + bytes]))
+    ReadingKey::hash(name_bytes.and_then(|bytes| topic.get(..DATABASE_TOPICS.len() + bytes)).unwrap_or(topic))
 }
 
 impl Delivery {

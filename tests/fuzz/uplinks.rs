@@ -90,7 +90,7 @@ fn answer_uplink(world: &mut World, pieces: &[&[u8]]) -> bool {
     world
         .gateway
         .uplinks()
-        .status(world.now, world.gateway.broker())
+        .statuses(world.now, world.gateway.broker())
         .iter()
         .any(|status| status.confirmed > 0)
 }

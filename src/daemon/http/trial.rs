@@ -36,7 +36,7 @@ pub(super) async fn answer(
             let only_checks = call.parameter("check") == Some("true");
             spawn_local(reloader.start_trial(Request { id, timeout, settle }, only_checks))
         }
-        TrialOperation::Confirm => spawn_local(async move { reloader.confirm_trial(&id).await }),
+        TrialOperation::Confirm => spawn_local(async move { Box::pin(reloader.confirm_trial(&id)).await }),
         TrialOperation::Revert => spawn_local(async move { Ok(reloader.revert_trial().await) }),
     };
 
