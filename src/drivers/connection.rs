@@ -54,7 +54,7 @@ pub(crate) struct Connection {
     cycle_began: Mono,
     /// If the last read was an extra one, the topics that have answered it.
     reread_topics: Option<BTreeSet<Rc<str>>>,
-    /// The driver's last `_warning`.
+    /// The driver's last `_test_warning`.
     pub warning: Option<String>,
 
     /// Since when the slow flash keeps the driver from being asked or heard.

@@ -54,7 +54,7 @@ pub(crate) enum Line<'a> {
 
 #[derive(Debug, Default)]
 pub(crate) struct ReadingLine<'a> {
-    /// The line without `_topic`, `_units` and `_warning`; `None` if it has nothing else.
+    /// The line without `_topic`, `_units` and `_test_warning`; `None` if it has nothing else.
     pub body: Option<String>,
     pub levels: Option<String>,
     /// The object in `_units`.
@@ -88,7 +88,7 @@ pub(crate) fn parse<'a>(bytes: &'a [u8], config: &Driver) -> Result<Line<'a>, St
     for (name, json) in members(text).ok_or("is not a JSON object")? {
         match name.as_str() {
             // Many serializers write an absent member as null.
-            "_reply" | "_problem" | "_topic" | "_units" | "_errors" | "_warning" if json == "null" => {}
+            "_reply" | "_problem" | "_topic" | "_units" | "_errors" | "_test_warning" if json == "null" => {}
             "_reply" => return parse_reply(text, json),
             "_problem" => problem = Some(json).filter(|json| *json != "false"),
             "_topic" => reading.levels = Some(string_in(json).ok_or("has a _topic that is not a string")?),
@@ -96,7 +96,7 @@ pub(crate) fn parse<'a>(bytes: &'a [u8], config: &Driver) -> Result<Line<'a>, St
             "_units" => return Err("has _units that are not an object".to_owned()),
             "_errors" if json.starts_with('{') => errors = Some(json),
             "_errors" => return Err("has _errors that are not an object".to_owned()),
-            "_warning" => reading.warning = Some(text_of(json)),
+            "_test_warning" => reading.warning = Some(text_of(json)),
             _ => fields.push((name, json)),
         }
     }

@@ -15,7 +15,7 @@ const WARNING_CHARS_MAX: usize = 8192;
 pub(crate) fn first_line(config: &Driver) -> Option<Vec<u8>> {
     let mut line = Object::default();
     line.raw("settings", &to_json(config.settings.as_ref()?));
-    line.raw("accepts", r#"["_warning"]"#);
+    line.raw("accepts", r#"["_test_warning"]"#);
     Some(line.end())
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn safe_text(config: &Driver, text: &str) -> String {
     shortened(&Secrets::of(config).hide_in(text), TEXT_CHARS_MAX).replace(is_invisible, " ")
 }
 
-/// The same for a `_warning`.
+/// The same for a `_test_warning`.
 pub(crate) fn safe_warning(config: &Driver, text: &str) -> String {
     shortened(&Secrets::of(config).hide_in(text), WARNING_CHARS_MAX).replace(is_invisible, " ")
 }

@@ -81,7 +81,7 @@ impl Driver {
         if let Some(settings) = request.get("settings") {
             self.close().await;
             let accepts_warning =
-                request["accepts"].as_array().is_some_and(|names| names.contains(&"_warning".into()));
+                request["accepts"].as_array().is_some_and(|names| names.contains(&"_test_warning".into()));
             self.device = Settings::parse(settings).map(|settings| Device::new(settings, accepts_warning));
         } else if request.get("read").is_some() {
             let reading = match &mut self.device {
@@ -136,7 +136,7 @@ struct Device {
     fields: Vec<Field>,
     units: UnitSearch,
     protection: ProtectionCheck,
-    /// A gateway that does not know `_warning` would store it as a field.
+    /// A gateway that does not know `_test_warning` would store it as a field.
     accepts_warning: bool,
 }
 

@@ -31,7 +31,7 @@ pub fn line(
     }
     let mut room_bytes = MEMBERS_BYTES_MAX.checked_sub(text.len()).ok_or("a reading is longer than 256 KiB: shorten the names in `nodes`, or divide them among several drivers")?;
 
-    if let Some(member) = warning.as_ref().map(|warning| format!(",\"_warning\":{}", quoted(warning)))
+    if let Some(member) = warning.as_ref().map(|warning| format!(",\"_test_warning\":{}", quoted(warning)))
         && member.len() <= room_bytes
     {
         room_bytes -= member.len();

@@ -108,7 +108,7 @@ def test_a_set_point_follows_its_variable_and_expires(tmp_path):
     tested, late, stored = ((tmp_path / name).read_text() for name in ["tested", "late", "stored"])
     assert "not protected" in tested and tested.endswith(": by_id\n")
     assert "expired" in late and "wrote" not in late
-    assert {json.loads(line)["level"] for line in stored.splitlines()} == {10} and "_warning" not in stored
+    assert {json.loads(line)["level"] for line in stored.splitlines()} == {10} and "_test_warning" not in stored
     assert plc.writes() == [[["target"], 45]]
 
 

@@ -141,17 +141,17 @@ def test_paths_work_with_each_server(plc, connect):
 def test_an_id_without_a_name_works_with_a_warning(ids, node, programmed):
     settings = programmed(TANK, ids=ids).browsed_settings()
     settings["nodes"] |= {"by_id": f"nsu=urn:plant;{node}", "standard": "i=2258"}
-    with Driver(settings, accepts=["_warning"]) as driver:
+    with Driver(settings, accepts=["_test_warning"]) as driver:
         reading = driver.read()
-        assert reading["by_id"] == 10 and reading["_warning"].endswith(": by_id")
-        assert "_warning" not in driver.read()
+        assert reading["by_id"] == 10 and reading["_test_warning"].endswith(": by_id")
+        assert "_test_warning" not in driver.read()
 
     # A gateway that does not know the member would store it.
     with Driver(settings) as driver:
-        assert "_warning" not in driver.read()
+        assert "_test_warning" not in driver.read()
 
 
 def test_an_id_with_its_name_has_no_warning(plc, identity):
     settings = plc.settings(identity) | {"nodes": nodes("Press.Pressure", "Odd.Absent")}
-    with Driver(settings, accepts=["_warning"]) as driver:
-        assert "_warning" not in driver.read()
+    with Driver(settings, accepts=["_test_warning"]) as driver:
+        assert "_test_warning" not in driver.read()

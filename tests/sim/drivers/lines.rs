@@ -52,7 +52,7 @@ fn a_driver_gets_its_secrets_and_cannot_echo_them() {
     let line = site.requests.pop_front().unwrap();
     assert_eq!(
         line,
-        json!({ "settings": { "key": "s3cret", "node": "g={0:1}", "list": [1, 2.5, true] }, "accepts": ["_warning"] })
+        json!({ "settings": { "key": "s3cret", "node": "g={0:1}", "list": [1, 2.5, true] }, "accepts": ["_test_warning"] })
     );
     site.print(&line.to_string());
     site.print(r#"{"_problem": "s3cret\nis \u001b[1mwrong"}"#);
@@ -203,7 +203,7 @@ fn a_driver_without_a_working_device_is_down() {
 #[test]
 fn a_warning_is_shown_by_each_test_and_is_neither_published_nor_a_problem() {
     let mut site = Site::new("settings.key.file = '/k'");
-    site.print(r#"{"t":1,"_warning":"s3cret is weak"}"#);
+    site.print(r#"{"t":1,"_test_warning":"s3cret is weak"}"#);
     site.begin_test();
     site.print(r#"{"t":2}"#);
     assert_eq!(site.tests[0].warning.as_deref(), Some("* is weak"));
