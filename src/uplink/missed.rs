@@ -77,11 +77,17 @@ impl Machine {
     }
 
     /// The collections that may store what the uplink carries.
-    fn replayable<'b>(&self, broker: &'b Broker, config: &UplinkSettings) -> impl Iterator<Item = &'b str> {
+    fn replayable<'b>(
+        &'b self,
+        broker: &'b Broker,
+        config: &UplinkSettings,
+    ) -> impl Iterator<Item = &'b str> {
         // A queue may be bound to the topics of any collection. The replay finds that out for each reading.
         let has_queue = source_queues(config).next().is_some();
-        let names = broker.collections().map(|(_, name)| name);
-        names.filter(move |name| has_queue || self.carries_collection(config, name))
+        let rerouted = &self.saved.rerouted.collections;
+        let names = broker.collections().map(|(_, name)| name).filter(|name| !rerouted.contains(*name));
+        let carried = names.filter(move |name| has_queue || self.carries_collection(config, name));
+        carried.chain(rerouted.iter().map(String::as_str))
     }
 
     /// How the dropped readings get to the remote broker, if it misses any that a collection stores.

@@ -115,7 +115,7 @@ impl Uplinks {
             return;
         }
         let spans = std::mem::take(&mut context.broker.edit_loss_spans(context.now, context.spool).open);
-        let rerouted = std::mem::take(&mut machine.saved.rerouted.collections);
+        let rerouted = std::mem::take(&mut machine.saved.rerouted);
         machine.saved.write(context);
 
         let new = self.entries.get_mut(to).expect("the move was checked");
@@ -124,7 +124,7 @@ impl Uplinks {
             context.broker.edit_loss_spans(context.now, context.spool).insert(span);
         }
         machine.saved.backfill = machine.saved.backfill.take().or(backfill);
-        machine.saved.rerouted.collections.extend(rerouted);
+        machine.saved.rerouted.take_over(rerouted);
         machine.saved.write(context);
         machine.wake(Some(context.now.mono));
     }

@@ -323,6 +323,7 @@ impl Machine {
 
     pub(super) fn carries_collection(&self, config: &Uplink, collection: &str) -> bool {
         self.sources.collections.contains_key(collection)
+            || self.saved.rerouted.collections.contains(collection)
             || config.filters().any(|filter| matches_text(filter, &topic_of_writes(collection)))
     }
 }

@@ -29,11 +29,24 @@ impl Rerouted {
         }
 
         let former = std::mem::replace(&mut self.filters, filters);
-        if !former.is_empty() {
-            let names = former.keys().chain(self.filters.keys());
-            self.collections
-                .extend(names.filter(|name| former.get(*name) != self.filters.get(*name)).cloned());
-        }
+        self.compare_with(&former);
         former != self.filters
+    }
+
+    /// Takes over from the uplink whose spool moves here. Its messages were stored by the routes that it knew.
+    pub fn take_over(&mut self, old: Self) {
+        self.compare_with(&old.filters);
+        self.collections.extend(old.collections);
+    }
+
+    fn compare_with(&mut self, former: &BTreeMap<String, u32>) {
+        if former.is_empty() {
+            return;
+        }
+        for name in former.keys().chain(self.filters.keys()) {
+            if former.get(name) != self.filters.get(name) {
+                self.collections.insert(name.clone());
+            }
+        }
     }
 }

@@ -4,7 +4,7 @@ use gatewayd_base::time::{calendar, moment, zone};
 use gatewayd_gateway::prepare_replay;
 use gatewayd_test_support::setup::parse_config;
 use gatewayd_uplink::replay::ReplayScope;
-use gatewayd_uplink::{Order, Replay, diagnoses};
+use gatewayd_uplink::{Order, Replay, UplinkControl, diagnoses};
 
 use super::site::{AMQP, BRIDGE, Clock, Site};
 
@@ -84,6 +84,21 @@ fn readings_are_found_although_the_routes_change_during_the_outage() {
         site.cut_power(Clock::Right);
         site.outage(50);
         assert_eq!(site.outcome(), (0, 70, 0), "{routes}");
+    }
+}
+
+#[test]
+fn a_former_collection_is_not_forgotten_by_a_rename_or_by_the_advice() {
+    for backfill in ["backfill = true", ""] {
+        let mut site = Site::of(&keys(backfill).replace("uplink.up", "uplink.old"));
+        site.set_line(false);
+        site.sense(50, 10, false);
+        site.reload_all(&format!("[ingest.other]\ntopics = ['sensors/#']\n{}", keys(backfill)));
+        let order = Order::Move("up".into());
+        site.near.gateway.with_uplinks(site.near.now, |all, context| all.apply_order(context, "old", order));
+        site.reconnect();
+        site.follow_advice();
+        assert_eq!(site.outcome(), (0, 20, 0), "{backfill}");
     }
 }
 
