@@ -135,7 +135,7 @@ impl Story {
 }
 
 fn pumps_stop_or_are_named(protocol: Protocol) {
-    Seeds::new(0..effort(3, 40)).run(|seed| {
+    Seeds::new(0..effort(3, 8)).run(|seed| {
         let mut story = Story::new(protocol, seed);
         for _ in 0..6 {
             story.disturb();

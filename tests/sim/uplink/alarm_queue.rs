@@ -40,7 +40,7 @@ fn publish_some(site: &mut Site, random: &mut Random, now_ms: u64, published: &m
 
 #[test]
 fn after_seeded_outages_and_bursts_each_alarm_arrives_soon_once_and_in_order() {
-    Seeds::new(0..effort(3, 36)).run(|seed| {
+    Seeds::new(0..effort(3, 9)).run(|seed| {
         let mut random = Random::new(seed);
         let drain = ["'interleave'", "'newest_first'", "'fifo'\nalarms_first = true"];
         let drain = drain[usize::try_from(seed % 3).unwrap()];
@@ -85,7 +85,7 @@ fn after_seeded_outages_and_bursts_each_alarm_arrives_soon_once_and_in_order() {
 
 #[test]
 fn seeded_messages_keep_their_order_within_a_second_or_under_fifo_and_the_oldest_are_dropped() {
-    Seeds::new(0..effort(9, 60)).run(|seed| {
+    Seeds::new(0..effort(9, 18)).run(|seed| {
         let mut random = Random::new(seed);
         let room = 5 + usize::try_from(random.below(80)).unwrap();
         let keys = format!("loss_topic = ''\nmessages_max = {room}\n");

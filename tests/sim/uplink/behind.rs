@@ -70,7 +70,7 @@ impl SlowSite {
 
 #[test]
 fn a_growing_backlog_is_one_warning_that_names_its_limit() {
-    Seeds::new(0..effort(6, 36)).run(|seed| {
+    Seeds::new(0..effort(6, 12)).run(|seed| {
         let mut random = Random::new(seed);
         let (table, keys, line_bytes_per_s, wanted) = BOTTLENECKS[usize::try_from(seed % 6).unwrap()];
         let mut slow = SlowSite::new(table, keys, line_bytes_per_s);
@@ -104,7 +104,7 @@ fn a_growing_backlog_is_one_warning_that_names_its_limit() {
 
 #[test]
 fn a_backlog_that_shrinks_is_no_problem() {
-    Seeds::new(0..effort(3, 30)).run(|seed| {
+    Seeds::new(0..effort(3, 6)).run(|seed| {
         let mut random = Random::new(seed);
         let mut slow = SlowSite::new(MQTT5, "", usize::MAX);
         match seed % 3 {

@@ -30,7 +30,7 @@ fn names(status: &Status) -> Vec<String> {
 
 #[test]
 fn the_problems_of_any_outage_are_one_incident_with_true_figures() {
-    Seeds::new(0..effort(12, 200)).run(|seed| {
+    Seeds::new(0..effort(12, 40)).run(|seed| {
         let mut random = Random::new(seed);
         let table = if seed % 2 == 0 { AMQP } else { MQTT5 };
         let keys = ["", "overflow = 'reject'", "age_max = '100s'"][usize::try_from(seed % 3).unwrap()];

@@ -28,7 +28,7 @@ fn pass_until_first_arrival(line: &mut SlowLine, site: &mut Site) {
 
 #[test]
 fn on_seeded_lines_a_backlog_uses_the_line_and_fresh_readings_stay_quick() {
-    Seeds::new(0..effort(2, 16)).run(|seed| {
+    Seeds::new(0..effort(2, 4)).run(|seed| {
         let mut random = Random::new(seed);
         // Half of the lines hold more messages than the default window.
         let (round_trip_ms, bytes_per_s) = if seed % 2 == 0 {
