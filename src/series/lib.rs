@@ -69,6 +69,7 @@ pub use storage::tail::Intake;
 pub use terms::captions;
 pub use terms::document;
 pub use terms::fields::{FieldType, field_types};
+pub use terms::hash_index::HashIndex;
 pub use terms::name::check_collection_name;
 pub use terms::origin::{DATABASE_TOPICS, MEASUREMENT_TAG, Origin};
 pub use terms::path::{Path, elements, members};

@@ -47,11 +47,10 @@ pub(crate) type Dated = (Row, Option<u32>);
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Staged {
     bytes: Vec<u8>,
-    /// The position behind the last record.
-    end: Position,
-    /// The position and the moment of the record that is last in the order of time.
-    newest: Position,
-    newest_moment: Moment,
+    /// The time of the last record, and where its template begins and ends.
+    last_time: i64,
+    last_template: (u32, u32),
+    newest: Newest,
     pub readings: u32,
     /// How many of the readings revise an earlier one.
     pub revisions: u32,
@@ -64,14 +63,26 @@ pub(crate) struct Staged {
     pub payload_bytes: usize,
 }
 
+/// The record that is last in the order of time. Every series has one, so it leaves out the time, which the run knows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+struct Newest {
+    /// Of its [`Position`].
+    at: u32,
+    offset_before: u64,
+    template: (u32, u32),
+    /// Of its [`Moment`].
+    fraction_ns: u32,
+    first_offset: u64,
+}
+
 /// What a reader must know of the records before one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Position {
-    at: usize,
+    at: u32,
     time: i64,
     offset: u64,
     /// Where the template begins and ends.
-    template: (usize, usize),
+    template: (u32, u32),
 }
 
 /// A record whose values are not decoded.
@@ -109,20 +120,31 @@ impl Staged {
     /// short at bytes that are no record.
     pub fn append(&mut self, records: &[u8]) -> u32 {
         let before = self.readings;
+        let mut end = Position {
+            at: narrow(self.bytes.len()),
+            time: self.last_time,
+            offset: self.offsets.1,
+            template: self.last_template,
+        };
         if self.bytes.capacity() - self.bytes.len() < records.len() {
             // Thousands of runs grow side by side, so doubling would waste megabytes.
             self.bytes.reserve_exact(records.len() + (self.bytes.len() / 4).max(SPARE_BYTES_MIN));
         }
         self.bytes.extend_from_slice(records);
-        let mut next = self.end;
+        let mut next = end;
         while let Some(record) = next.read(&self.bytes) {
             if self.readings == 0 {
                 self.times = (record.time, record.time);
                 self.offsets.0 = record.offset;
             }
-            if self.readings == 0 || record.moment() >= self.newest_moment {
-                self.newest = self.end;
-                self.newest_moment = record.moment();
+            if self.readings == 0 || record.moment() >= self.newest_moment() {
+                self.newest = Newest {
+                    at: end.at,
+                    offset_before: end.offset,
+                    template: end.template,
+                    fraction_ns: record.fraction_ns,
+                    first_offset: record.moment().1,
+                };
             }
             self.times = (self.times.0.min(record.time), self.times.1.max(record.time));
             self.offsets.1 = record.offset;
@@ -130,10 +152,17 @@ impl Staged {
             self.revisions += u32::from(record.revises != 0);
             self.has_estimates |= record.estimated.is_some();
             self.payload_bytes += record.template.len().max(record.body.len());
-            self.end = next;
+            end = next;
         }
-        self.bytes.truncate(self.end.at);
+
+        self.bytes.truncate(end.at as usize);
+        self.last_time = end.time;
+        self.last_template = end.template;
         self.readings - before
+    }
+
+    const fn newest_moment(&self) -> Moment {
+        (ExactTime { ms: self.times.1, fraction_ns: self.newest.fraction_ns }, self.newest.first_offset)
     }
 
     /// The offset of the first of the records that begin a run.
@@ -162,8 +191,8 @@ impl Staged {
 
     /// The template of the last record.
     pub fn template(&self) -> Option<&[u8]> {
-        let (start, end) = self.end.template;
-        (!self.is_empty()).then(|| &self.bytes[start..end])
+        let (start, end) = self.last_template;
+        (!self.is_empty()).then(|| &self.bytes[start as usize..end as usize])
     }
 
     /// The reading with the latest time.
@@ -173,8 +202,9 @@ impl Staged {
 
     /// As [`Staged::newest`], with its mark of an estimate.
     pub fn newest_dated(&self) -> Option<Dated> {
-        let mut position = self.newest;
-        rows(position.read(&self.bytes).into_iter()).pop()
+        let Newest { at, offset_before, template, .. } = self.newest;
+        let record = Position { at, time: 0, offset: offset_before, template }.read(&self.bytes)?;
+        rows(std::iter::once(Record { time: self.times.1, ..record })).pop()
     }
 
     /// The readings as chunks for a query, in the order of their offsets.
@@ -254,11 +284,17 @@ pub(crate) fn rows<'s>(records: impl Iterator<Item = Record<'s>>) -> Vec<Dated> 
     all
 }
 
+/// A position in a run.
+#[expect(clippy::cast_possible_truncation, reason = "a run is no longer than the staging log")]
+const fn narrow(at: usize) -> u32 {
+    at as u32
+}
+
 impl Position {
     /// Reads the record at this position of a run, and moves behind it.
     #[inline]
     fn read<'s>(&mut self, run: &'s [u8]) -> Option<Record<'s>> {
-        let mut reader = Reader::new(run.get(self.at..)?);
+        let mut reader = Reader::new(run.get(self.at as usize..)?);
         let flags = reader.byte()?;
         let time = self.time.wrapping_add(read_signed(&mut reader)?);
         let offset = self.offset.checked_add(reader.integer()?).filter(|offset| *offset < 1 << 62)?;
@@ -267,9 +303,10 @@ impl Position {
         let estimated = if flags & ESTIMATED != 0 { Some(reader.integer32()?) } else { None };
         let body = reader.bytes()?;
         let at = run.len() - reader.remaining().len();
-        let template = if flags & TEMPLATE != 0 { (at - body.len(), at) } else { self.template };
-        *self = Self { at, time, offset, template };
-        let template = &run[template.0..template.1];
+        let template =
+            if flags & TEMPLATE != 0 { (narrow(at - body.len()), narrow(at)) } else { self.template };
+        *self = Self { at: narrow(at), time, offset, template };
+        let template = &run[template.0 as usize..template.1 as usize];
         Some(Record { time, offset, revises, estimated, fraction_ns, flags, template, body })
     }
 }
@@ -346,10 +383,10 @@ impl<'s> Encoder<'s> {
         staged: &'s Staged,
         readings: impl Iterator<Item = (&'s Row, Option<u32>)>,
     ) {
-        let Position { mut time, mut offset, template, .. } = staged.end;
+        let (mut time, mut offset) = (staged.last_time, staged.offsets.1);
         let mut has_template = !staged.is_empty();
-        if has_template {
-            self.set_template(&staged.bytes[template.0..template.1]);
+        if let Some(template) = staged.template() {
+            self.set_template(template);
         }
         for (row, estimated) in readings {
             let is_template =

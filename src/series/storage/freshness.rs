@@ -58,7 +58,7 @@ type Key = (SeriesId, u64);
 
 /// The fronts of the series that have had a reading with its own time since the start.
 #[derive(Debug)]
-pub(crate) struct Fronts(Map<Key, Front>);
+pub(crate) struct Fronts(Map<Key, Box<Front>>);
 
 impl Fronts {
     pub fn new(seed: u64) -> Self {

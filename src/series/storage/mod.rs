@@ -12,6 +12,7 @@ pub mod copy;
 pub(crate) mod database;
 pub(crate) mod freshness;
 pub(crate) mod gaps;
+mod id_map;
 pub(crate) mod keys;
 pub(crate) mod last_live;
 pub(crate) mod limits;

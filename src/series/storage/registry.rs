@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_base::freshness::Freshness;
-use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::chunk::Row;
 use crate::encoding::staged::Staged;
+use crate::storage::id_map::IdMap;
 use crate::storage::offsets::OFFSET_FIRST;
 use crate::storage::schemas::{NotedSchema, SchemaHasher};
+use crate::terms::hash_index::HashIndex;
 use crate::terms::origin::Origin;
 use crate::terms::signature::Signature;
 
@@ -190,12 +191,10 @@ pub(crate) struct Registered {
 /// All series, by number and by origin.
 #[derive(Debug)]
 pub(crate) struct Registry {
-    series: BTreeMap<SeriesId, Registered>,
+    series: IdMap<Registered>,
     schemas: SchemaHasher,
-    /// The keys are in the stored form, so that a look-up compares one piece of memory and not every tag.
-    by_name: Map<Box<[u8]>, SeriesId>,
-    /// The key of the last look-up.
-    name: Vec<u8>,
+    /// By collection and origin. Of two series with one name, it has the first.
+    by_name: HashIndex,
     totals: BTreeMap<Box<str>, Totals>,
     /// Bytes of all origins.
     origins_bytes: usize,
@@ -207,10 +206,9 @@ pub(crate) struct Registry {
 impl Registry {
     pub fn new(seed: u64) -> Self {
         Self {
-            series: BTreeMap::new(),
+            series: IdMap::new(),
             schemas: SchemaHasher::default(),
-            by_name: hash_map::map(seed),
-            name: Vec::new(),
+            by_name: HashIndex::new(seed),
             totals: BTreeMap::new(),
             origins_bytes: 0,
             readings: 0,
@@ -221,8 +219,9 @@ impl Registry {
     /// Adds a series that was found on flash.
     pub fn add(&mut self, id: SeriesId, collection: Box<str>, origin: Option<Origin>) {
         self.reserve(id);
-        self.set_name(&collection, origin.as_ref());
-        self.by_name.entry(self.name[..].into()).or_insert(id);
+        if self.find(&collection, origin.as_ref()).is_none() {
+            self.by_name.insert((&*collection, origin.as_ref()), id.0);
+        }
         self.origins_bytes += origin.as_ref().map_or(0, Origin::bytes);
         let totals = self.totals.entry(collection.clone()).or_default();
         totals.series += 1;
@@ -263,9 +262,12 @@ impl Registry {
     }
 
     /// The series of this origin, or the shared one for `None`.
-    pub fn find(&mut self, collection: &str, origin: Option<&Origin>) -> Option<SeriesId> {
-        self.set_name(collection, origin);
-        self.by_name.get(&self.name[..]).copied()
+    pub fn find(&self, collection: &str, origin: Option<&Origin>) -> Option<SeriesId> {
+        self.by_name.find((collection, origin), |number| {
+            let series = self.get(SeriesId(number))?;
+            (series.origin.as_ref() == origin && *series.collection == *collection)
+                .then_some(SeriesId(number))
+        })
     }
 
     /// The series of all collections that may have readings of these origins, by number. `None` where a pass over all
@@ -278,43 +280,35 @@ impl Registry {
             return None;
         }
         let mut found = BTreeMap::new();
-        let mut name = Vec::new();
         for origin in origins.map(Some).chain([None]) {
             for collection in self.collections() {
-                name.clear();
-                put_name(&mut name, collection, origin);
-                found.extend(self.by_name.get(&name[..]).and_then(|id| Some((*id, self.series.get(id)?))));
+                found.extend(self.find(collection, origin).and_then(|id| Some((id, self.series.get(id)?))));
             }
         }
         Some(found)
     }
 
-    fn set_name(&mut self, collection: &str, origin: Option<&Origin>) {
-        self.name.clear();
-        put_name(&mut self.name, collection, origin);
-    }
-
     pub fn get(&self, id: SeriesId) -> Option<&Series> {
-        self.series.get(&id).map(|known| &*known.series)
+        self.series.get(id).map(|known| &*known.series)
     }
 
     pub fn get_mut(&mut self, id: SeriesId) -> Option<&mut Series> {
-        self.series.get_mut(&id).map(|known| Arc::make_mut(&mut known.series))
+        self.series.get_mut(id).map(|known| Arc::make_mut(&mut known.series))
     }
 
     pub fn shared(&self, id: SeriesId) -> Option<Arc<Series>> {
-        self.series.get(&id).map(|known| Arc::clone(&known.series))
+        self.series.get(id).map(|known| Arc::clone(&known.series))
     }
 
     /// Keeps a noted schema up to date with the last payload of its series, or forgets it if that is not known.
     pub fn update_schema(&mut self, id: SeriesId, collection: &str, origin: &Origin, payload: Option<&[u8]>) {
-        if let Some(known) = self.series.get(&id).filter(|known| known.schema.get().is_some()) {
+        if let Some(known) = self.series.get(id).filter(|known| known.schema.get().is_some()) {
             known.schema.set(self.schemas.hash(collection, origin, payload));
         }
     }
 
     pub fn set_state(&mut self, id: SeriesId, state: SeriesState) {
-        let Some(known) = self.series.get_mut(&id) else { return };
+        let Some(known) = self.series.get_mut(id) else { return };
         known.schema.set(None);
         let series = Arc::make_mut(&mut known.series);
         if let Some(totals) = self.totals.get_mut(&series.collection) {
@@ -330,7 +324,7 @@ impl Registry {
 
     /// Forgets a series that holds nothing.
     pub fn remove(&mut self, id: SeriesId) {
-        if let Some(Registered { series, .. }) = self.series.remove(&id) {
+        if let Some(Registered { series, .. }) = self.series.remove(id) {
             if let Some(totals) = self.totals.get_mut(&series.collection) {
                 totals.series = totals.series.saturating_sub(1);
                 totals.bytes = totals.bytes.saturating_sub(series.extent.bytes);
@@ -339,19 +333,17 @@ impl Registry {
             self.readings = self.readings.saturating_sub(series.extent.readings);
             let origin = series.origin.as_ref();
             self.origins_bytes = self.origins_bytes.saturating_sub(origin.map_or(0, Origin::bytes));
-            if self.find(&series.collection, origin) == Some(id) {
-                self.by_name.remove(&self.name[..]);
-            }
+            self.by_name.remove((&*series.collection, origin), id.0);
         }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (SeriesId, &Series)> {
-        self.series.iter().map(|(id, known)| (*id, &*known.series))
+        self.series.iter().map(|(id, known)| (id, &*known.series))
     }
 
     /// As [`Registry::iter`], for a search.
     pub fn registered(&self) -> impl Iterator<Item = (SeriesId, &Registered)> {
-        self.series.iter().map(|(id, known)| (*id, known))
+        self.series.iter()
     }
 
     /// The bytes of each collection's chunks.
@@ -435,6 +427,19 @@ mod tests {
             registry.remove(id);
         }
         assert_eq!((registry.origins_bytes, registry.by_name.len()), (0, 0));
+    }
+
+    #[test]
+    fn a_series_stays_within_its_budget_of_memory() {
+        const SERIES: i64 = 2500;
+        let mut registry = Registry::new(1);
+        let heap = allocation_counter::measure(|| {
+            for number in 0..SERIES {
+                registry.of("readings", &origin(format!("sensors/hall100/sensor{number:05}")), u32::MAX);
+            }
+        });
+        let bytes = heap.bytes_current / SERIES;
+        assert!(bytes <= 430, "a series takes {bytes} bytes");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 pub mod captions;
 pub mod document;
 pub(crate) mod fields;
+pub(crate) mod hash_index;
 pub(crate) mod name;
 pub(crate) mod origin;
 pub(crate) mod path;
