@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -47,6 +48,8 @@ class Running:
                 else:
                     socket.create_connection(("127.0.0.1", self.ports[1])).close()
                 return
+            if self.process.poll() is not None:
+                break
             self.http.close()
             time.sleep(0.1)
         sys.exit(f"{self.process.args!r} does not answer")
@@ -65,6 +68,13 @@ class Running:
 
     def peak_mib(self) -> float:
         return kernel_figure(Path(f"/proc/{self.process.pid}/status"), "VmHWM") / 1024
+
+    def resident_mib(self) -> float:
+        return kernel_figure(Path(f"/proc/{self.process.pid}/status"), "VmRSS") / 1024
+
+    def read_bytes(self) -> int:
+        """What its system calls have read, from the page cache too. Mapped files do not count."""
+        return kernel_figure(Path(f"/proc/{self.process.pid}/io"), "rchar")
 
     def wake_ups(self) -> int:
         threads = Path(f"/proc/{self.process.pid}/task").iterdir()
@@ -87,15 +97,24 @@ def kernel_figure(file: Path, name: str) -> int:
 
 
 @contextlib.contextmanager
+def running_in(server: Server, folder: Path) -> Iterator[Running]:
+    started = Running(server, folder)
+    try:
+        started.wait_until_ready()
+        yield started
+    finally:
+        started.process.kill()
+        started.process.wait()
+
+
+@contextlib.contextmanager
 def running(server: Server) -> Iterator[tuple[Running, Path]]:
-    with tempfile.TemporaryDirectory(prefix="gateway-bench-") as folder:
-        started = Running(server, Path(folder))
-        try:
-            started.wait_until_ready()
-            yield started, Path(folder)
-        finally:
-            started.process.kill()
-            started.process.wait()
+    with tempfile.TemporaryDirectory(prefix="gateway-bench-") as folder, running_in(server, Path(folder)) as started:
+        yield started, Path(folder)
+
+
+def bytes_on_disk(path: Path) -> int:
+    return sum(file.stat().st_blocks * 512 for file in [path, *path.rglob("*")] if file.is_file())
 
 
 def free_ports() -> tuple[int, int]:
@@ -130,6 +149,29 @@ def gatewayd(program: str, settings: str = "", amqp_port: int = 0, has_flash_bud
         return [program, "run", "--config", str(folder / "gateway.toml")]
 
     return Server(program, command, "state")
+
+
+def influxdb() -> Server:
+    def command(folder: Path, http_port: int, rpc_port: int) -> list[str]:
+        (folder / "influxdb.conf").write_text(
+            f"""reporting-disabled = true
+bind-address = "127.0.0.1:{rpc_port}"
+[meta]
+dir = "{folder}/data/meta"
+[data]
+dir = "{folder}/data/data"
+wal-dir = "{folder}/data/wal"
+query-log-enabled = false
+[http]
+bind-address = "127.0.0.1:{http_port}"
+log-enabled = false
+[monitor]
+store-enabled = false
+"""
+        )
+        return [shutil.which("influxd") or str(SERVERS / "native/usr/bin/influxd"), "-config", str(folder / "influxdb.conf")]
+
+    return Server("InfluxDB", command, "data")
 
 
 def victoria_metrics() -> Server:
