@@ -27,10 +27,6 @@ impl MemoryBudget {
         self.bytes += row_bytes(row);
     }
 
-    pub fn give_back(&mut self, row: &[Option<Value>]) {
-        self.bytes -= row_bytes(row);
-    }
-
     /// Counts a value with its time.
     pub fn take_point(&mut self, value: &Value) {
         self.bytes += size_of::<ExactTime>() + value.bytes();

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_ingest::DATABASE_TOPICS;
-use gatewayd_series::{FieldType, MEASUREMENT_TAG, Member, Origin, Query, Scan, Snapshot, field_types};
+use gatewayd_series::{
+    FieldRef, FieldType, MEASUREMENT_TAG, Member, Origin, Query, Scan, Snapshot, field_types, samples_lack,
+};
 
 use super::syntax::Names;
 use super::{Error, refuse};
@@ -156,20 +158,27 @@ pub(super) fn narrowed<'s>(series: &[&Series<'s>], query: &Query) -> (Vec<&'s Me
 }
 
 /// The fields of the newest readings before the query's end. Where series differ, a number goes before a
-/// text. No further series is read once they are `enough`.
+/// text. With `names`, only the series that could change the type of one of those are read.
 pub(super) fn fields(
     scan: &mut Scan<'_>,
     series: &[&Series<'_>],
     query: &Query,
-    enough: &dyn Fn(&BTreeMap<String, FieldType>) -> bool,
+    names: Option<&[&str]>,
 ) -> Result<BTreeMap<String, FieldType>, Error> {
     let (members, query) = narrowed(series, query);
     let mut fields = BTreeMap::new();
+    let unsettled = |fields: &BTreeMap<String, FieldType>| {
+        let open = names?.iter().filter(|name| fields.get(**name) != Some(&FieldType::Number));
+        Some(open.map(|name| FieldRef::of_listed(name)).collect::<Vec<_>>())
+    };
+    let mut wanted = unsettled(&fields);
     for member in members {
-        scan.samples(member, &query, &mut |payload| add_fields(&mut fields, payload))?;
-        if enough(&fields) {
-            break;
+        match &wanted {
+            Some(wanted) if wanted.is_empty() => break,
+            Some(wanted) if samples_lack(scan, member, &query, wanted)? => continue,
+            _ => scan.samples(member, &query, &mut |payload| add_fields(&mut fields, payload))?,
         }
+        wanted = unsettled(&fields);
     }
     Ok(fields)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use gatewayd_series::{FieldRef, Item, Query, Scan, Value};
+use gatewayd_series::{FieldRef, Item, Query, Scan, Value, samples_lack};
 
 use super::Error;
 use super::catalogue::{self, Series};
@@ -30,6 +30,10 @@ impl Keys {
         for member in members {
             if keys.unknown.is_empty() {
                 break;
+            }
+            let fields: Vec<FieldRef> = keys.unknown.iter().map(|name| FieldRef::of_listed(name)).collect();
+            if samples_lack(scan, member, &query, &fields)? {
+                continue;
             }
             let origin = &*series[0].origin;
             scan.samples(member, &query, &mut |payload| {

@@ -20,7 +20,6 @@ mod keys;
 mod narrowing;
 mod parser;
 mod plan;
-mod ranking;
 mod scanner;
 mod select;
 mod shared;

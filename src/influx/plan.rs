@@ -6,9 +6,8 @@ use std::ops::Range;
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_series::condition::Arithmetic;
-use gatewayd_series::{ExactTime, FieldRef, FieldType, Function, Margins, Query, Value};
+use gatewayd_series::{ExactTime, FieldRef, FieldType, Function, Margins, Query, Ranking, Value};
 
-use super::ranking::Ranking;
 use super::syntax::{Cast, Expression, NS_PER_MS, Names, Select};
 use super::transform::{Transform, unit_ns};
 use super::{Error, refuse};
@@ -212,6 +211,15 @@ impl<'p> Plan<'p> {
 
     pub fn field_refs(&self) -> Vec<FieldRef> {
         self.inputs.iter().map(|input| input.field_ref.clone()).collect()
+    }
+
+    /// The fields of which a reading needs one to count for the answer.
+    pub fn wanted_fields(&self) -> Vec<FieldRef> {
+        let is_list = self.reducers().is_empty();
+        let counts = |input: &&Input| {
+            if is_list { !matches!(input.field_ref, FieldRef::Tag(_)) } else { input.reducer.is_some() }
+        };
+        self.inputs.iter().filter(counts).map(|input| input.field_ref.clone()).collect()
     }
 
     /// A reading's values at [`Plan::field_refs`], each in the type of its input.
@@ -456,16 +464,19 @@ pub(super) fn lead(expression: &Expression) -> usize {
     }
 }
 
-/// True when further series cannot change what the schema says of a column: all its fields are known as
-/// numbers.
-pub(super) fn is_settled(expression: &Expression, fields: &BTreeMap<String, FieldType>) -> bool {
+/// Adds the names in a column that may be fields. False if it has a wildcard, which may stand for any.
+pub(super) fn add_field_names<'e>(expression: &'e Expression, names: &mut Vec<&'e str>) -> bool {
     match expression {
-        Expression::Key(Names::One(name), cast) => {
-            *cast == Some(Cast::Tag) || fields.get(name) == Some(&FieldType::Number)
+        Expression::Key(Names::One(_), Some(Cast::Tag)) => true,
+        Expression::Key(Names::One(name), _) => {
+            names.push(name);
+            true
         }
         Expression::Key(..) => false,
-        Expression::Call(_, arguments) => arguments.iter().all(|argument| is_settled(argument, fields)),
-        Expression::Arithmetic(left, _, right) => is_settled(left, fields) && is_settled(right, fields),
+        Expression::Call(_, arguments) => arguments.iter().all(|argument| add_field_names(argument, names)),
+        Expression::Arithmetic(left, _, right) => {
+            add_field_names(left, names) && add_field_names(right, names)
+        }
         _ => true,
     }
 }

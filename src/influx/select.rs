@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{
     Alignment, Charge, ExactTime, FieldType, Margins, Member, Query, Scan, Snapshot, Source, Value,
-    report_nameless_gaps,
+    relevant_members, report_nameless_gaps,
 };
 
 use super::answer::Output;
@@ -14,7 +14,7 @@ use super::filter::Filter;
 use super::groups::Groups;
 use super::keys::Keys;
 use super::narrowing::Narrowing;
-use super::plan::{self, Plan, Schema};
+use super::plan::{self, Plan, Reducer, Schema};
 use super::shared::SharedReader;
 use super::subquery::{self, Derived};
 use super::syntax::{Names, Select};
@@ -144,8 +144,9 @@ fn fields(
     (measured, all): (&[&Series<'_>], &Query),
 ) -> Result<BTreeMap<String, FieldType>, Error> {
     let columns = || select.columns.iter().map(|(column, _)| column);
-    let is_enough = |fields: &_| columns().all(|column| plan::is_settled(column, fields));
-    let mut fields = catalogue::fields(scan, selected, query, &is_enough)?;
+    let mut names = Vec::new();
+    let are_all_named = columns().all(|column| plan::add_field_names(column, &mut names));
+    let mut fields = catalogue::fields(scan, selected, query, are_all_named.then_some(&names))?;
     if columns().any(plan::has_wildcard) {
         let written: Vec<_> = measured.iter().copied().filter(|series| series.is_written()).collect();
         let of_all_times = Query { until: None, ..all.clone() };
@@ -228,10 +229,24 @@ fn write_rows(
         count < paging.end()
     };
     if !plan.reducers().is_empty() {
-        return windows::each_row(plan, scan, members, query, &mut write);
+        // Transforms read windows beyond the span, and a held value may be of any age.
+        let lead = plan.inputs.iter().map(|input| input.lead).max().unwrap_or(0);
+        let mut read = windows::widened(query, lead);
+        if plan
+            .reducers()
+            .iter()
+            .any(|reducer| matches!(reducer, Reducer::Plain(function) if function.holds_values()))
+        {
+            read.since = None;
+        }
+        let members = relevant_members(scan, members, &read, &plan.wanted_fields())?;
+        return windows::each_row(plan, scan, &members, query, &mut write);
     }
-    let query = windows::to_read(plan, query, 0);
-    Ok(scan.exact_fields(members, &query, plan.span(&query), &plan.field_refs(), &mut |time, values| {
+
+    let limit = (paging.limit > 0).then(|| paging.end() as u64);
+    let query = Query { limit, ..windows::to_read(plan, query, 0) };
+    let members = relevant_members(scan, members, &query, &plan.wanted_fields())?;
+    Ok(scan.exact_fields(&members, &query, plan.span(&query), &plan.field_refs(), &mut |time, values| {
         write(time, &plan.typed(values))
     })?)
 }

@@ -74,7 +74,7 @@ pub(super) fn run(
         }
         List::FieldKeys => {
             for (name, series) in measurements {
-                let fields = catalogue::fields(&mut scan, &series, &query, &|_| false)?;
+                let fields = catalogue::fields(&mut scan, &series, &query, None)?;
                 table.put(
                     name,
                     ["fieldKey", "fieldType"],

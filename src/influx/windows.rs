@@ -9,7 +9,7 @@ use super::budget::MemoryBudget;
 use super::integral::Integral;
 use super::plan::{Input, Plan, Reducer};
 use super::syntax::{Fill, NS_PER_MS};
-use super::{Error, ranking, refuse};
+use super::{Error, refuse};
 
 /// Windows of one series, and values in all of them.
 const WINDOWS_MAX: usize = 100_000;
@@ -46,7 +46,21 @@ pub(super) fn each_row(
     let mut budget = MemoryBudget::new(scan.charge());
     let mut rows = if let Some((column, ranking)) = plan.ranking() {
         let query = to_read(plan, &widened(query, lead), lead);
-        ranking::rows(plan, column, ranking, scan, members, &query, &mut budget)?
+        let mut rows = Vec::new();
+        ranking.run(
+            scan,
+            members,
+            (&query, plan.span(&query)),
+            (&plan.field_refs(), column),
+            &mut |time, values| {
+                let row = plan.typed(values);
+                budget.take(&row);
+                rows.push((time, row));
+                budget.check().is_ok()
+            },
+        )?;
+        budget.check()?;
+        rows
     } else if plan.reducers() == [Reducer::Plain(Function::Distinct)] {
         distinct(plan, scan, members, query, &mut budget)?
     } else {

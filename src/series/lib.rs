@@ -39,6 +39,8 @@ pub use query::last_fields::{LastFields, LookBack};
 pub use query::memory::{Account, Charge};
 pub use query::meters::{MeteredSource, Meters};
 pub use query::permission::Allowed;
+pub use query::ranking::Ranking;
+pub use query::relevance::{relevant_members, samples_lack};
 pub use query::snapshot::{Member, Snapshot, Snapshots};
 pub use query::states::{STATES_MAX, State, StateTotal};
 pub use query::stream::{StreamPages, StreamStart, scan_by_arrival};

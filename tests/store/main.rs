@@ -22,4 +22,5 @@ mod series_room;
 mod series_staging;
 mod series_streams;
 mod series_support;
+mod series_sweeps;
 mod shadow;

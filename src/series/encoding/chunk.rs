@@ -430,7 +430,7 @@ impl Chunk {
     }
 
     /// All values of the field as numbers, when every reading has it as one: the quick way for sums.
-    pub fn numbers(&self, located: &Located) -> Option<Vec<f64>> {
+    pub fn numbers(&self, located: &Located) -> Option<&[f64]> {
         let ([shape], [Site::Slot(found)]) = (self.shapes.as_slice(), located.0.as_slice()) else {
             return None;
         };
@@ -456,8 +456,11 @@ impl Chunk {
     /// About the memory that it takes.
     pub fn bytes(&self) -> usize {
         let column = |column: &Column| size_of::<Column>() + column.texts().map_or(0, Texts::bytes);
-        let values_bytes =
-            |column: &Column, count: usize| if matches!(column, Column::Skipped) { 0 } else { 8 * count };
+        let values_bytes = |column: &Column, count: usize| match column {
+            Column::Skipped => 0,
+            Column::Texts(_) => 8 * count,
+            Column::Numbers(_) => 16 * count,
+        };
         let shape = |shape: &Shape| {
             shape.skeleton.len()
                 + shape.columns.iter().map(|of| column(of) + values_bytes(of, shape.readings)).sum::<usize>()

@@ -1,5 +1,6 @@
 //! A batch: what a query needs of some consecutive readings of one series, taken out of their chunk.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::encoding::chunk::{Chunk, Moment};
@@ -44,6 +45,8 @@ impl Projection<'_> {
 /// One field of a batch's readings.
 pub(crate) enum Values {
     Numbers(Vec<f64>),
+    /// The same for all readings: a tag, or a field that none of them has.
+    Constant(Value),
     Mixed(Vec<Value>),
 }
 
@@ -51,7 +54,27 @@ impl Values {
     pub fn at(&self, row: usize) -> Value {
         match self {
             Self::Numbers(numbers) => Value::Number(numbers[row]),
+            Self::Constant(value) => value.clone(),
             Self::Mixed(values) => values[row].clone(),
+        }
+    }
+
+    /// See [`Value::number`].
+    #[inline]
+    pub fn number(&self, row: usize) -> Option<f64> {
+        match self {
+            Self::Numbers(numbers) => Some(numbers[row]),
+            Self::Constant(value) => value.number(),
+            Self::Mixed(values) => values[row].number(),
+        }
+    }
+
+    /// The first of `rows` that has a number, a text or a boolean.
+    pub fn first_scalar(&self, mut rows: Range<usize>) -> Option<usize> {
+        match self {
+            Self::Numbers(_) => rows.next(),
+            Self::Constant(value) => rows.next().filter(|_| value.is_scalar()),
+            Self::Mixed(values) => rows.find(|row| values[*row].is_scalar()),
         }
     }
 }
@@ -94,12 +117,25 @@ impl<'m> Batch<'m> {
     ) -> (Self, usize) {
         let mut batch = Self { origin, estimated: chunk.estimated.is_some(), ..Self::default() };
         let by = Bound::all(&projection.query.by, chunk);
-        let fields = Bound::all(projection.fields, chunk);
-        let numbers: Vec<Option<Vec<f64>>> = fields.iter().map(Bound::numbers).collect();
-        batch.fields = fields.iter().map(|_| Values::Mixed(Vec::new())).collect();
         let constant = if by.iter().all(Bound::is_constant) { origin } else { None };
         batch.groups.extend(constant.map(|origin| group(&by, 0, origin)));
-        let mixed = fields.into_iter().enumerate().filter(|(at, _)| numbers[*at].is_none()).collect();
+
+        // Columns of numbers are copied at the end. Only what varies otherwise is taken reading by reading.
+        let (mut numbers, mut mixed) = (Vec::new(), Vec::new());
+        for (at, field) in Bound::all(projection.fields, chunk).into_iter().enumerate() {
+            if let Some(origin) = origin.filter(|_| field.is_constant()) {
+                let value = field.value(0, origin);
+                batch.bytes += value.bytes();
+                batch.fields.push(Values::Constant(value));
+                continue;
+            }
+            batch.fields.push(Values::Mixed(Vec::new()));
+            match field.numbers() {
+                Some(column) => numbers.push((at, column)),
+                None => mixed.push((at, field)),
+            }
+        }
+
         let exact_bytes = if chunk.stamps.may_be_out_of_order() { EXACT_ROW_BYTES } else { 0 };
         let row_bytes = ROW_BYTES + exact_bytes + size_of::<f64>() * numbers.len();
         let parts = Parts {
@@ -111,7 +147,7 @@ impl<'m> Batch<'m> {
             keeps_rejected,
         };
         let (taken, seen) = batch.take_rows(&parts, rows, bytes_max);
-        let taken = Taken::of(taken);
+        let taken = Taken::of(&taken);
         batch.times = taken.gather(&chunk.times);
         batch.stamps = Stamps {
             offsets: taken.gather(&chunk.stamps.offsets),
@@ -120,31 +156,42 @@ impl<'m> Batch<'m> {
             fractions_ns: taken.gather(&chunk.stamps.fractions_ns),
             revises: taken.gather(&chunk.stamps.revises),
         };
-        for (values, numbers) in batch.fields.iter_mut().zip(numbers) {
-            if let Some(numbers) = numbers {
-                *values = Values::Numbers(taken.gather(&numbers));
-            }
+        for (at, column) in numbers {
+            batch.fields[at] = Values::Numbers(taken.gather(column));
         }
         batch.payloads.shrink_to_fit();
         (batch, seen)
     }
 
     /// The rows that pass, and how many were looked at.
-    fn take_rows(&mut self, parts: &Parts<'_>, rows: &[usize], bytes_max: usize) -> (Vec<usize>, usize) {
+    fn take_rows<'r>(
+        &mut self,
+        parts: &Parts<'_>,
+        rows: &'r [usize],
+        bytes_max: usize,
+    ) -> (Cow<'r, [usize]>, usize) {
         let query = parts.projection.query;
         let is_open =
             |condition: &&Condition| self.origin.is_none_or(|origin| condition.decide(origin) != Some(true));
         let condition = query.condition.as_ref().filter(is_open);
         if condition.is_none() && parts.by.is_none() && parts.mixed.is_empty() && !parts.projection.payloads {
             let count = (bytes_max / parts.row_bytes).clamp(1, rows.len());
-            self.bytes = count * parts.row_bytes;
-            return (rows[..count].to_vec(), count);
+            self.bytes += count * parts.row_bytes;
+            return (rows[..count].into(), count);
         }
         let field_refs = Bound::all(condition.map(Condition::field_refs).unwrap_or_default(), parts.chunk);
-        let numbers: Vec<Option<Vec<f64>>> = field_refs.iter().map(Bound::numbers).collect();
+        let numbers: Vec<Option<&[f64]>> = field_refs.iter().map(Bound::numbers).collect();
         let is_strict = query.aggregates.iter().any(|aggregate| aggregate.function.is_strict());
+
+        // Comparing a column with a number rules out most readings of a search, without evaluating the condition.
+        let bounds =
+            condition.filter(|_| !parts.keeps_rejected).map(Condition::required_ranges).unwrap_or_default();
+        let bounds: Vec<_> =
+            bounds.into_iter().filter_map(|(at, range)| Some((numbers[at]?, range))).collect();
+        let may_pass = |row: usize| bounds.iter().all(|(column, range)| range.contains(&column[row]));
+
         let mut taken = Vec::new();
-        for (seen, row) in (1..).zip(rows.iter().copied()) {
+        for (seen, row) in (1..).zip(rows.iter().copied()).filter(|(_, row)| may_pass(*row)) {
             let own = parts.chunk.identity(row).and_then(Origin::read).filter(|own| query.takes(own));
             let Some(origin) = self.origin.or(own.as_ref()) else { continue };
             let field = |at: usize| match &numbers[at] {
@@ -172,10 +219,10 @@ impl<'m> Batch<'m> {
                 self.origins.push(own);
             }
             if self.bytes >= bytes_max {
-                return (taken, seen);
+                return (taken.into(), seen);
             }
         }
-        (taken, rows.len())
+        (taken.into(), rows.len())
     }
 
     fn take_row(&mut self, parts: &Parts<'_>, row: usize, origin: &Origin) {
@@ -285,13 +332,13 @@ pub(crate) fn group_bytes(group: &Group) -> usize {
 }
 
 /// The rows of a chunk that a batch has.
-enum Taken {
+enum Taken<'r> {
     Run(Range<usize>),
-    Scattered(Vec<usize>),
+    Scattered(&'r [usize]),
 }
 
-impl Taken {
-    fn of(rows: Vec<usize>) -> Self {
+impl<'r> Taken<'r> {
+    fn of(rows: &'r [usize]) -> Self {
         let first = rows.first().copied().unwrap_or(0);
         let run = first..first + rows.len();
         // Without an early exit the compiler compares several at once.

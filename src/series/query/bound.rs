@@ -29,7 +29,7 @@ impl<'c> Bound<'c> {
     }
 
     /// The values of all readings, where the chunk has them as one column of ordinary numbers.
-    pub fn numbers(&self) -> Option<Vec<f64>> {
+    pub fn numbers(&self) -> Option<&'c [f64]> {
         self.chunk.numbers(&self.paths.first()?.1)
     }
 

@@ -1,30 +1,31 @@
-//! Aggregation: window by window, each series adds its readings to the cells of their groups.
-//!
-//! Only one window's cells are in memory at a time.
+//! Aggregation: each series adds its readings to the cells of their windows and groups.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use gatewayd_base::text::excerpt;
 
 use crate::encoding::chunk::within;
-use crate::query::aggregate::{Aggregate, Cell, Function, Needs};
-use crate::query::batch::{Batch, Group, Projection, Values, group_bytes};
+use crate::query::aggregate::{Aggregate, Function};
+use crate::query::batch::{Batch, Group, Projection, Values};
 use crate::query::calculation::Columns;
+use crate::query::cell::{Cell, Needs};
 use crate::query::condition::FieldRef;
 use crate::query::held::{HeldField, HeldValues, Portion};
-use crate::query::memory::Charge;
-use crate::query::merge::Merge;
+use crate::query::merge::{Merge, Run};
 use crate::query::notices::Notice;
-use crate::query::order::{END, Key, Order};
+use crate::query::open_windows::OpenWindows;
+use crate::query::order::{END, Order};
+use crate::query::relevance::{Depth, SeriesFields, prove};
 use crate::query::snapshot::Member;
 use crate::query::steps::Counters;
+use crate::query::sweep::{Collector, Headroom, Sweep, Window, window_at};
 use crate::query::walk::Context;
 use crate::query::{Bucket, Query, QueryError};
 use crate::terms::time::ExactTime;
 use crate::terms::value::Value;
 
-/// Bytes of one window's cells and of the counters' last values.
+/// Bytes of the open windows and of the counters' last values.
 const BYTES_MAX: usize = 32 << 20;
 
 /// Takes a bucket. It returns false to stop.
@@ -47,24 +48,19 @@ pub(crate) enum Windows {
     WithValues,
 }
 
-/// Aggregates of one group.
-struct Entry {
-    readings: u64,
-    cells: Vec<Cell>,
-}
+/// The one window of a query that has none.
+const ALL_TIME: Window = ExactTime::MIN..ExactTime::MAX;
 
 struct Buckets<'q> {
     projection: Projection<'q>,
     span: Range<ExactTime>,
-    /// For each field what its cells keep.
-    needs: Vec<Needs>,
+    windows: Windows,
     /// For each aggregate its field; `None` for the count of readings.
     field_of: Vec<Option<usize>>,
-    entries: BTreeMap<Group, Entry>,
-    entries_bytes: usize,
+    open: OpenWindows,
     counters: Counters<'q>,
     held: HeldValues<'q>,
-    charge: Charge,
+    charge: Headroom,
 }
 
 pub(crate) fn run(
@@ -96,8 +92,8 @@ pub(crate) fn run(
     let mut buckets = Buckets::new(
         Projection { query, fields: &fields, payloads: false },
         field_of,
-        span.clone(),
-        context.source.charge(),
+        (span.clone(), windows),
+        Headroom(context.source.charge()),
     );
     buckets.held.is_succession = context.is_succession() && !buckets.held.is_empty();
     if !buckets.held.is_empty() && !span.is_empty() {
@@ -106,51 +102,18 @@ pub(crate) fn run(
             buckets.check_bytes()?;
         }
     }
-    let Some(every_ms) = query.every_ms else {
-        if buckets.held.is_succession {
-            let mut merge = buckets.merge(members, Order::Oldest);
-            buckets.add_until(context, &mut merge, END)?;
-        } else {
-            members.iter().try_for_each(|member| buckets.add_series(context, member))?;
-        }
-        if query.by.is_empty() {
-            buckets.open(&Group::new());
-        }
-        buckets.end_window(windows)?;
-        buckets.report_other_type(context);
-        buckets.emit(None, each);
-        return Ok(());
-    };
-    let mut merge = buckets.merge(members, Order::Oldest);
-    let mut reached = span.start;
-    loop {
-        let next_reading = merge.position().map(|(time, ..)| time);
-        let is_within = reached < span.end && (span.end < ExactTime::MAX || next_reading.is_some());
-        let holds = windows == Windows::WithValues && is_within && buckets.held.holds_after(reached);
-        let Some(time) = holds.then_some(reached.ms).or(next_reading) else { break };
-        if holds {
-            context.source.check()?;
-        }
-        let window = ExactTime::span(query.alignment.window(every_ms, time));
-        let end = Order::Oldest.keys(window.clone()).end;
-        buckets.held.begin_window(window.start.max(span.start)..window.end.min(span.end));
-        buckets.add_until(context, &mut merge, end)?;
-        reached = window.end;
-        buckets.end_window(windows)?;
-        if !buckets.emit(Some(window.start.ms), each) {
-            break;
-        }
+    match query.every_ms {
+        Some(every_ms) => buckets.by_window(context, members, every_ms, each),
+        None => buckets.of_all_time(context, members, each),
     }
-    buckets.report_other_type(context);
-    Ok(())
 }
 
 impl<'q> Buckets<'q> {
     fn new(
         projection: Projection<'q>,
         field_of: Vec<Option<usize>>,
-        span: Range<ExactTime>,
-        charge: Charge,
+        (span, windows): (Range<ExactTime>, Windows),
+        charge: Headroom,
     ) -> Self {
         let aggregates_of = |at: usize| {
             let all = projection.query.aggregates.iter().zip(&field_of);
@@ -173,17 +136,7 @@ impl<'q> Buckets<'q> {
             types_seen: Vec::new(),
         });
         let held = HeldValues::new(projection, held.collect(), span.clone());
-        Self {
-            projection,
-            span,
-            needs,
-            field_of,
-            entries: BTreeMap::new(),
-            entries_bytes: 0,
-            counters,
-            held,
-            charge,
-        }
+        Self { projection, span, windows, field_of, open: OpenWindows::new(needs), counters, held, charge }
     }
 
     /// A reading that fails the condition still ends the value that has held until then.
@@ -194,56 +147,166 @@ impl<'q> Buckets<'q> {
         Merge::new(members, self.projection, order, self.span.clone()).keeping_rejected(!self.held.is_empty())
     }
 
-    /// Adds the readings before `end`: series by series, unless they end each other's values.
-    fn add_until(
+    fn of_all_time(
         &mut self,
         context: &mut Context<'_>,
-        merge: &mut Merge<'_>,
-        end: Key,
+        members: &[&Member],
+        each: &mut Each<'_>,
     ) -> Result<(), QueryError> {
-        while merge.position().is_some_and(|next| next < end) {
-            let end = if self.held.is_succession { end.min(merge.end_of_turn()) } else { end };
-            merge.drain_next(context, Some(end), &mut |context, member, batch, rows| {
-                self.add(context, member, batch, rows).map(|()| true)
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Adds a whole series. For `first` or `last` alone it is read from that end until each field has a
-    /// value.
-    fn add_series(&mut self, context: &mut Context<'_>, member: &Member) -> Result<(), QueryError> {
         let query = self.projection.query;
-        let is_one_group =
-            member.origin().is_some_and(|origin| query.by.iter().all(|by| by.of_origin(origin).is_some()));
-        let only = |function| {
-            is_one_group && query.aggregates.iter().all(|aggregate| aggregate.function == function)
-        };
-        if only(Function::Last) && self.add_newest(member).is_some() {
-            return self.check_bytes();
+        if self.held.is_succession {
+            Sweep::new(self.merge(members, Order::Oldest), query)
+                .complete_in_order(context, &ALL_TIME, self)?;
+        } else {
+            members.iter().try_for_each(|member| self.add_series(context, member))?;
         }
-        let order = if only(Function::Last) { Order::Newest } else { Order::Oldest };
-        let ends_early = only(Function::Last) || only(Function::First);
-        let mut missing: Vec<usize> = (0..self.needs.len()).collect();
-        let mut merge = self.merge(&[member], order);
-        merge.drain_next(context, None, &mut |context, member, batch, rows| {
-            if !ends_early {
-                return self.add(context, member, batch, rows).map(|()| true);
-            }
-            for row in rows {
-                self.add(context, member, batch, row..row + 1)?;
-                missing.retain(|field| !batch.fields[*field].at(row).is_scalar());
-                if missing.is_empty() {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        })?;
+        if query.by.is_empty() {
+            self.open.update(ALL_TIME.start.ms, &Group::new(), |_| {});
+        }
+        self.end_window(&ALL_TIME)?;
+        self.report_other_type(context);
+        self.emit(&ALL_TIME, each);
         Ok(())
     }
 
-    /// Adds the newest reading straight from memory. `None` when that alone does not answer `last`.
-    fn add_newest(&mut self, member: &Member) -> Option<()> {
+    fn by_window(
+        &mut self,
+        context: &mut Context<'_>,
+        members: &[&Member],
+        every_ms: i64,
+        each: &mut Each<'_>,
+    ) -> Result<(), QueryError> {
+        let query = self.projection.query;
+        let mut sweep = Sweep::new(self.merge(members, Order::Oldest), query);
+        let may_read_ahead = self.are_independent(members);
+        let groups_max = match members.iter().all(|member| is_one_group(query, member)) {
+            _ if query.by.is_empty() => 1,
+            true => members.len().max(1) as u64,
+            false => u64::MAX,
+        };
+
+        let mut rows = 0;
+        let mut reached = self.span.start;
+        loop {
+            // The next window is the first in which a value holds, or which has a reading.
+            let next_ms = self.open.first_start_ms().into_iter().chain(sweep.next_ms()).min();
+            let is_within = reached < self.span.end && (self.span.end < ExactTime::MAX || next_ms.is_some());
+            let holds = self.windows == Windows::WithValues && is_within && self.held.holds_after(reached);
+            let Some(time_ms) = holds.then_some(reached.ms).or(next_ms) else { break };
+            if holds {
+                context.source.check()?;
+            }
+            let window = window_at(query, time_ms);
+
+            // Only windows that are sure to be within the limit are read ahead. An answer must not report the gaps and
+            // notices of others.
+            sweep.horizon_ms = match query.limit {
+                _ if !may_read_ahead => i64::MIN,
+                None => i64::MAX,
+                Some(limit) => {
+                    let windows = i64::try_from(limit.saturating_sub(rows) / groups_max).unwrap_or(i64::MAX);
+                    window.start.ms.saturating_add(windows.saturating_mul(every_ms))
+                }
+            };
+            if self.held.is_succession {
+                sweep.complete_in_order(context, &window, self)?;
+            } else {
+                sweep.complete(context, &window, self)?;
+            }
+
+            reached = window.end;
+            self.end_window(&window)?;
+            let wants_more = self.emit(&window, &mut |bucket, details| {
+                rows += 1;
+                each(bucket, details)
+            });
+            if !wants_more {
+                break;
+            }
+        }
+        self.report_other_type(context);
+        Ok(())
+    }
+
+    /// Whether each series adds the same to a window, however far the others are.
+    fn are_independent(&self, members: &[&Member]) -> bool {
+        if self.counters.is_empty() && self.held.is_empty() {
+            return true;
+        }
+        // Here a held value counts only if another series has opened its group, and states are listed as they come.
+        let lists_states =
+            self.projection.query.aggregates.iter().any(|one| one.function == Function::States);
+        if lists_states || (!self.held.is_empty() && self.windows == Windows::WithReadings) {
+            return false;
+        }
+        // Counters and held values belong to an origin, which the shared series or another collection may have too.
+        let mut origins = BTreeSet::new();
+        members.iter().all(|member| member.origin().is_some_and(|origin| origins.insert(origin)))
+    }
+
+    /// Adds a whole series, and reads no more of it than the aggregates need.
+    fn add_series(&mut self, context: &mut Context<'_>, member: &Member) -> Result<(), QueryError> {
+        let Projection { query, fields, .. } = self.projection;
+        if is_one_group(query, member) && self.held.is_empty() && !self.field_of.contains(&None) {
+            let only = |function| query.aggregates.iter().all(|aggregate| aggregate.function == function);
+            let mut wanted: Vec<usize> = (0..fields.len()).collect();
+            if only(Function::Last) && self.add_newest(member, &wanted).is_some() {
+                return self.check_bytes();
+            }
+
+            // A search from one end must not wait for a field that never comes.
+            let is_from_end = only(Function::Last) || only(Function::First);
+            let saves_work = |known: &SeriesFields<'_>| {
+                if is_from_end {
+                    fields.iter().any(|field| known.lacks(field))
+                } else {
+                    known.lacks_all(fields)
+                }
+            };
+            if let Some(known) = prove(context, member, Depth::of_span(&self.span), &saves_work)? {
+                wanted.retain(|at| !known.lacks(&fields[*at]));
+            }
+
+            // Without any of the fields, one reading is enough to give the group its row.
+            if only(Function::Last) || wanted.is_empty() {
+                return match self.add_newest(member, &wanted) {
+                    Some(()) => self.check_bytes(),
+                    None => self.add_from_end(context, member, Order::Newest, wanted),
+                };
+            } else if is_from_end {
+                return self.add_from_end(context, member, Order::Oldest, wanted);
+            }
+        }
+        Sweep::new(self.merge(&[member], Order::Oldest), query).complete(context, &ALL_TIME, self)
+    }
+
+    /// Opens the group of a series that has a reading, and adds the first value in this order of each `wanted` field.
+    fn add_from_end(
+        &mut self,
+        context: &mut Context<'_>,
+        member: &Member,
+        order: Order,
+        mut wanted: Vec<usize>,
+    ) -> Result<(), QueryError> {
+        let mut merge = self.merge(&[member], order);
+        let Some(mut turn) = merge.turn_before(context, END)? else { return Ok(()) };
+        while let Some(Run { batch, rows, .. }) = turn.next_run(context, END)? {
+            self.open.update(ALL_TIME.start.ms, batch.group(rows.start), |entry| {
+                wanted.retain(|at| {
+                    let Some(row) = batch.fields[*at].first_scalar(rows.clone()) else { return true };
+                    entry.cells[*at].add(batch.moment(row), &batch.fields[*at].at(row));
+                    false
+                });
+            });
+            if wanted.is_empty() {
+                break;
+            }
+        }
+        self.check_bytes()
+    }
+
+    /// Adds the newest reading straight from memory. `None` unless that has the last value of each `wanted` field.
+    fn add_newest(&mut self, member: &Member, wanted: &[usize]) -> Option<()> {
         let query = self.projection.query;
         let origin = member.origin()?;
         let passes = query.condition.as_ref().is_none_or(|condition| condition.decide(origin) == Some(true));
@@ -257,97 +320,71 @@ impl<'q> Buckets<'q> {
             let digits = || path.text_in(str::from_utf8(&row.payload).ok()?).map(Box::from);
             Some(Value::of_field(field, digits)).filter(Value::is_scalar)
         };
-        let values: Vec<Value> = self.projection.fields.iter().map(value).collect::<Option<_>>()?;
+        let values: Vec<Value> =
+            wanted.iter().map(|at| value(&self.projection.fields[*at])).collect::<Option<_>>()?;
         let group: Group =
             query.by.iter().map(|by| by.of_origin(origin).map(Box::from)).collect::<Option<_>>()?;
-        self.add_to_cells(&group, 1, |at, cell| cell.add(row.moment(), &values[at]));
+        self.open.update(ALL_TIME.start.ms, &group, |entry| {
+            for (at, value) in wanted.iter().zip(&values) {
+                entry.cells[*at].add(row.moment(), value);
+            }
+        });
         Some(())
     }
 
-    fn check_bytes(&mut self) -> Result<(), QueryError> {
-        let bytes = self.entries_bytes + self.counters.bytes() + self.held.bytes;
-        if bytes > BYTES_MAX { Err(QueryError::TooManyGroups) } else { self.charge.set(bytes) }
+    fn total_bytes(&self) -> usize {
+        self.open.bytes() + self.counters.bytes() + self.held.bytes
     }
 
-    fn add(
+    fn check_bytes(&mut self) -> Result<(), QueryError> {
+        let bytes = self.total_bytes();
+        if bytes > BYTES_MAX { Err(QueryError::TooManyGroups) } else { self.charge.require(bytes) }
+    }
+
+    /// Adds readings of one origin and group.
+    fn add_alike(
         &mut self,
         context: &mut Context<'_>,
-        member: &Member,
-        batch: &Batch<'_>,
-        rows: Range<usize>,
+        window: &Window,
+        run: Run<'_, '_>,
     ) -> Result<(), QueryError> {
-        let step = if batch.is_uniform() && !batch.may_have_rejected() { rows.len() } else { 1 };
-        for from in rows.step_by(step) {
-            if batch.is_rejected(from) {
-                self.held.end_values(batch, from, &context.file.watchers);
-                continue;
+        let Run { member, batch, rows, .. } = run;
+        let mut ended = Vec::new();
+        self.open.update(window.start.ms, batch.group(rows.start), |entry| {
+            entry.readings += rows.len() as u64;
+            for (cell, values) in entry.cells.iter_mut().zip(&batch.fields) {
+                add_values(cell, values, batch, rows.clone());
             }
-            self.add_values(batch, from..from + step);
             if !self.counters.is_empty() {
-                let entry = self.entries.get_mut(batch.group(from)).expect("its values were just added");
                 context.ignoring_gaps(|context| {
-                    self.counters.add(context, member, batch, from..from + step, &mut entry.cells)
+                    self.counters.add(context, member, batch, rows.clone(), &mut entry.cells)
                 })?;
             }
             if !self.held.is_empty() {
-                let entry = self.entries.get_mut(batch.group(from)).expect("its values were just added");
-                for ended in self.held.add(batch, from..from + step, &mut entry.cells, &context.file.watchers)
-                {
-                    self.add_portion(&ended, true);
-                }
+                ended = self.held.add(window, batch, rows, &mut entry.cells, &context.file.watchers);
             }
-            self.check_bytes()?;
+            Ok::<_, QueryError>(())
+        })?;
+        for portion in &ended {
+            self.add_portion(window, portion);
         }
-        Ok(())
-    }
-
-    fn open(&mut self, group: &Group) -> &mut Entry {
-        self.entries.entry(group.clone()).or_insert_with(|| {
-            let cells: Vec<Cell> = self.needs.iter().copied().map(Cell::new).collect();
-            self.entries_bytes +=
-                group_bytes(group) + size_of::<Entry>() + cells.iter().map(Cell::bytes).sum::<usize>();
-            Entry { readings: 0, cells }
-        })
-    }
-
-    /// Adds readings of one group.
-    fn add_values(&mut self, batch: &Batch<'_>, rows: Range<usize>) {
-        self.add_to_cells(batch.group(rows.start), rows.len(), |at, cell| match &batch.fields[at] {
-            Values::Numbers(numbers) => {
-                cell.add_numbers(&numbers[rows.clone()], |at| batch.moment(rows.start + at))
-            }
-            Values::Mixed(values) => rows.clone().for_each(|row| cell.add(batch.moment(row), &values[row])),
-        });
-    }
-
-    fn add_to_cells(&mut self, group: &Group, readings: usize, add: impl Fn(usize, &mut Cell)) {
-        let entry = self.open(group);
-        entry.readings += readings as u64;
-        let (mut before, mut after) = (0, 0);
-        for (at, cell) in entry.cells.iter_mut().enumerate() {
-            before += cell.bytes();
-            add(at, cell);
-            after += cell.bytes();
-        }
-        self.entries_bytes = self.entries_bytes + after - before;
+        self.check_bytes()
     }
 
     /// Counts the values that hold until the window's end.
-    fn end_window(&mut self, windows: Windows) -> Result<(), QueryError> {
-        for portion in self.held.end_window() {
-            self.add_portion(&portion, portion.is_current || windows == Windows::WithValues);
+    fn end_window(&mut self, window: &Window) -> Result<(), QueryError> {
+        for portion in self.held.end_window(window) {
+            self.add_portion(window, &portion);
             self.check_bytes()?;
         }
         Ok(())
     }
 
-    /// With `opens_group`, the portion's group gets a result even if it has no reading in this window.
-    fn add_portion(&mut self, portion: &Portion, opens_group: bool) {
-        if opens_group {
-            self.open(&portion.group);
-        }
-        if let Some(entry) = self.entries.get_mut(&portion.group) {
-            self.held.count(portion, &mut entry.cells);
+    fn add_portion(&mut self, window: &Window, portion: &Portion) {
+        let opens_group = portion.is_current || self.windows == Windows::WithValues;
+        if opens_group || self.open.contains(window.start.ms, &portion.group) {
+            self.open
+                .update(window.start.ms, &portion.group, |entry| self.held.count(portion, &mut entry.cells));
         }
     }
 
@@ -367,10 +404,10 @@ impl<'q> Buckets<'q> {
     }
 
     /// Hands out the window's buckets and forgets them. False when no more are wanted.
-    fn emit(&mut self, start: Option<i64>, each: &mut Each<'_>) -> bool {
-        self.entries_bytes = 0;
+    fn emit(&mut self, window: &Window, each: &mut Each<'_>) -> bool {
+        let start = self.projection.query.every_ms.map(|_| window.start.ms);
         let aggregates = self.projection.query.aggregates.iter().zip(&self.field_of);
-        std::mem::take(&mut self.entries).into_iter().all(|(group, mut entry)| {
+        self.open.drain(window.start.ms, |group, mut entry| {
             let values = aggregates.clone().map(|(aggregate, field)| match field {
                 Some(field) => entry.cells[*field].result(aggregate),
                 None => Value::Number(entry.readings as f64),
@@ -379,11 +416,65 @@ impl<'q> Buckets<'q> {
             let first = aggregates.clone().next();
             let picked_at =
                 first.and_then(|(aggregate, field)| entry.cells[(*field)?].picked_at(aggregate.function));
-            let has_left_out = entry.cells.iter().any(|cell| cell.has_left_out);
+            let has_left_out = entry.cells.iter().any(Cell::has_left_out);
             each(
-                &Bucket { start, group: &group, values: &values, picked_at: picked_at.map(|time| time.ms) },
+                &Bucket { start, group, values: &values, picked_at: picked_at.map(|time| time.ms) },
                 Details { picked_at, has_left_out },
             )
         })
+    }
+}
+
+impl Collector for Buckets<'_> {
+    fn add(
+        &mut self,
+        context: &mut Context<'_>,
+        window: &Window,
+        run: Run<'_, '_>,
+    ) -> Result<(), QueryError> {
+        if run.batch.is_uniform() && !run.batch.may_have_rejected() {
+            return self.add_alike(context, window, run);
+        }
+        for row in run.rows {
+            if run.batch.is_rejected(row) {
+                self.held.end_values(run.batch, row, &context.file.watchers);
+            } else {
+                self.add_alike(context, window, Run { rows: row..row + 1, ..run })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn leave(&mut self, member: &Member, window: &Window) -> bool {
+        let Some(origin) = member.origin().filter(|_| !self.held.is_empty()) else { return false };
+        let (portions, holds) = self.held.end_window_of(origin, window);
+        for portion in &portions {
+            self.add_portion(window, portion);
+        }
+        holds
+    }
+
+    fn bytes(&self) -> usize {
+        self.open.bytes()
+    }
+
+    fn try_reserve(&mut self) -> bool {
+        self.charge.try_reserve(self.total_bytes())
+    }
+}
+
+/// Whether the origin of a series decides the group of all its readings.
+fn is_one_group(query: &Query, member: &Member) -> bool {
+    member.origin().is_some_and(|origin| query.by.iter().all(|by| by.of_origin(origin).is_some()))
+}
+
+fn add_values(cell: &mut Cell, values: &Values, batch: &Batch<'_>, rows: Range<usize>) {
+    match values {
+        Values::Numbers(numbers) => {
+            cell.add_numbers(&numbers[rows.clone()], |at| batch.moment(rows.start + at))
+        }
+        Values::Constant(Value::Missing) => {}
+        Values::Constant(value) => rows.for_each(|row| cell.add(batch.moment(row), value)),
+        Values::Mixed(values) => rows.for_each(|row| cell.add(batch.moment(row), &values[row])),
     }
 }

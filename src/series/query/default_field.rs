@@ -39,7 +39,8 @@ impl Query {
         let mut found = Found::default();
         let holds_earlier = self.aggregates.iter().any(|one| one.function.holds_values());
         let since = self.since.filter(|_| !holds_earlier);
-        let mut sample = Self { condition: None, since, ..self.clone() };
+        let mut sample =
+            Self { condition: None, since, limit: Some(SAMPLED_READINGS as u64), ..self.clone() };
         for member in snapshot.members() {
             found.add(member, &mut scan, &self, &mut sample)?;
             if found.has_value && (self.by.is_empty() || found.others.len() > FIELDS_MAX) {

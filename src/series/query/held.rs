@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::query::QueryError;
-use crate::query::aggregate::Cell;
 use crate::query::batch::{Batch, Group, Projection, group_bytes};
+use crate::query::cell::Cell;
 use crate::query::condition::FieldRef;
 use crate::query::gaps::Gaps;
 use crate::query::merge::Merge;
@@ -77,7 +77,7 @@ impl HeldField {
             self.types_seen.push(state.type_name());
         }
         let is_named = self.states.as_ref().is_some_and(|named| named.contains(state));
-        cell.states.add(state, duration_ms, f64::from(u8::from(is_start)), is_named);
+        cell.states().add(state, duration_ms, f64::from(u8::from(is_start)), is_named);
     }
 }
 
@@ -157,8 +157,31 @@ struct Values {
     fields: Vec<Held>,
     /// All readings of the origin meet the condition, so none has ended a value unseen. A strict field sees all anyway.
     sees_all: bool,
-    /// It has had a reading in the current window.
+    /// It has had a reading in its current window.
     is_current: bool,
+    /// Its time before this is counted. An origin that is read ahead gets here before the others.
+    counted_until: ExactTime,
+}
+
+impl Values {
+    fn holds_after(&self, fields: &[HeldField], time: ExactTime) -> bool {
+        let seen = fields.iter().zip(&self.fields).filter(|(field, _)| self.sees_all || field.is_strict);
+        seen.filter_map(|(_, held)| held.said.as_ref()).any(|said| said.has_value() && said.until > time)
+    }
+
+    /// Adds the time of its last values until the window's end to `portions`, unless that was done before.
+    fn end_window(&mut self, fields: &[HeldField], window: &Range<ExactTime>, portions: &mut Vec<Portion>) {
+        if self.counted_until >= window.end {
+            return;
+        }
+        self.counted_until = window.end;
+        let was_current = std::mem::take(&mut self.is_current);
+        for (at, (field, held)) in fields.iter().zip(&self.fields).enumerate() {
+            if was_current || self.sees_all || field.is_strict {
+                portions.extend(Portion::of(at, held, window, was_current));
+            }
+        }
+    }
 }
 
 /// Time for which a value has held, and which is yet to be counted in the cells of its group.
@@ -184,9 +207,7 @@ impl Portion {
 pub(super) struct HeldValues<'q> {
     projection: Projection<'q>,
     fields: Vec<HeldField>,
-    since: ExactTime,
-    /// The part of the current window that is within the query's span.
-    window: Range<ExactTime>,
+    span: Range<ExactTime>,
     values: BTreeMap<Origin, Values>,
     /// All series are one sensor, and share their values.
     pub is_succession: bool,
@@ -194,17 +215,8 @@ pub(super) struct HeldValues<'q> {
 }
 
 impl<'q> HeldValues<'q> {
-    /// The first window is the whole span.
     pub const fn new(projection: Projection<'q>, fields: Vec<HeldField>, span: Range<ExactTime>) -> Self {
-        Self {
-            projection,
-            fields,
-            since: span.start,
-            window: span,
-            values: BTreeMap::new(),
-            is_succession: false,
-            bytes: 0,
-        }
+        Self { projection, fields, span, values: BTreeMap::new(), is_succession: false, bytes: 0 }
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -224,8 +236,9 @@ impl<'q> HeldValues<'q> {
         let mut missing: Vec<usize> = self.fields.iter().map(|field| field.at).collect();
         let mut left = EARLIER_READINGS_MAX;
         let mut later_groups = BTreeMap::<Origin, Vec<Group>>::new();
-        let mut merge = Merge::new(&[member], self.projection, Order::Newest, ExactTime::MIN..self.since)
-            .keeping_rejected(true);
+        let mut merge =
+            Merge::new(&[member], self.projection, Order::Newest, ExactTime::MIN..self.span.start)
+                .keeping_rejected(true);
         merge.each_reading(context, |batch, row| {
             let (time, origin, group) = (batch.time(row), batch.origin(row), batch.group(row));
             let later = later_groups.entry(origin.clone()).or_default();
@@ -264,31 +277,30 @@ impl<'q> HeldValues<'q> {
 
     /// Whether a value holds beyond `time` without a further reading.
     pub fn holds_after(&self, time: ExactTime) -> bool {
-        let seen = self.values.values().flat_map(|all| {
-            self.fields.iter().zip(&all.fields).filter(|(field, _)| all.sees_all || field.is_strict)
-        });
-        seen.filter_map(|(_, held)| held.said.as_ref()).any(|said| said.has_value() && said.until > time)
+        self.values.values().any(|all| all.counted_until <= time && all.holds_after(&self.fields, time))
     }
 
-    pub const fn begin_window(&mut self, window: Range<ExactTime>) {
-        self.window = window;
+    fn within_span(&self, window: &Range<ExactTime>) -> Range<ExactTime> {
+        window.start.max(self.span.start)..window.end.min(self.span.end)
     }
 
     /// Adds readings of one origin and group to the cells of that group. Returns the time of the values of other
     /// groups that these readings have ended.
     pub fn add(
         &mut self,
+        window: &Range<ExactTime>,
         batch: &Batch<'_>,
         rows: Range<usize>,
         cells: &mut [Cell],
         watchers: &[Gaps],
     ) -> Vec<Portion> {
-        let start = self.window.start;
+        let start = self.within_span(window).start;
         let (origin, group, by) =
             (batch.origin(rows.start), batch.group(rows.start), &self.projection.query.by);
         let mut ended = Vec::new();
         let (fields, all, bytes) = self.of(origin);
         all.is_current = true;
+        all.counted_until = start;
         for (position, (field, held)) in fields.iter_mut().zip(&mut all.fields).enumerate() {
             let cell = &mut cells[field.at];
             let mut is_of_other_group = held.group != *group;
@@ -343,17 +355,22 @@ impl<'q> HeldValues<'q> {
     }
 
     /// The time of the last values until the window's end, if it has one.
-    pub fn end_window(&mut self) -> Vec<Portion> {
+    pub fn end_window(&mut self, window: &Range<ExactTime>) -> Vec<Portion> {
+        let window = self.within_span(window);
         let mut portions = Vec::new();
         for all in self.values.values_mut() {
-            let was_current = std::mem::take(&mut all.is_current);
-            for (at, (field, held)) in self.fields.iter().zip(&all.fields).enumerate() {
-                if was_current || all.sees_all || field.is_strict {
-                    portions.extend(Portion::of(at, held, &self.window, was_current));
-                }
-            }
+            all.end_window(&self.fields, &window, &mut portions);
         }
         portions
+    }
+
+    /// As [`HeldValues::end_window`] for one origin. Also returns whether a value of it holds beyond the window.
+    pub fn end_window_of(&mut self, origin: &Origin, window: &Range<ExactTime>) -> (Vec<Portion>, bool) {
+        let window = self.within_span(window);
+        let mut portions = Vec::new();
+        let Some(all) = self.values.get_mut(origin) else { return (portions, false) };
+        all.end_window(&self.fields, &window, &mut portions);
+        (portions, all.holds_after(&self.fields, window.end))
     }
 
     /// `cells` are those of the portion's group.
@@ -372,7 +389,12 @@ impl<'q> HeldValues<'q> {
             self.bytes += self.fields.len() * size_of::<Held>() + 2 * states * StateTotal::BYTES_MAX;
             let condition = self.projection.query.condition.as_ref();
             let sees_all = condition.is_none_or(|condition| condition.holds_by_tags(origin));
-            Values { fields: vec![Held::default(); self.fields.len()], sees_all, is_current: false }
+            Values {
+                fields: vec![Held::default(); self.fields.len()],
+                sees_all,
+                is_current: false,
+                counted_until: ExactTime::MIN,
+            }
         });
         (&mut self.fields, all, &mut self.bytes)
     }

@@ -9,8 +9,6 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
-use gatewayd_base::invariant::Sure as _;
-
 use crate::query::QueryError;
 use crate::query::batch::{Batch, Projection};
 use crate::query::memory::Charge;
@@ -29,61 +27,91 @@ const SHARE_BYTES_MAX: usize = 512 << 10;
 
 /// A walk with the readings that were taken out of it and are not used yet.
 struct Cursor<'m> {
-    member: &'m Member,
     walk: Walk<'m>,
     batch: Batch<'m>,
     done: usize,
-    /// Bytes of the next batch. A query for the newest readings and a page of a stream mostly want few of each
-    /// series, so their batches start small.
+    /// Bytes of the next batch. A query with a limit or for the newest readings, and a page of a stream, mostly want few
+    /// of each series, so their batches start small.
     batch_bytes: usize,
     /// Its part of [`KEPT_BYTES`].
     kept_bytes: usize,
+    /// The runs in which no reading has met the condition.
+    empty_runs: usize,
 }
 
 /// The result of a callback that was given readings: true to continue, false to stop.
 pub(crate) type Flow = Result<bool, QueryError>;
 
+type Show<'s, 'm> = dyn FnMut(&mut Context<'_>, &'m Member, &Batch<'m>, Range<usize>) -> Flow + 's;
+
+/// Consecutive readings of one series.
+pub(crate) struct Run<'r, 'm> {
+    pub member: &'m Member,
+    /// The position of the series among those of the merge.
+    pub series: usize,
+    pub batch: &'r Batch<'m>,
+    pub rows: Range<usize>,
+}
+
 /// Merges the readings of many series into one order, within bounded memory.
 pub(crate) struct Merge<'m> {
     projection: Projection<'m>,
     order: Order,
+    keys: Range<Key>,
     share_bytes: usize,
     keeps_rejected: bool,
     /// `None` until the first readings are taken.
     charges: Option<Charges>,
-    cursors: Vec<Cursor<'m>>,
-    /// No reading of a cursor is before its key.
+    /// A series has a cursor from its first turn to its last reading.
+    series: Vec<(&'m Member, Option<Box<Cursor<'m>>>)>,
+    cursor_count: usize,
+    /// The series that are not finished. No reading of one is before its key.
     heap: BinaryHeap<Reverse<(Key, usize)>>,
 }
 
 /// The memory of a merge.
 struct Charges {
-    /// The cursors with their shares.
-    _cursors: Charge,
+    /// The most cursors that it has had at once, each with the least share.
+    cursors: Charge,
+    /// The rest of their shares.
+    _shares: Charge,
     /// The part of [`KEPT_BYTES`] that cursors hold.
     kept: Charge,
 }
 
 impl<'m> Merge<'m> {
+    /// The memory of a series without a cursor, which is charged with the snapshot.
+    pub const SERIES_BYTES: usize = size_of::<(Key, usize)>() + 2 * size_of::<usize>();
+
     pub fn new(
         members: &[&'m Member],
         projection: Projection<'m>,
         order: Order,
         span: Range<ExactTime>,
     ) -> Self {
-        let share_bytes = (SHARED_BYTES / members.len().max(1)).clamp(SHARE_BYTES_MIN, SHARE_BYTES_MAX);
-        let cursor = |member: &&'m Member| Cursor {
-            member,
-            walk: Walk::new(member, order, order.keys(span.clone())),
-            batch: Batch::default(),
-            done: 0,
-            kept_bytes: 0,
-            batch_bytes: if order == Order::Oldest { share_bytes } else { SHARE_BYTES_MIN },
+        let mut merge = Self {
+            projection,
+            order,
+            keys: order.keys(span),
+            share_bytes: (SHARED_BYTES / members.len().max(1)).clamp(SHARE_BYTES_MIN, SHARE_BYTES_MAX),
+            keeps_rejected: false,
+            charges: None,
+            series: members.iter().map(|member| (*member, None)).collect(),
+            cursor_count: 0,
+            heap: BinaryHeap::with_capacity(members.len()),
         };
-        let cursors: Vec<Cursor<'m>> = members.iter().map(cursor).collect();
-        let heap =
-            cursors.iter().enumerate().map(|(at, cursor)| Reverse((cursor.position(order), at))).collect();
-        Self { projection, order, share_bytes, keeps_rejected: false, charges: None, cursors, heap }
+        for (at, member) in members.iter().enumerate() {
+            let walk = Walk::new(member, order, merge.keys.clone());
+            let position = walk.position();
+            if position < END {
+                merge.heap.push(Reverse((position, at)));
+            }
+            // Most merges are of one series, whose tail need not be sorted twice.
+            if members.len() == 1 {
+                merge.series[at].1 = Some(merge.cursor(walk));
+            }
+        }
+        merge
     }
 
     /// With true, it also shows the readings that fail the condition by a projected field: see [`Batch::bears_on`].
@@ -93,16 +121,13 @@ impl<'m> Merge<'m> {
         self
     }
 
-    /// The key before which the series that is next has all readings. It looks at every series.
-    pub fn end_of_turn(&self) -> Key {
-        let next = self.heap.peek();
-        let others = self.heap.iter().filter(|entry| Some(*entry) != next);
-        others.map(|Reverse((key, _))| successor(*key)).fold(END, Key::min)
+    pub const fn series_count(&self) -> usize {
+        self.series.len()
     }
 
     /// No reading to come is before this key; `None` when none is to come.
     pub fn position(&self) -> Option<Key> {
-        self.heap.peek().map(|Reverse((key, _))| *key).filter(|key| *key < END)
+        self.heap.peek().map(|Reverse((key, _))| *key)
     }
 
     /// Calls `each` with every reading in order, as long as it returns true.
@@ -111,61 +136,161 @@ impl<'m> Merge<'m> {
         context: &mut Context<'_>,
         mut each: impl FnMut(&Batch<'m>, usize) -> bool,
     ) -> Result<(), QueryError> {
-        while self.position().is_some() {
-            let mut show = |_: &mut Context<'_>, _: &'m Member, batch: &Batch<'m>, mut rows: Range<usize>| {
-                Ok(rows.all(|row| each(batch, row)))
-            };
-            if !self.drain_next(context, None, &mut show)? {
+        // A list is refused before its first reading, rather than cut off.
+        let limit = self.projection.query.limit.and_then(|limit| usize::try_from(limit).ok());
+        self.charge_cursors(context, self.heap.len().min(limit.unwrap_or(usize::MAX)))?;
+        while self.drain_next(context, &mut |_, _, batch, mut rows| Ok(rows.all(|row| each(batch, row))))? {}
+        Ok(())
+    }
+
+    /// Calls `show` with the readings of the series that is next, up to any other series' next one. False if there is
+    /// none, or `show` has stopped.
+    pub fn drain_next(&mut self, context: &mut Context<'_>, show: &mut Show<'_, 'm>) -> Flow {
+        let Some(mut turn) = self.turn_before(context, END)? else { return Ok(false) };
+        let end = turn.end_in_order();
+        while let Some(Run { member, batch, rows, .. }) = turn.next_run(context, end)? {
+            if !show(context, member, batch, rows)? {
+                return Ok(false);
+            }
+        }
+        turn.seek_match(context)?;
+        turn.end();
+        Ok(true)
+    }
+
+    /// The turn of the series that is next, if that may have a reading before `end`.
+    pub fn turn_before(
+        &mut self,
+        context: &Context<'_>,
+        end: Key,
+    ) -> Result<Option<Turn<'_, 'm>>, QueryError> {
+        let Some(&Reverse((_, at))) = self.heap.peek().filter(|Reverse((key, _))| *key < end) else {
+            return Ok(None);
+        };
+        self.heap.pop();
+        let (member, waiting) = (self.series[at].0, self.series[at].1.take());
+        self.charge_cursors(context, self.cursor_count + usize::from(waiting.is_none()))?;
+        let cursor = waiting.unwrap_or_else(|| self.cursor(Walk::new(member, self.order, self.keys.clone())));
+        Ok(Some(Turn { merge: self, at, cursor, used_bytes: 0 }))
+    }
+
+    fn cursor(&mut self, walk: Walk<'m>) -> Box<Cursor<'m>> {
+        self.cursor_count += 1;
+        let reads_all = self.order == Order::Oldest && self.projection.query.limit.is_none();
+        let batch_bytes = if reads_all { SHARE_BYTES_MAX } else { SHARE_BYTES_MIN };
+        Box::new(Cursor { walk, batch: Batch::default(), done: 0, batch_bytes, kept_bytes: 0, empty_runs: 0 })
+    }
+
+    /// Charges so many cursors. The first call also halves their share until it is to spare or the least.
+    fn charge_cursors(&mut self, context: &Context<'_>, count: usize) -> Result<(), QueryError> {
+        let bytes = count * (size_of::<Cursor<'_>>() + SHARE_BYTES_MIN);
+        if let Some(Charges { cursors, .. }) = &mut self.charges {
+            return cursors.set(bytes.max(cursors.bytes()));
+        }
+
+        let [mut cursors, mut shares, kept] = std::array::from_fn(|_| context.source.charge());
+        cursors.set(bytes)?;
+        while !shares.try_set(self.series.len() * (self.share_bytes - SHARE_BYTES_MIN)) {
+            self.share_bytes = SHARE_BYTES_MIN.max(self.share_bytes / 2);
+        }
+        self.charges = Some(Charges { cursors, _shares: shares, kept });
+        Ok(())
+    }
+}
+
+/// One series while it is read. [`Turn::end`] gives it back to its merge.
+pub(crate) struct Turn<'t, 'm> {
+    merge: &'t mut Merge<'m>,
+    at: usize,
+    cursor: Box<Cursor<'m>>,
+    /// The batches that it has taken. A long turn gets larger ones, whose rest is dropped if it exceeds the share.
+    used_bytes: usize,
+}
+
+impl<'m> Turn<'_, 'm> {
+    pub fn member(&self) -> &'m Member {
+        self.merge.series[self.at].0
+    }
+
+    /// No reading of the series to come is before this key; `None` when none is to come.
+    pub fn position(&self) -> Option<Key> {
+        Some(self.cursor.position(self.merge.order)).filter(|key| *key < END)
+    }
+
+    /// The key before which no other series has a reading.
+    pub fn end_in_order(&self) -> Key {
+        self.merge.position().map_or(END, successor)
+    }
+
+    /// True if all that was decoded is used.
+    pub fn is_between_chunks(&self) -> bool {
+        self.cursor.is_used_up() && !self.cursor.walk.has_open_piece()
+    }
+
+    /// The next readings before `end`.
+    pub fn next_run(
+        &mut self,
+        context: &mut Context<'_>,
+        end: Key,
+    ) -> Result<Option<Run<'_, 'm>>, QueryError> {
+        let order = self.merge.order;
+        while self.cursor.position(order) < end {
+            if self.cursor.is_used_up() {
+                self.fill(context)?;
+                continue;
+            }
+            let rows = self.cursor.take_before(order, end);
+            return Ok(Some(Run { member: self.member(), series: self.at, batch: &self.cursor.batch, rows }));
+        }
+        Ok(None)
+    }
+
+    /// Where few readings meet the condition, searches on while the chunks are at hand. It passes no more runs than
+    /// were empty before, so a query that ends early reads at most twice what it needs. It passes no gap either.
+    fn seek_match(&mut self, context: &mut Context<'_>) -> Result<(), QueryError> {
+        for _ in 0..self.cursor.empty_runs {
+            if !self.cursor.is_used_up() || self.cursor.walk.has_gaps() || self.position().is_none() {
                 break;
             }
+            self.fill(context)?;
         }
         Ok(())
     }
 
-    /// Calls `show` with the readings of the series that is next: those before `end`, or else before any
-    /// other series' next one.
-    pub fn drain_next(
-        &mut self,
-        context: &mut Context<'_>,
-        end: Option<Key>,
-        show: &mut impl FnMut(&mut Context<'_>, &'m Member, &Batch<'m>, Range<usize>) -> Flow,
-    ) -> Flow {
-        let Some(Reverse((_, at))) = self.heap.pop().sure("a merge that is drained has a cursor") else {
-            return Ok(false);
-        };
-        let end = end.unwrap_or_else(|| self.position().map_or(END, successor));
-        let charges = match &mut self.charges {
-            Some(charges) => charges,
-            none => none.insert(Charges::new(context, self.cursors.len(), &mut self.share_bytes)?),
-        };
-        let cursor = &mut self.cursors[at];
-        let order = self.order;
-        while cursor.position(order) < end {
-            if cursor.done == cursor.batch.len() {
-                cursor.fill(context, self.projection, self.share_bytes, self.keeps_rejected)?;
-                continue;
-            }
-            let rows = cursor.take_before(order, end);
-            if !show(context, cursor.member, &cursor.batch, rows)? {
-                return Ok(false);
-            }
+    fn fill(&mut self, context: &mut Context<'_>) -> Result<(), QueryError> {
+        let Merge { projection, share_bytes, keeps_rejected, .. } = *self.merge;
+        let origin = self.member().origin();
+        let cursor = &mut *self.cursor;
+        if cursor.walk.pass_gap(context) {
+            return Ok(());
         }
-        cursor.park(order, self.share_bytes, &mut charges.kept);
-        self.heap.push(Reverse((cursor.position(order), at)));
-        Ok(true)
-    }
-}
+        let Some((chunk, rows)) = cursor.walk.peek(context, &|skeleton| projection.slots(skeleton))? else {
+            return Ok(());
+        };
 
-impl Charges {
-    /// Charges the cursors, and halves their share until it is to spare or the least.
-    fn new(context: &Context<'_>, cursors: usize, share_bytes: &mut usize) -> Result<Self, QueryError> {
-        let bytes = |share_bytes: usize| cursors * (size_of::<Cursor<'_>>() + share_bytes);
-        let mut charge = context.source.charge();
-        charge.set(bytes(SHARE_BYTES_MIN))?;
-        while !charge.try_set(bytes(*share_bytes)) {
-            *share_bytes = SHARE_BYTES_MIN.max(*share_bytes / 2);
+        let bytes_max = cursor.batch_bytes.min(share_bytes.max(self.used_bytes));
+        let (batch, seen) = Batch::of(projection, origin, chunk, rows, bytes_max, keeps_rejected);
+        cursor.walk.advance(seen);
+        context.report.readings += seen as u64;
+        self.used_bytes = self.used_bytes.saturating_add(batch.bytes);
+        cursor.empty_runs += usize::from(batch.len() == 0);
+        cursor.batch = batch;
+        cursor.done = 0;
+        cursor.batch_bytes = SHARE_BYTES_MAX.min(cursor.batch_bytes * 4);
+        Ok(())
+    }
+
+    pub fn end(self) {
+        let Self { merge, at, mut cursor, .. } = self;
+        let charges = merge.charges.as_mut().expect("a turn is charged before it begins");
+        cursor.park(merge.order, merge.share_bytes, &mut charges.kept);
+        let position = cursor.position(merge.order);
+        if position < END {
+            merge.heap.push(Reverse((position, at)));
+            merge.series[at].1 = Some(cursor);
+        } else {
+            merge.cursor_count -= 1;
         }
-        Ok(Self { _cursors: charge, kept: context.source.charge() })
     }
 }
 
@@ -184,38 +309,16 @@ impl Cursor<'_> {
         self.done = if self.key(order, len - 1) < end {
             len
         } else {
-            (from + 1..len).find(|row| self.key(order, *row) >= end).unwrap_or(len)
+            // The milliseconds decide for all but the last few.
+            let times = if order == Order::Oldest { &self.batch.times[from + 1..] } else { &[] };
+            let earlier = times.iter().take_while(|time| **time < end.0).count();
+            (from + 1 + earlier..len).find(|row| self.key(order, *row) >= end).unwrap_or(len)
         };
         from..self.done
     }
 
-    fn fill(
-        &mut self,
-        context: &mut Context<'_>,
-        projection: Projection<'_>,
-        share_bytes: usize,
-        keeps_rejected: bool,
-    ) -> Result<(), QueryError> {
-        if self.walk.pass_gap(context) {
-            return Ok(());
-        }
-        let Some((chunk, rows)) = self.walk.peek(context, &|skeleton| projection.slots(skeleton))? else {
-            return Ok(());
-        };
-        let (batch, seen) = Batch::of(
-            projection,
-            self.member.origin(),
-            chunk,
-            rows,
-            self.batch_bytes.min(share_bytes),
-            keeps_rejected,
-        );
-        self.walk.advance(seen);
-        context.report.readings += seen as u64;
-        self.batch = batch;
-        self.done = 0;
-        self.batch_bytes = share_bytes.min(self.batch_bytes * 4);
-        Ok(())
+    const fn is_used_up(&self) -> bool {
+        self.done == self.batch.len()
     }
 
     fn drop_batch(&mut self) {
@@ -225,7 +328,7 @@ impl Cursor<'_> {
 
     /// Frees the memory beyond the cursor's share while other series are next.
     fn park(&mut self, order: Order, share_bytes: usize, kept: &mut Charge) {
-        if self.done == self.batch.len() {
+        if self.is_used_up() {
             self.drop_batch();
         }
         if self.walk.position() == END {

@@ -1,7 +1,9 @@
 //! Queries on a collection: their parameters, and how a snapshot becomes readings or aggregates.
 //!
-//! `walk` reads one series, `merge` puts many in order within bounded memory, `buckets` aggregates. No read
-//! transaction is open while a result is handed out, so a slow reader holds nothing in the file.
+//! `walk` reads one series, and `merge` puts many in order within bounded memory. `sweep` reads them window by window
+//! for `buckets` and `ranking`, and `relevance` leaves out those that lack the query's fields.
+//!
+//! No read transaction is open while a result is handed out, so a slow reader holds nothing in the file.
 
 pub(crate) mod aggregate;
 mod aggregate_syntax;
@@ -9,6 +11,7 @@ pub(crate) mod batch;
 pub(crate) mod bound;
 pub(crate) mod buckets;
 pub(crate) mod calculation;
+mod cell;
 pub mod condition;
 pub(crate) mod counter;
 pub(crate) mod default_field;
@@ -20,14 +23,18 @@ pub(crate) mod memory;
 pub(crate) mod merge;
 pub(crate) mod meters;
 mod notices;
+mod open_windows;
 pub(crate) mod order;
 pub(crate) mod permission;
+pub(crate) mod ranking;
+pub(crate) mod relevance;
 mod samples;
 pub(crate) mod snapshot;
 pub(crate) mod split;
 pub(crate) mod states;
 pub(crate) mod steps;
 pub(crate) mod stream;
+mod sweep;
 mod uploads;
 pub(crate) mod walk;
 pub(crate) mod window;
@@ -318,6 +325,7 @@ pub fn run(query: &Query, source: &mut dyn Source, sink: &mut dyn Sink) -> Resul
     gaps::report_nameless_gaps(&snapshot, query);
     let members: Vec<&Member> = snapshot.members.iter().collect();
     let mut scan = Scan::new(&snapshot, source);
+    let members = relevance::relevant_members(&mut scan, &members, query, &[])?;
     let mut left = query.limit.unwrap_or(u64::MAX);
     let mut wants_more = || {
         left -= 1;

@@ -13,7 +13,7 @@ use crate::terms::time::ExactTime;
 
 /// Runs and readings of a series that its fields are learnt from.
 const SAMPLED_RUNS_MAX: usize = 16;
-const SAMPLED_READINGS: usize = 1024;
+pub(super) const SAMPLED_READINGS: usize = 1024;
 /// Skeletons that are remembered, so that their payloads are shown once.
 const SKELETONS_MAX: usize = 16;
 

@@ -15,6 +15,7 @@ use gatewayd_store::StoreError;
 use crate::encoding::chunk::Row;
 use crate::query::condition::TagFilter;
 use crate::query::gaps::{GapBounds, GapCause, Gaps};
+use crate::query::merge::Merge;
 use crate::query::meters::Meters;
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::arrivals::Arrivals;
@@ -22,6 +23,7 @@ use crate::storage::database::{ReadView, SeriesFile};
 use crate::storage::registry::{Registered, Series, SeriesId};
 use crate::storage::retention::Expiry;
 use crate::storage::schemas::Examples;
+use crate::storage::skeletons::SkeletonIndex;
 use crate::storage::store::SeriesStore;
 use crate::storage::tail::Pending;
 use crate::terms::origin::Origin;
@@ -44,7 +46,8 @@ pub(crate) struct FileState {
     pub transaction: u64,
     /// The store's count of corrections of times, and its value then.
     corrections: Arc<AtomicU32>,
-    corrections_before: u32,
+    pub corrections_before: u32,
+    pub skeletons: Arc<SkeletonIndex>,
     /// Those who are told of the gaps that reads meet.
     pub watchers: Vec<Gaps>,
     /// Of the query's collection.
@@ -122,6 +125,7 @@ impl Snapshot {
         let bytes = |member: &Member| {
             // Series and tail are shared with the store only until they change.
             size_of::<Member>()
+                + Merge::SERIES_BYTES
                 + member.origin().map_or(0, Origin::bytes)
                 + member.tail().len() * tail_row_bytes
                 + 3 * size_of_val(&*member.gaps)
@@ -256,8 +260,10 @@ impl SeriesStore {
     fn file_state(&self) -> Option<FileState> {
         let corrections = Arc::clone(self.corrections());
         let corrections_before = corrections.load(Ordering::SeqCst);
+        let file = self.file()?;
         Some(FileState {
-            file: self.file()?,
+            skeletons: file.skeletons(),
+            file,
             transaction: self.last_transaction(),
             corrections,
             corrections_before,

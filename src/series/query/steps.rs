@@ -12,8 +12,8 @@ use gatewayd_documents::CounterJump;
 
 use crate::encoding::chunk::Moment;
 use crate::query::QueryError;
-use crate::query::aggregate::Cell;
 use crate::query::batch::{Batch, Group, Projection, group_bytes};
+use crate::query::cell::Cell;
 use crate::query::counter::{Counter, Later, NEAR_VALUES, Remark, Sample, Step};
 use crate::query::merge::Merge;
 use crate::query::notices::Notice;
@@ -107,7 +107,7 @@ impl Position<'_> {
 }
 
 fn sample_of(batch: &Batch<'_>, row: usize, field: usize) -> Option<Sample> {
-    let value = batch.fields[field].at(row).number().filter(|_| !batch.is_rejected(row))?;
+    let value = batch.fields[field].number(row).filter(|_| !batch.is_rejected(row))?;
     Some(Sample { time_ms: batch.times[row], value })
 }
 
@@ -161,7 +161,7 @@ impl<'q> Counters<'q> {
                         Notice::counter_jump(&key.0, jump).tell(&context.file.watchers);
                     }
                     // The user has recorded it, and needs no notice.
-                    Some(Remark::MeterChange) => cells[field].has_left_out = true,
+                    Some(Remark::MeterChange) => cells[field].mark_left_out(),
                     None | Some(Remark::Irregular) => {}
                 }
                 if matches!(step.remark, Some(Remark::Irregular | Remark::Jump { wins_back: true, .. })) {
@@ -170,7 +170,7 @@ impl<'q> Counters<'q> {
             }
 
             if let Some(times) = irregular {
-                cells[field].has_left_out = true;
+                cells[field].mark_left_out();
                 context.counters.is_irregular = true;
                 Notice::irregular_counter(&key.0, times).tell(&context.file.watchers);
             }
@@ -299,7 +299,7 @@ impl<'q> Counters<'q> {
         let mut passed = 0;
         let span = start..ExactTime::of_ns(end.0.ns() + 1);
         let mut merge = Merge::new(&[here.member], self.projection, Order::Oldest, span);
-        merge.drain_next(context, None, &mut |context, member, batch, rows| {
+        merge.drain_next(context, &mut |context, member, batch, rows| {
             for row in rows.take_while(|row| batch.moment(*row) <= end) {
                 let position = Position { member, batch, row, field: here.field };
                 if !here.has_counter_of(batch, row) {

@@ -206,7 +206,7 @@ impl SeriesStore {
 
         let mut context = Context::new(&snapshot.file, &mut source);
         while page.caught_up && merge.position().is_some() {
-            merge.drain_next(&mut context, None, &mut |context, _, batch, mut rows| {
+            merge.drain_next(&mut context, &mut |context, _, batch, mut rows| {
                 Ok(goes_on_after_gap(&mut page, context) && rows.all(|row| take(&mut page, batch, row)))
             })?;
             goes_on_after_gap(&mut page, &mut context);

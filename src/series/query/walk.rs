@@ -78,6 +78,7 @@ struct Fetched {
     lowest: Key,
     key: Vec<u8>,
     start: i64,
+    last_ms: i64,
     offset_max: u64,
     bytes: Vec<u8>,
 }
@@ -127,6 +128,8 @@ pub(crate) struct Walk<'m> {
     /// Chunks that wait to be decoded; the last one is next.
     fetched: Vec<Fetched>,
     fetched_bytes: usize,
+    /// The first and the last millisecond of each chunk of the last fetch, in the order [`Order::Oldest`].
+    fetched_spans: Vec<(i64, i64)>,
     /// Bytes that the next fetch may copy; this grows as the walk goes on.
     fetch_bytes: usize,
     /// `None` before the first fetch.
@@ -174,6 +177,7 @@ impl<'m> Walk<'m> {
             covered: END..END,
             fetched: Vec::new(),
             fetched_bytes: 0,
+            fetched_spans: Vec::new(),
             fetch_bytes: 0,
             layout: None,
             open: Vec::new(),
@@ -192,6 +196,7 @@ impl<'m> Walk<'m> {
     /// Gives back all memory; the walk goes on at `from`, which is not before the last run.
     pub fn restart(&mut self, from: Key) {
         let reached = self.covered.start;
+        self.forget_chunks_before(from);
         let stored = if from > self.stored.1 { END } else { from.max(self.stored.0) };
         self.covered = stored..stored;
         self.fetched = Vec::new();
@@ -208,6 +213,20 @@ impl<'m> Walk<'m> {
         let staged = &self.member.series.staged;
         let (lowest, highest) = self.order.bounds(staged.times, staged.offsets);
         self.next_staged = if staged.is_empty() || from > highest { END } else { from.max(lowest) };
+    }
+
+    /// Moves the start of the next search past the chunks of the last fetch that end before `from`, which spares
+    /// reading their pages again.
+    fn forget_chunks_before(&mut self, from: Key) {
+        if let Some(layout) = &mut self.layout
+            && !self.fetched_spans.is_empty()
+        {
+            let unfinished = self.fetched_spans.iter().filter(|(_, last_ms)| *last_ms >= from.0);
+            // All other chunks with readings to come begin after what the fetch has covered.
+            let others_start = self.covered.end.0.min(from.0);
+            layout.start_min = unfinished.map(|(start, _)| *start).fold(others_start, i64::min);
+        }
+        self.fetched_spans = Vec::new();
     }
 
     /// About the memory that the walk holds.
@@ -261,6 +280,16 @@ impl<'m> Walk<'m> {
         let rows = &open.rows[open.done..];
         let count = rows.partition_point(|row| order.in_chunk(&open.chunk, *row) < rival).max(1);
         Ok(Some((&open.chunk, &rows[..count])))
+    }
+
+    /// Whether the walk has learnt of a gap, behind it or ahead.
+    pub const fn has_gaps(&self) -> bool {
+        !self.gaps.is_empty()
+    }
+
+    /// Whether a decoded piece has readings to come.
+    pub const fn has_open_piece(&self) -> bool {
+        !self.open.is_empty()
     }
 
     /// Steps over the gap that is next, and reports it. False if no gap is next.
@@ -419,8 +448,9 @@ impl<'m> Walk<'m> {
     /// Copies the chunks that come next.
     fn fetch(&mut self, view: &ReadView<'_>, snapshot: u64) -> Result<(), StoreError> {
         let id = self.member.id;
-        let mut layout = self.layout_in(view, snapshot)?;
         let from = self.covered.end;
+        self.forget_chunks_before(from);
+        let layout = self.layout_in(view, snapshot)?;
         self.covered = from..self.end;
         match self.order {
             Order::Oldest => {
@@ -431,8 +461,8 @@ impl<'m> Walk<'m> {
                         start.is_none_or(|start| start <= self.covered.end.0 && !self.is_past(start));
                     Ok(is_next && !self.is_overfull())
                 })?;
-                let starts = self.fetched.iter().map(|fetched| fetched.start);
-                layout.start_min = starts.min().unwrap_or(layout.start_min);
+                self.fetched_spans =
+                    self.fetched.iter().map(|fetched| (fetched.start, fetched.last_ms)).collect();
             }
             Order::Newest => {
                 view.range_back(
@@ -513,7 +543,14 @@ impl<'m> Walk<'m> {
         self.fetched_bytes += bytes.len();
         self.fetched.insert(
             at,
-            Fetched { lowest, key: key.to_vec(), start, offset_max: offsets.1, bytes: bytes.to_vec() },
+            Fetched {
+                lowest,
+                key: key.to_vec(),
+                start,
+                last_ms: times.1,
+                offset_max: offsets.1,
+                bytes: bytes.to_vec(),
+            },
         );
         while let [farthest, .., next] = self.fetched.as_slice()
             && farthest.lowest > next.lowest.max(self.covered.start)

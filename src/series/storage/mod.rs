@@ -30,6 +30,7 @@ pub(crate) mod repeats;
 pub(crate) mod retention;
 pub(crate) mod revisions;
 pub(crate) mod schemas;
+pub(crate) mod skeletons;
 pub(crate) mod staging;
 pub(crate) mod stale;
 pub(crate) mod store;

@@ -11,6 +11,8 @@
 //! exceptions: count, [column of positions, texts]
 //! ```
 
+use std::cell::OnceCell;
+
 use gatewayd_base::message::record::{Reader, put_integer};
 
 use super::{KIND_DECIMALS, KIND_FLOATS, Texts};
@@ -56,6 +58,8 @@ pub(crate) struct Numbers {
     /// Positions of the exceptions, ascending.
     exceptions: Vec<i64>,
     exception_texts: Texts,
+    /// The result of [`Numbers::all`], which each batch of a chunk asks for.
+    all: OnceCell<Option<Vec<f64>>>,
 }
 
 /// Mantissa and decimals of a number's text, if it is written as a plain decimal.
@@ -125,7 +129,7 @@ impl Numbers {
     /// The column of these mantissas, each with its number of decimals.
     pub fn of_mantissas(mantissas: Vec<i64>, decimals: Vec<u8>) -> Self {
         let values = Self::scale(mantissas, decimals);
-        Self { values, exceptions: Vec::new(), exception_texts: Texts::of(&[]) }
+        Self { values, exceptions: Vec::new(), exception_texts: Texts::of(&[]), all: OnceCell::new() }
     }
 
     /// True when the mantissas are too large to be scaled to the same number of decimals.
@@ -159,6 +163,7 @@ impl Numbers {
             values: Self::scale(mantissas, decimals),
             exceptions,
             exception_texts: Texts::of(&exception_texts),
+            all: OnceCell::new(),
         }
     }
 
@@ -206,6 +211,7 @@ impl Numbers {
             values: Values::Floats(pointed, values),
             exceptions,
             exception_texts: Texts::of(&exception_texts),
+            all: OnceCell::new(),
         }
     }
 
@@ -237,7 +243,11 @@ impl Numbers {
     }
 
     /// All values as numbers, where each is one below 2^53; the quick way for sums.
-    pub fn all(&self) -> Option<Vec<f64>> {
+    pub fn all(&self) -> Option<&[f64]> {
+        self.all.get_or_init(|| self.convert_all()).as_deref()
+    }
+
+    fn convert_all(&self) -> Option<Vec<f64>> {
         if !self.exceptions.is_empty() {
             return None;
         }
@@ -337,7 +347,7 @@ impl Numbers {
             Values::Scaled(decimals, integers::read(reader, count)?)
         };
         let (exceptions, exception_texts) = read_exceptions(reader, count, text_bytes_left)?;
-        Some(Self { values, exceptions, exception_texts })
+        Some(Self { values, exceptions, exception_texts, all: OnceCell::new() })
     }
 
     /// Steps over what [`Numbers::read`] would read.

@@ -211,6 +211,7 @@ impl SeriesStore {
         self.tails.retain(|_, tail| !tail.readings().is_empty());
         for id in self.unwritten.extract_if(.., |id| !self.tails.contains_key(id)) {
             self.registry.remove(id);
+            self.file.skeletons().remove(id);
         }
     }
 

@@ -1,0 +1,533 @@
+//! The running aggregates of one field in one window and group.
+
+use std::collections::BTreeMap;
+
+use crate::encoding::chunk::Moment;
+use crate::query::aggregate::{Aggregate, Argument, Function};
+use crate::query::condition::decimal_near;
+use crate::query::states::{STATES_MAX, StateTotal, StateTotals};
+use crate::terms::time::ExactTime;
+use crate::terms::value::Value;
+
+/// Values that a percentile is taken from exactly; more are counted in classes.
+const EXACT_MAX: usize = 16_384;
+/// Classes of a percentile grow by this factor, so the answer is within a percent.
+const GROWTH: f64 = 1.02;
+/// Classes on either side of zero: together they reach from 1e-12 to 1e12.
+const CLASSES: i32 = 2_800;
+
+/// The state that the cells of a field must keep beyond counts and sums.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Needs {
+    extremes: bool,
+    /// The first and the last value.
+    ends: bool,
+    percentiles: bool,
+    deviation: bool,
+    distinct: bool,
+    /// The steps of counters.
+    pub steps: bool,
+    /// For how long each number holds.
+    pub held: bool,
+    /// The time in each value, and its starts.
+    pub states: bool,
+}
+
+impl Needs {
+    pub const fn add(&mut self, function: Function) {
+        self.held |= function.holds_values();
+        self.states |= function.is_of_states();
+        match function {
+            Function::Percentile(_) | Function::RoundedPercentile(_) | Function::Median => {
+                self.percentiles = true;
+                self.extremes = true;
+            }
+            // A sum is rounded to the decimals that its largest number can hold.
+            Function::Min | Function::Max | Function::Spread | Function::Sum => self.extremes = true,
+            Function::First | Function::Last => self.ends = true,
+            Function::Deviation => self.deviation = true,
+            Function::Distinct | Function::CountDistinct | Function::Mode => self.distinct = true,
+            Function::Increase | Function::Rate => self.steps = true,
+            _ => {}
+        }
+    }
+}
+
+/// The smallest or largest value so far, of its earliest reading.
+#[derive(Clone, Debug, Default)]
+struct Extreme {
+    number: f64,
+    time: ExactTime,
+    /// Its digits, if it is beyond 2^53.
+    digits: Option<Box<str>>,
+}
+
+/// A sum with its rounding error, by Knuth's two-sum.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sum {
+    rounded: f64,
+    rest: f64,
+}
+
+impl Sum {
+    fn add(&mut self, number: f64) {
+        let rounded = self.rounded + number;
+        let added = rounded - self.rounded;
+        self.rest += (self.rounded - (rounded - added)) + (number - added);
+        self.rounded = rounded;
+    }
+
+    fn total(self) -> f64 {
+        self.rounded + self.rest
+    }
+}
+
+/// One of the different values of a field.
+#[derive(Clone, Debug)]
+struct Occurrence {
+    /// The earliest reading that has the value.
+    earliest: Moment,
+    count: u64,
+    value: Value,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Extremes {
+    min: Extreme,
+    max: Extreme,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Ends {
+    first: (Moment, Value),
+    last: (Moment, Value),
+}
+
+/// The running aggregates of one field in one window and group. The smaller cells are, the more windows can be open
+/// at once, so a part exists only if an aggregate needs it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Cell {
+    /// Readings that have the field, and those where it is a number.
+    values: u64,
+    numbers: u64,
+    sum: Sum,
+    extremes: Option<Box<Extremes>>,
+    ends: Option<Box<Ends>>,
+    statistics: Option<Box<Statistics>>,
+}
+
+/// The state of the less common aggregates.
+#[derive(Clone, Debug, Default)]
+struct Statistics {
+    needs: Needs,
+    /// Welford's running mean and sum of squared differences.
+    mean: f64,
+    squares: f64,
+    increase: Sum,
+    /// The largest total to which a counter has risen. The increase has the rounding error of that number.
+    risen_to: f64,
+    /// The times between which `increase` was counted.
+    counted: Option<(i64, i64)>,
+    /// `increase` has not taken every value as it is, or lacks the step of a meter change.
+    has_left_out: bool,
+    /// The sum of each number times the milliseconds for which it has held, and the sum of those.
+    area: Sum,
+    held_ms: f64,
+    states: StateTotals,
+    percentiles: Percentiles,
+    /// The different values, by their JSON text.
+    distinct: BTreeMap<String, Occurrence>,
+    distinct_bytes: usize,
+}
+
+impl Cell {
+    pub fn new(needs: Needs) -> Self {
+        let has_statistics =
+            needs.percentiles || needs.deviation || needs.distinct || needs.steps || needs.held;
+        Self {
+            extremes: needs.extremes.then(Box::default),
+            ends: needs.ends.then(Box::default),
+            statistics: has_statistics.then(|| Box::new(Statistics { needs, ..Statistics::default() })),
+            ..Self::default()
+        }
+    }
+
+    /// About the memory that it takes.
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.extremes.as_deref().map_or(0, size_of_val)
+            + self
+                .ends
+                .as_ref()
+                .map_or(0, |ends| size_of::<Ends>() + ends.first.1.bytes() + ends.last.1.bytes())
+            + self.statistics.as_deref().map_or(0, Statistics::bytes)
+    }
+
+    pub fn add(&mut self, moment: Moment, value: &Value) {
+        self.values += u64::from(!matches!(value, Value::Missing | Value::Null));
+        if value.is_scalar() {
+            self.add_scalar(moment, value);
+        }
+        let Some(number) = value.number() else { return };
+        let digits = if let Value::Large(digits) = value { Some(&**digits) } else { None };
+        self.add_extremes((number, moment.0), (number, moment.0), digits);
+        self.count_numbers(&[number]);
+    }
+
+    /// Takes finite numbers of readings in the order of time, at least one. `moment` takes a position in `numbers`.
+    pub fn add_numbers(&mut self, numbers: &[f64], moment: impl Fn(usize) -> Moment) {
+        self.values += numbers.len() as u64;
+
+        let needs_each = self.statistics.as_ref().is_some_and(|statistics| statistics.needs.distinct);
+        if needs_each || self.ends.is_some() {
+            // Only the two ends can be first or last.
+            let step = if needs_each { 1 } else { (numbers.len() - 1).max(1) };
+            for at in (0..numbers.len()).step_by(step) {
+                self.add_scalar(moment(at), &Value::Number(numbers[at]));
+            }
+        }
+
+        if self.extremes.is_some() {
+            let mut min = (numbers[0], 0);
+            let mut max = min;
+            for (at, &number) in numbers.iter().enumerate() {
+                if number < min.0 {
+                    min = (number, at);
+                } else if number > max.0 {
+                    max = (number, at);
+                }
+            }
+            self.add_extremes((min.0, moment(min.1).0), (max.0, moment(max.1).0), None);
+        }
+        self.count_numbers(numbers);
+    }
+
+    /// Takes a counter's increase from one time to the next, at which it shows `total`.
+    pub fn add_step(&mut self, from: i64, to: i64, increase: f64, total: f64) {
+        let statistics = self.statistics.get_or_insert_default();
+        statistics.increase.add(increase);
+        if increase != 0.0 {
+            statistics.risen_to = statistics.risen_to.max(total.abs());
+        }
+        let (begin, end) = statistics.counted.unwrap_or((from, to));
+        statistics.counted = Some((begin.min(from), end.max(to)));
+    }
+
+    pub fn mark_left_out(&mut self) {
+        self.statistics.get_or_insert_default().has_left_out = true;
+    }
+
+    /// See [`Statistics::has_left_out`].
+    pub fn has_left_out(&self) -> bool {
+        self.statistics.as_ref().is_some_and(|statistics| statistics.has_left_out)
+    }
+
+    /// Takes a number that has held for so long.
+    pub fn add_held(&mut self, number: f64, duration_ms: f64) {
+        let statistics = self.statistics.get_or_insert_default();
+        statistics.area.add(number * duration_ms);
+        statistics.held_ms += duration_ms;
+    }
+
+    pub fn states(&mut self) -> &mut StateTotals {
+        &mut self.statistics.get_or_insert_default().states
+    }
+
+    fn add_scalar(&mut self, moment: Moment, value: &Value) {
+        if let Some(Ends { first, last }) = self.ends.as_deref_mut() {
+            if moment < first.0 || first.1 == Value::Missing {
+                *first = (moment, value.clone());
+            }
+            if moment > last.0 || last.1 == Value::Missing {
+                *last = (moment, value.clone());
+            }
+        }
+        if let Some(statistics) = self.statistics.as_mut().filter(|statistics| statistics.needs.distinct) {
+            statistics.add_distinct(moment, value);
+        }
+    }
+
+    fn add_extremes(&mut self, min: (f64, ExactTime), max: (f64, ExactTime), digits: Option<&str>) {
+        let Some(known) = &mut self.extremes else { return };
+        let extreme = |(number, time)| Extreme { number, time, digits: digits.map(Box::from) };
+        if self.numbers == 0 || min < (known.min.number, known.min.time) {
+            known.min = extreme(min);
+        }
+        if self.numbers == 0 || (known.max.number, max.1) < (max.0, known.max.time) {
+            known.max = extreme(max);
+        }
+    }
+
+    fn count_numbers(&mut self, numbers: &[f64]) {
+        numbers.iter().for_each(|number| self.sum.add(*number));
+        if let Some(statistics) = &mut self.statistics {
+            statistics.add_numbers(numbers, self.numbers);
+        }
+        self.numbers += numbers.len() as u64;
+    }
+
+    /// The aggregate must be among the [`Needs`] of the cell.
+    pub fn result(&mut self, aggregate: &Aggregate) -> Value {
+        self.try_result(aggregate).expect("a cell has the parts that its aggregates need")
+    }
+
+    fn try_result(&mut self, aggregate: &Aggregate) -> Option<Value> {
+        let (extremes, statistics) = (self.extremes.as_deref(), self.statistics.as_deref());
+        let of_state = |figure: fn(&StateTotal) -> f64| {
+            let states = &statistics?.states;
+            Some(aggregate.state().map_or(Value::Missing, |state| states.figure(state, figure)))
+        };
+        let unit_ms = if let Argument::UnitMs(unit_ms) = aggregate.argument { unit_ms } else { 1000 };
+        let largest = extremes.map(|Extremes { min, max }| min.number.abs().max(max.number.abs()));
+        let (area, held_ms) = statistics.map_or((0.0, 0.0), |held| (held.area.total(), held.held_ms));
+        let count = self.numbers;
+        let extreme = |of: &Extreme| of.digits.clone().map_or(Value::Number(of.number), Value::Large);
+        Some(Value::of(match aggregate.function {
+            Function::Count => self.values as f64,
+            Function::CountDistinct => statistics?.distinct.len() as f64,
+            Function::Distinct => return Some(statistics?.distinct_values()),
+            Function::Mode => return Some(statistics?.mode()),
+            Function::First => return Some(self.ends.as_ref()?.first.1.clone()),
+            Function::Last => return Some(self.ends.as_ref()?.last.1.clone()),
+            Function::TimeAverage if held_ms > 0.0 => area / held_ms,
+            Function::TimeIn => return of_state(|total| total.held_ms / 1000.0),
+            Function::Starts => return of_state(|total| total.starts),
+            Function::Calculation => return Some(Value::Missing),
+            Function::States => return Some(statistics?.states.all()),
+            Function::Integral if held_ms > 0.0 => in_decimal(area / unit_ms as f64, 0.0),
+            _ if count == 0 => return Some(Value::Missing),
+            Function::Integral => 0.0,
+            Function::Min => return Some(extreme(&extremes?.min)),
+            Function::Max => return Some(extreme(&extremes?.max)),
+            Function::Average | Function::TimeAverage => self.sum.total() / count as f64,
+            Function::Sum => in_decimal(self.sum.total(), largest?),
+            Function::Spread => in_decimal(extremes?.max.number - extremes?.min.number, largest?),
+            Function::Deviation if count == 1 => return Some(Value::Null),
+            Function::Deviation => (statistics?.squares / (count - 1) as f64).sqrt(),
+            Function::Increase => statistics?.increase(),
+            Function::Rate => {
+                let counted_ms = statistics?.counted.map_or(0, |(begin, end)| end.abs_diff(begin));
+                statistics?.increase() * 1000.0 / counted_ms as f64
+            }
+            Function::Percentile(percent) => self.ranked((count * u64::from(percent)).div_ceil(100))?,
+            Function::RoundedPercentile(part) => self.ranked((count * u64::from(part) + 50_000) / 100_000)?,
+            Function::Median => self.ranked(count.div_ceil(2))?.midpoint(self.ranked(count / 2 + 1)?),
+        }))
+    }
+
+    /// The time of the reading that a function picks, if it picks one.
+    pub fn picked_at(&self, function: Function) -> Option<ExactTime> {
+        match function {
+            Function::Min => Some(self.extremes.as_ref()?.min.time),
+            Function::Max => Some(self.extremes.as_ref()?.max.time),
+            Function::First => Some(self.ends.as_ref()?.first.0.0),
+            Function::Last => Some(self.ends.as_ref()?.last.0.0),
+            _ => None,
+        }
+    }
+
+    fn ranked(&mut self, rank: u64) -> Option<f64> {
+        let Extremes { min, max } = self.extremes.as_deref()?;
+        Some(self.statistics.as_mut()?.percentiles.at(rank).unwrap_or(f64::NAN).clamp(min.number, max.number))
+    }
+}
+
+/// Devices send decimals, so 65085.3 minus 65000.1 is 85.2, although no double holds any of the three.
+fn in_decimal(result: f64, scale: f64) -> f64 {
+    decimal_near(result, scale.max(result.abs())).unwrap_or(result)
+}
+
+impl Statistics {
+    fn bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.percentiles.bytes()
+            + self.distinct_bytes
+            + usize::from(self.needs.states) * STATES_MAX * StateTotal::BYTES_MAX
+    }
+
+    fn add_numbers(&mut self, numbers: &[f64], count_before: u64) {
+        if self.needs.deviation {
+            for (count, number) in (count_before + 1..).zip(numbers) {
+                let before = number - self.mean;
+                self.mean += before / count as f64;
+                self.squares += before * (number - self.mean);
+            }
+        }
+        if self.needs.percentiles {
+            numbers.iter().for_each(|number| self.percentiles.add(*number));
+        }
+    }
+
+    fn add_distinct(&mut self, moment: Moment, value: &Value) {
+        let Occurrence { earliest, count, .. } = self.distinct.entry(value.json()).or_insert_with(|| {
+            self.distinct_bytes += 2 * (size_of::<String>() + value.bytes());
+            Occurrence { earliest: moment, count: 0, value: value.clone() }
+        });
+        *count += 1;
+        *earliest = moment.min(*earliest);
+    }
+
+    fn increase(&self) -> f64 {
+        in_decimal(self.increase.total(), self.risen_to)
+    }
+
+    fn mode(&self) -> Value {
+        let most = self.distinct.values().reduce(|most, next| {
+            let is_smaller = next.value.number() < most.value.number();
+            let wins = next.count > most.count || (next.count == most.count && is_smaller);
+            if wins { next } else { most }
+        });
+        most.map(|occurrence| occurrence.value.clone()).unwrap_or_default()
+    }
+
+    fn distinct_values(&self) -> Value {
+        let mut values: Vec<_> = self.distinct.values().collect();
+        values.sort_unstable_by_key(|occurrence| occurrence.earliest);
+        Value::List(values.into_iter().map(|occurrence| occurrence.value.clone()).collect())
+    }
+}
+
+/// The distribution of many values in little memory.
+#[derive(Clone, Debug)]
+enum Percentiles {
+    Exact(Vec<f64>),
+    /// Counts of values by class, from the most negative to the most positive.
+    Classes(Box<[u64]>),
+}
+
+impl Default for Percentiles {
+    fn default() -> Self {
+        Self::Exact(Vec::new())
+    }
+}
+
+impl Percentiles {
+    fn add(&mut self, value: f64) {
+        match self {
+            Self::Exact(values) if values.len() < EXACT_MAX => values.push(value),
+            Self::Exact(values) => {
+                let mut classes =
+                    vec![0u64; usize::try_from(2 * CLASSES + 1).unwrap_or(1)].into_boxed_slice();
+                for value in values.iter().copied().chain([value]) {
+                    if let Some(count) = classes.get_mut(class(value)) {
+                        *count += 1;
+                    }
+                }
+                *self = Self::Classes(classes);
+            }
+            Self::Classes(classes) => {
+                if let Some(count) = classes.get_mut(class(value)) {
+                    *count += 1;
+                }
+            }
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Exact(values) => values.capacity() * size_of::<f64>(),
+            Self::Classes(classes) => size_of_val(&**classes),
+        }
+    }
+
+    /// The value of a rank, counted from 1.
+    fn at(&mut self, rank: u64) -> Option<f64> {
+        match self {
+            Self::Exact(values) => {
+                values.sort_unstable_by(f64::total_cmp);
+                let at = usize::try_from(rank).ok()?;
+                values.get(at.checked_sub(1)?).copied()
+            }
+            Self::Classes(classes) => {
+                let mut seen = 0;
+                let class = classes.iter().position(|count| {
+                    seen += count;
+                    seen >= rank
+                })?;
+                Some(middle(class))
+            }
+        }
+    }
+}
+
+/// The class of a value: logarithmic on either side of zero.
+fn class(value: f64) -> usize {
+    let magnitude = value.abs();
+    if magnitude < 1e-12 {
+        return usize::try_from(CLASSES).unwrap_or(0);
+    }
+    #[expect(clippy::cast_possible_truncation, reason = "the logarithm of a finite number is small")]
+    let step = ((magnitude * 1e12).ln() / GROWTH.ln()).floor() as i32;
+    let step = step.clamp(0, CLASSES - 1) + 1;
+    let signed = if value < 0.0 { -step } else { step };
+    usize::try_from(CLASSES + signed).unwrap_or(0)
+}
+
+/// A value in the middle of a class.
+fn middle(class: usize) -> f64 {
+    let step = i32::try_from(class).unwrap_or(0) - CLASSES;
+    if step == 0 {
+        return 0.0;
+    }
+    let magnitude = GROWTH.powf(f64::from(step.abs()) - 0.5) / 1e12;
+    if step < 0 { -magnitude } else { magnitude }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatewayd_base::random::Random;
+
+    #[test]
+    fn aggregates_are_those_of_the_values() {
+        let mut cell = Cell::new(Needs {
+            extremes: true,
+            ends: true,
+            percentiles: true,
+            deviation: true,
+            ..Needs::default()
+        });
+        for (time, value) in [(3, 4.0), (1, -2.0), (2, 10.0), (9, f64::NAN)] {
+            cell.add((ExactTime::of_ms(time), 0), &Value::of(value));
+        }
+        for (function, expected) in [
+            (Function::Count, 3.0),
+            (Function::Average, 4.0),
+            (Function::Sum, 12.0),
+            (Function::Min, -2.0),
+            (Function::Max, 10.0),
+            (Function::First, -2.0),
+            (Function::Last, 4.0),
+            (Function::Median, 4.0),
+            (Function::Spread, 12.0),
+            (Function::Deviation, 6.0),
+            (Function::RoundedPercentile(40_000), -2.0),
+            (Function::Percentile(50), 4.0),
+            (Function::Percentile(99), 10.0),
+        ] {
+            assert_eq!(cell.result(&Aggregate::of(function, None)), Value::Number(expected), "{function:?}");
+        }
+        assert_eq!(Cell::default().result(&Aggregate::of(Function::Average, None)), Value::Missing);
+    }
+
+    #[test]
+    fn percentiles_of_many_values_are_within_a_percent() {
+        let mut random = Random::new(6);
+        let mut cell = Cell::new(Needs {
+            extremes: true,
+            ends: true,
+            percentiles: true,
+            deviation: true,
+            ..Needs::default()
+        });
+        let mut values: Vec<f64> =
+            (0..100_000).map(|_| (random.below(2_000_000) as f64 - 500_000.0) / 1000.0).collect();
+        values.iter().for_each(|value| cell.add(Moment::default(), &Value::of(*value)));
+        values.sort_unstable_by(f64::total_cmp);
+        for percent in [1u8, 5, 50, 95, 99] {
+            let exact = values[values.len() * usize::from(percent) / 100 - 1];
+            let found = cell.result(&Aggregate::of(Function::Percentile(percent), None)).number().unwrap();
+            assert!((found - exact).abs() <= exact.abs() * 0.011, "p{percent}: {found} for {exact}");
+        }
+    }
+}
