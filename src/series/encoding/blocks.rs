@@ -15,6 +15,8 @@ use gatewayd_base::message::record::{Reader, put_integer};
 /// Values in a block.
 const BLOCK: usize = 128;
 const RICE: u8 = 128;
+/// With room behind a block's bytes, a word can be loaded at any of its values.
+const PADDED_BYTES: usize = BLOCK * 8 + 16;
 
 /// How one block is stored.
 struct Layout {
@@ -85,28 +87,55 @@ pub(crate) fn put(out: &mut Vec<u8>, values: &[i64]) {
 
 /// Fills `values` with what [`put`] wrote. `None` when the bytes are no such blocks.
 pub(crate) fn read(reader: &mut Reader<'_>, values: &mut [i64]) -> Option<()> {
-    // With room behind a block's bytes, each value is one load.
-    let mut padded = [0; BLOCK * 8 + 16];
+    let mut padded = [0; PADDED_BYTES];
     for block in values.chunks_mut(BLOCK) {
         let head = reader.byte().filter(|head| matches!(head, 0..=64 | RICE..192))?;
         let bits = usize::from(head % RICE);
         let smallest = read_signed(reader)?;
         let packed = reader.take((block.len() * bits).div_ceil(8))?;
         padded[..packed.len()].copy_from_slice(packed);
-        let mask = mask(head % RICE);
-        for (number, value) in block.iter_mut().enumerate() {
-            let at = number.wrapping_mul(bits) % (BLOCK * 64);
-            let mut word = u64::from_le_bytes(*padded[at / 8..].first_chunk()?) >> (at % 8);
-            if bits > 56 {
-                word |= u64::from(padded[at / 8 + 8]) << 1 << (63 - at % 8);
-            }
-            *value = smallest.wrapping_add_unsigned(word & mask);
+        match head % RICE {
+            0 => block.fill(smallest),
+            bits @ 1..=7 => unpack::<8>(&padded, bits, smallest, block),
+            bits @ 8..=14 => unpack::<4>(&padded, bits, smallest, block),
+            bits => unpack::<1>(&padded, bits, smallest, block),
         }
         if head >= RICE {
             add_unary(reader, bits, block)?;
         }
     }
     Some(())
+}
+
+/// Takes `N` values from each load. If that is more than one, they have at most 56 bits together.
+fn unpack<const N: usize>(padded: &[u8; PADDED_BYTES], bits: u8, smallest: i64, block: &mut [i64]) {
+    let mask = mask(bits);
+    let mut at = 0usize;
+    let mut fill = |values: &mut [i64]| {
+        // The remainder changes nothing, and spares the bounds checks.
+        let (byte, shift) = (at / 8 % (BLOCK * 8), at % 8);
+        let mut word = first_word(&padded[byte..byte + 8]) >> shift;
+        if N == 1 && bits > 56 {
+            word |= u64::from(padded[byte + 8]) << 1 << (63 - shift);
+        }
+        for value in values {
+            *value = smallest.wrapping_add_unsigned(word & mask);
+            word = word.wrapping_shr(bits.into());
+        }
+        at = at.wrapping_add(N * usize::from(bits));
+    };
+    let (groups, rest) = block.as_chunks_mut::<N>();
+    groups.iter_mut().for_each(|group| fill(group));
+    fill(rest);
+}
+
+/// The first eight bytes, or as many as there are.
+#[inline]
+fn first_word(bytes: &[u8]) -> u64 {
+    match bytes.first_chunk() {
+        Some(word) => u64::from_le_bytes(*word),
+        None => bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)),
+    }
 }
 
 /// Steps over the blocks of `count` values.
@@ -118,6 +147,15 @@ pub(crate) fn skip(reader: &mut Reader<'_>, count: usize) -> Option<()> {
         reader.take((len * usize::from(head % RICE)).div_ceil(8))?;
         // Each unary part ends with a one.
         let mut ones_left = if head >= RICE { len } else { 0 };
+        let mut rest = reader.remaining();
+        while let Some((word, after)) = rest.split_first_chunk()
+            && let ones = u64::from_le_bytes(*word).count_ones() as usize
+            && ones < ones_left
+        {
+            ones_left -= ones;
+            rest = after;
+        }
+        *reader = Reader::new(rest);
         while ones_left > 0 {
             ones_left = ones_left.saturating_sub(reader.byte()?.count_ones() as usize);
         }
@@ -133,13 +171,14 @@ fn add_unary(reader: &mut Reader<'_>, bits: usize, block: &mut [i64]) -> Option<
     let mut used = 0u64;
     for value in block {
         while word == 0 {
-            word = words.next()?.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
+            word = first_word(words.next()?);
             word_end += 64;
         }
-        let one = word_end - 64 + u64::from(word.trailing_zeros());
-        *value = value.wrapping_add_unsigned((one - used) << bits);
+        // Nothing wraps here; this spares the overflow checks.
+        let one = word_end.wrapping_sub(64) | u64::from(word.trailing_zeros());
+        *value = value.wrapping_add_unsigned(one.wrapping_sub(used) << (bits % 64));
         word &= word - 1;
-        used = one + 1;
+        used = one.wrapping_add(1);
     }
     *reader = Reader::new(rest.get(usize::try_from(used.div_ceil(8)).ok()?..)?);
     Some(())
