@@ -105,7 +105,14 @@ pub(super) fn series<'s>(
         }
     }
     all.retain(|series| series.is_of(measurements));
+    all.shrink_to_fit();
     Ok(all)
+}
+
+/// The memory that [`series`] may take while it makes its list.
+pub(super) fn list_bytes(snapshot: &Snapshot) -> usize {
+    let has_shared = snapshot.members().iter().any(|member| member.origin().is_none());
+    snapshot.members().len() * size_of::<Series<'_>>() + if has_shared { SHARED_BYTES_MAX } else { 0 }
 }
 
 /// About the memory of a list of series, and of sorting it into the groups of an answer.

@@ -27,6 +27,7 @@ mod show;
 mod subquery;
 mod syntax;
 mod transform;
+mod wildcard;
 mod windows;
 pub mod write;
 

@@ -18,7 +18,7 @@ use super::plan::{self, Plan, Reducer, Schema};
 use super::shared::SharedReader;
 use super::subquery::{self, Derived};
 use super::syntax::{Names, Select};
-use super::{Error, Request, refuse, windows};
+use super::{Error, Request, refuse, wildcard, windows};
 
 /// Answers a statement within the exact span of `outer`, and hands back its snapshot without the series.
 pub(super) fn run(
@@ -91,11 +91,12 @@ fn write_series(
     if select.subqueries.is_empty() {
         report_nameless_gaps(snapshot, &span);
     }
+    let mut charge = scan.charge();
+    charge.set(catalogue::list_bytes(snapshot))?;
     let series = catalogue::series(snapshot, &mut scan, &span, &select.scope.measurements)?;
     if series.is_empty() {
         check_policies(select, snapshot, &mut scan, &span)?;
     }
-    let mut charge = scan.charge();
     charge.set(catalogue::bytes(&series))?;
     let measured: Vec<&Series<'_>> = series.iter().collect();
     let keys = Keys::of(&mut scan, &measured, all, select.scope.condition.as_ref())?;
@@ -107,6 +108,7 @@ fn write_series(
         tags: keys.tags,
     };
     let plan = Plan::new(select, &schema, margins)?;
+    wildcard::report_omissions(select, &schema, &mut scan, &series, &query)?;
     let columns: Vec<&str> = plan.names.iter().map(String::as_str).collect();
     let groups = Groups::of(&series, &schema.grouped);
     let mut groups = groups.paged(select.series);

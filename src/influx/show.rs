@@ -29,11 +29,12 @@ pub(super) fn run(
     let filter = |keys: &Keys| Filter { now_ms: request.now_ms, zone: None, keys }.apply(&all, condition);
     let query = Query { condition: None, ..filter(&Keys::default())? };
     let mut scan = Scan::new(&snapshot, source);
+    let mut charge = scan.charge();
+    charge.set(catalogue::list_bytes(&snapshot))?;
     let series = match show.list {
         List::Databases | List::RetentionPolicies => Vec::new(),
         _ => catalogue::series(&snapshot, &mut scan, &query, &show.scope.measurements)?,
     };
-    let mut charge = scan.charge();
     charge.set(catalogue::bytes(&series))?;
     let mut measurements: BTreeMap<&str, Vec<&Series<'_>>> = BTreeMap::new();
     for series in &series {

@@ -14,6 +14,8 @@ use super::{Error, refuse};
 
 /// Memory of the rows that one statement takes from its subqueries.
 const BYTES_MAX: usize = 16 << 20;
+/// The state of a series in memory, and the unused room in its list of rows.
+const SERIES_OVERHEAD_BYTES: usize = 640;
 
 /// The inner statement with the order, tags, interval and zone that it inherits.
 pub(super) fn inheriting(inner: &Select, outer: &Select) -> Result<Select, Error> {
@@ -62,7 +64,8 @@ impl<'c> Derived<'c> {
             self.error = Some(Error(why));
         } else if self.error.is_none() {
             // Each row also has an allocation of its own, and a place in the walk that reads it.
-            self.error = self.charge.set(self.bytes / 2 * 3).err().map(Error::from);
+            let bytes = self.bytes / 2 * 3 + self.members.len() * SERIES_OVERHEAD_BYTES;
+            self.error = self.charge.set(bytes).err().map(Error::from);
         }
         self.error.is_none()
     }

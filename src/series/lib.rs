@@ -38,6 +38,7 @@ pub use query::history;
 pub use query::last_fields::{LastFields, LookBack};
 pub use query::memory::{Account, Charge};
 pub use query::meters::{MeteredSource, Meters};
+pub use query::omissions::report_omitted_field;
 pub use query::permission::Allowed;
 pub use query::ranking::Ranking;
 pub use query::relevance::{relevant_members, samples_lack};

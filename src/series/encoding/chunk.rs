@@ -453,6 +453,10 @@ impl Chunk {
         self.positions.get(at).map_or(0, |(shape, _)| *shape)
     }
 
+    pub fn skeleton(&self, at: usize) -> &[u8] {
+        &self.position(at).0.skeleton
+    }
+
     /// About the memory that it takes.
     pub fn bytes(&self) -> usize {
         let column = |column: &Column| size_of::<Column>() + column.texts().map_or(0, Texts::bytes);

@@ -23,6 +23,7 @@ pub(crate) mod memory;
 pub(crate) mod merge;
 pub(crate) mod meters;
 mod notices;
+pub(crate) mod omissions;
 mod open_windows;
 pub(crate) mod order;
 pub(crate) mod permission;

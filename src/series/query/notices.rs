@@ -18,6 +18,8 @@ use crate::terms::origin::Origin;
 const NAMED_MAX: usize = 8;
 const NAMED_BYTES_MAX: usize = 768;
 
+const OMITTED_FIELDS: &str = "omitted_fields";
+
 #[derive(Clone, Debug)]
 pub(super) struct Notice {
     kind: &'static str,
@@ -72,12 +74,23 @@ impl Notice {
         Self { reason: Some(reason), ..Self::of_span(ReadingsNotice::OTHER_TYPE, span) }
     }
 
+    /// A wildcard has no column for a field of the reading at this time.
+    pub fn omitted_fields(reason: String, origin: Option<&Origin>, time_ms: i64) -> Self {
+        let (origin, times) = (origin.cloned(), (time_ms, time_ms));
+        Self { kind: OMITTED_FIELDS, origin, times, jump: None, reason: Some(reason) }
+    }
+
     pub fn tell(&self, watchers: &[Gaps]) {
         watchers.iter().for_each(|watcher| watcher.add_notice(self.clone()));
     }
 
     /// Adds it to a list, or widens the entry of its kind and series.
     pub fn merge_into(self, list: &mut Vec<Self>) {
+        // One example serves all statements of a request, however many they are.
+        if self.kind == OMITTED_FIELDS && list.iter().any(|known| known.kind == self.kind) {
+            return;
+        }
+
         // A record marks the days that are approximate, so separate spans stay apart as long as there is room.
         let keeps_apart = self.kind == ReadingsNotice::APPROXIMATE && list.len() < NAMED_MAX;
         let joins = |known: &&mut Self| {

@@ -18,6 +18,8 @@ const LINE_ELEMENTS_MAX: usize = 256;
 pub(crate) enum LongArrays {
     /// Its first [`ELEMENTS_MAX`] elements stand for it.
     Cut,
+    /// As `Cut`, and the first element that `Cut` leaves out.
+    WithFirstOmitted,
     /// With more than [`LINE_ELEMENTS_MAX`] elements it is given as its text, so that none is lost.
     AsText,
 }
@@ -89,6 +91,7 @@ fn below(
         let listed = match long {
             _ if kind != Kind::Array || depth >= DEPTH_MAX => None,
             LongArrays::Cut => Some(ELEMENTS_MAX),
+            LongArrays::WithFirstOmitted => Some(ELEMENTS_MAX + 1),
             LongArrays::AsText => all().nth(LINE_ELEMENTS_MAX).is_none().then_some(LINE_ELEMENTS_MAX),
         };
         if let Some(count) = listed {

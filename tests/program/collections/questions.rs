@@ -309,3 +309,32 @@ fn the_value_of_a_replaced_sensor_ends_when_its_successor_reports() {
         assert_eq!(rows(&daemon, &query), [json!({"time_avg": expected})]);
     }
 }
+
+#[test]
+fn a_wildcard_gives_notice_of_the_fields_that_it_leaves_out() {
+    let daemon = Daemon::started("questions-omitted", "");
+    let later: String = (1..3000).map(|n| format!("m v={n} {}\n", T0 + n)).collect();
+    let wide: Vec<_> = (0..1001).map(|n| format!("wide,part={} f{n}=1 {}", n / 100, T0 + n)).collect();
+    assert_eq!(write(&daemon, "d", &format!("m v=0,once=1 {T0}\n{later}{}", wide.join("\n"))).status, 204);
+    for length in [16, 17] {
+        let payload = json!({"cells": vec![1; length], "error": null}).to_string();
+        assert_eq!(publish(&daemon, &format!("topic=sensors/{length}"), &payload).status, 200);
+    }
+
+    for (text, omitted) in [
+        ("SELECT * FROM m", Some("once")),
+        ("SELECT * FROM m LIMIT 1", Some("once")),
+        ("SELECT * FROM m ORDER BY time DESC LIMIT 10", None),
+        (&format!("SELECT * FROM m WHERE time > {T0}ms"), None),
+        ("SELECT *, once FROM m", None),
+        ("SELECT v FROM m", None),
+        ("SELECT * FROM wide LIMIT 1", Some("f1000")),
+        ("SELECT * FROM readings WHERE topic = 'sensors/16'", None),
+        ("SELECT * FROM readings", Some("cells[16]")),
+    ] {
+        let answer = statement("POST", "gateway", text).send(&daemon);
+        assert!(result(&answer)["series"].is_array(), "{text}: {}", answer.body);
+        let named = answer.head.split_once("such as ").and_then(|(_, rest)| rest.split(';').next());
+        assert_eq!((answer.head.contains("omitted_fields"), named), (omitted.is_some(), omitted), "{text}");
+    }
+}

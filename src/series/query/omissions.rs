@@ -1,0 +1,118 @@
+//! Finds a field that the columns of a wildcard leave out, and gives notice of it.
+//!
+//! The columns come from samples, and are limited in number. A notice travels in a header, so the search precedes the
+//! answer. It decodes the values of a skeleton only until it has seen one payload of it.
+
+use std::collections::BTreeSet;
+
+use crate::encoding::slots::Slots;
+use crate::query::notices::Notice;
+use crate::query::order::Order;
+use crate::query::snapshot::Member;
+use crate::query::walk::{Context, Walk};
+use crate::query::{Query, QueryError, Scan};
+use crate::terms::document::WHOLE;
+use crate::terms::fields::{FieldType, LongArrays, each_listed_field};
+use crate::terms::origin::Origin;
+
+/// The memory of the skeletons that are remembered, and of each beside its text.
+const SKELETONS_BYTES_MAX: usize = 128 << 10;
+const SKELETON_OVERHEAD_BYTES: usize = 64;
+/// The characters of a field's name that a notice shows.
+const NAME_CHARS_MAX: usize = 40;
+
+/// Gives notice of the first field that is no column, among the first `readings_max` readings of each series in the
+/// query's span and order.
+///
+/// # Errors
+/// See [`QueryError`].
+pub fn report_omitted_field(
+    scan: &mut Scan<'_>,
+    members: &[&Member],
+    query: &Query,
+    readings_max: usize,
+    is_column: &dyn Fn(&str) -> bool,
+) -> Result<(), QueryError> {
+    let mut search = Search { query, readings_max, is_column, covered: BTreeSet::new(), covered_bytes: 0 };
+    for member in members {
+        if let Some((name, time_ms)) = search.find_in(&mut scan.0, member)? {
+            let name: String = name.chars().take(NAME_CHARS_MAX).collect();
+            let reason = format!("* leaves out fields such as {name}; select them by name");
+            Notice::omitted_fields(reason, member.origin(), time_ms).tell(&scan.0.file.watchers);
+            break;
+        }
+    }
+    Ok(())
+}
+
+struct Search<'q> {
+    query: &'q Query,
+    readings_max: usize,
+    is_column: &'q dyn Fn(&str) -> bool,
+    /// Skeletons all of whose fields are columns.
+    covered: BTreeSet<Box<[u8]>>,
+    covered_bytes: usize,
+}
+
+impl Search<'_> {
+    /// The name of an omitted field, and the time of a reading that has it.
+    fn find_in(
+        &mut self,
+        context: &mut Context<'_>,
+        member: &Member,
+    ) -> Result<Option<(String, i64)>, QueryError> {
+        let order = if self.query.newest_first { Order::Newest } else { Order::Oldest };
+        let mut walk = Walk::new(member, order, order.keys(self.query.span()));
+        let mut readings_left = self.readings_max;
+        let mut payload = Vec::new();
+        while readings_left > 0 {
+            let needed = |skeleton: &[u8]| {
+                if self.covered.contains(skeleton) { Slots::none(skeleton) } else { Slots::all(skeleton) }
+            };
+            let Some((chunk, rows)) = walk.peek(context, &needed)? else {
+                // The answer reports the gaps that it meets itself.
+                if context.ignoring_gaps(|context| walk.pass_gap(context)) {
+                    continue;
+                }
+                break;
+            };
+
+            let query = self.query;
+            let is_asked = |row: &usize| {
+                chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
+            };
+            for row in rows.iter().copied().filter(is_asked).take(readings_left) {
+                readings_left -= 1;
+                if self.covered.contains(chunk.skeleton(row)) {
+                    continue;
+                }
+                payload.clear();
+                chunk.payload(row, &mut payload);
+                if let Some(name) = self.inspect(chunk.skeleton(row), &payload) {
+                    return Ok(Some((name, Order::Oldest.in_chunk(chunk, row).0)));
+                }
+            }
+            let count = rows.len();
+            walk.advance(count);
+        }
+        Ok(None)
+    }
+
+    /// Returns a field of the payload that has a value and is no column.
+    fn inspect(&mut self, skeleton: &[u8], payload: &[u8]) -> Option<String> {
+        let mut omitted = None;
+        let mut is_covered = skeleton.first() != Some(&WHOLE);
+        each_listed_field(payload, LongArrays::WithFirstOmitted, &mut |name, kind, text| {
+            if omitted.is_none() && !(self.is_column)(name) {
+                // A null is no value, but another reading of this skeleton may have one.
+                is_covered = false;
+                omitted = FieldType::of(kind, text).map(|_| name.to_owned());
+            }
+        });
+        if is_covered && self.covered_bytes < SKELETONS_BYTES_MAX {
+            self.covered_bytes += skeleton.len() + SKELETON_OVERHEAD_BYTES;
+            self.covered.insert(skeleton.into());
+        }
+        omitted
+    }
+}
