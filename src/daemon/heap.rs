@@ -10,6 +10,12 @@ use gatewayd_base::time::Mono;
 /// The shortest time between two purges.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// Returns the pages that the calling thread has freed, and those that no thread owns.
+pub(super) fn purge() {
+    #[cfg(target_env = "musl")]
+    mimalloc::collect(true);
+}
+
 /// When the heap is purged next.
 #[derive(Debug, Default)]
 pub(super) struct Purges {
@@ -23,8 +29,7 @@ impl Purges {
         self.is_owed = self.allowed_at.is_some_and(|at| now < at);
         if !self.is_owed {
             self.allowed_at = Some(now + INTERVAL);
-            #[cfg(target_env = "musl")]
-            mimalloc::collect(true);
+            purge();
         }
     }
 

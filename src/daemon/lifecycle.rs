@@ -45,8 +45,9 @@ use gatewayd_store::{Disk, FileDisk, FolderError, OpenError, StoreError};
 
 /// How long a clean stop waits for the flash.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-/// The most connections over the control socket at once. Further ones wait to be accepted.
-const CONTROL_CONNECTIONS_MAX: usize = 16;
+/// The most connections over the control socket at once. Further ones wait to be accepted. Queries and
+/// followers may take all but four.
+const CONTROL_CONNECTIONS_MAX: usize = 28;
 /// The pause after an accept has failed for lack of descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 /// The pause between two attempts to lock a state folder that a verb is using.

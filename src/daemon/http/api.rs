@@ -160,7 +160,7 @@ async fn reload(state: &HttpState) -> Result<Response, ApiError> {
 }
 
 async fn take_backup(state: &HttpState, caller: &Caller) -> Result<HttpResponse, ApiError> {
-    let permit = state.request_limits.acquire_query(caller)?;
+    let permit = state.request_limits.acquire_job(caller).await?;
     let pieces = state.backups.start().map_err(|error| match error {
         StartError::UnderWay => ApiError::Conflict("a backup is under way".to_owned()),
         StartError::NoThread(error) => ApiError::unavailable(error),

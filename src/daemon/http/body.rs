@@ -5,9 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use hyper::body::{Body, Bytes, Frame, SizeHint};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 
 use super::gaps::Ending;
+use super::limits::Permits;
 use crate::stores::series_thread::Piece;
 
 /// The body of an answer: complete, or streamed in pieces as a query or a backup produces them.
@@ -19,7 +20,7 @@ pub(super) enum AnswerBody {
         rest: mpsc::Receiver<Piece>,
         ending: Ending,
         /// Counts the request against its limit until the body is dropped.
-        _permit: OwnedSemaphorePermit,
+        _permits: Permits,
     },
 }
 

@@ -67,18 +67,24 @@ pub(super) async fn query(
     let (query, format) = collections::query(core.now(), call).map_err(ApiError::BadRequest)?;
     let mut meters = DeclaredMeters::new(core.gateway().rules());
     meters.query_rate = collections::rate_max(call, &query).map_err(ApiError::BadRequest)?;
-    let permit = state.request_limits.acquire_query(&caller)?;
+
+    let limits = &state.request_limits;
+    // The captions of all series stay in memory while their query waits, so only a few requests may have them.
+    let has_captions = call.parameter("captions") == Some("true");
+    let permits =
+        if has_captions { limits.acquire_job(&caller).await? } else { limits.acquire_place(&caller)? };
+    let ticket = limits.query_ticket(&caller);
+
     let may_list = caller.may_list(core);
     let mut query = Query { allowed: caller.allowed, ..query };
     let reach = super::tiles::narrow_query(state, call, &mut query).await?;
     let captions = super::tiles::csv_captions(state, call, &query, format).await?;
     let date_zone = collections::date_zone(call, &query);
     let gaps = QueryGaps::default();
-    let pieces = core
-        .series()
-        .query((query, reach, meters), format, date_zone, captions, gaps.clone(), caller.hang_up)
-        .map_err(ApiError::unavailable)?;
-    match stream_after_first_piece(pieces, format.media_type(), permit).await {
+    let pieces =
+        core.series().query((query, reach, meters), format, date_zone, captions, gaps.clone(), ticket);
+    let answer = async { stream_after_first_piece(pieces.await?, format.media_type(), permits).await };
+    match Box::pin(answer).await {
         Err(ApiError::NotFound(_)) => Err(no_collection(core, call, may_list).await),
         answer => Ok(with_query_gaps(answer?, gaps, headers)),
     }

@@ -3,8 +3,6 @@
 //! Telegraf drops a batch after any 4xx and sends it again after a 5xx. So every failure that may be
 //! temporary gets 503.
 
-use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -40,8 +38,7 @@ use gatewayd_series::{Gaps, MeteredSource};
 
 const JSON: &str = "application/json";
 const FORM_BYTES_MAX: usize = 64 << 10;
-/// How long a query waits for a permit, and a write for a congested broker. A dashboard sends twenty queries
-/// at once.
+/// How long a write waits for a congested broker.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
@@ -119,7 +116,7 @@ async fn query(
 ) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let is_post = request.method() == Method::POST;
-    let (mut changes, mut change_requests) = ChangeSender::new(&caller, is_post);
+    let (changes, mut change_requests) = ChangeSender::new(&caller, is_post);
     let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let accepted = Form::accepted(accept.unwrap_or_default());
     let (form, _) = Body::receive(state, &caller, request, FORM_BYTES_MAX).await?;
@@ -135,15 +132,19 @@ async fn query(
     };
     let request =
         http::influx::query(core.now(), call, &form, caller.allowed.clone()).map_err(ApiError::BadRequest)?;
-    let permit = retry(|| state.request_limits.acquire_query(&caller).ok()).await;
-    let permit = permit.ok_or_else(|| ApiError::unavailable("too many queries at once"))?;
+    let permits = state.request_limits.acquire_place(&caller)?;
+    let ticket = state.request_limits.query_ticket(&caller);
     let gaps = Gaps::default();
     let watcher = gaps.clone();
     let meters = DeclaredMeters::new(core.gateway().rules());
-    let pieces = core.series().work(None, Arc::clone(&caller.hang_up), move |source, out| {
-        let source = &mut MeteredSource::new(source, meters);
+    let pieces = core.series().work(ticket, None, move |source, running| {
+        // A discarded attempt may have left some.
+        watcher.clear();
+
+        let changes = &mut changes.of_query(running);
+        let source = &mut MeteredSource::new(source, meters.clone());
         let source = &mut watcher.watch(source);
-        influx::answer_as(accepted, &request, source, &mut changes, &mut |piece| out(piece)).map_err(
+        influx::answer_as(accepted, &request, source, changes, &mut |piece| running.send(piece)).map_err(
             |refusal| match refusal {
                 Refusal::Syntax(why) => PieceError::Statement(why),
                 Refusal::Forbidden(why) => PieceError::Forbidden(why),
@@ -151,7 +152,7 @@ async fn query(
         )
     });
     let mut answer =
-        pin!(stream_after_first_piece(pieces.map_err(ApiError::unavailable)?, accepted.media_type(), permit));
+        Box::pin(async { stream_after_first_piece(pieces.await?, accepted.media_type(), permits).await });
     loop {
         tokio::select! {
             biased;

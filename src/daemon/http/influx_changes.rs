@@ -8,6 +8,7 @@ use super::caller::Caller;
 use super::collections::delete_selected;
 use super::error::ApiError;
 use super::state::HttpState;
+use crate::stores::running_query::Running;
 use gatewayd_auth::Role;
 use gatewayd_influx::Changes;
 use gatewayd_series::{Margins, Query};
@@ -42,6 +43,10 @@ impl ChangeSender {
         (Self { requests, refusal }, incoming)
     }
 
+    pub const fn of_query<'q>(&'q self, running: &'q Running) -> QueryChanges<'q> {
+        QueryChanges { sender: self, running }
+    }
+
     fn ask(&self, change: Change) -> Result<(), String> {
         let (reply, answer) = oneshot::channel();
         // If the handler is gone, so is `reply`.
@@ -51,13 +56,23 @@ impl ChangeSender {
     }
 }
 
-impl Changes for ChangeSender {
+/// The changes of one run of a request's statements.
+pub(super) struct QueryChanges<'q> {
+    sender: &'q ChangeSender,
+    running: &'q Running,
+}
+
+impl Changes for QueryChanges<'_> {
     fn may_delete(&self) -> Result<(), String> {
-        self.refusal.map_or(Ok(()), |why| Err(why.to_owned()))
+        if let Some(why) = self.sender.refusal {
+            return Err(why.to_owned());
+        }
+        // A deletion must not be repeated, so its request takes a turn before the first statement.
+        self.running.take_turn().map_err(|error| error.to_string())
     }
 
     fn create(&mut self, collection: &str) -> Result<(), String> {
-        self.ask(Change::Create(collection.to_owned()))
+        self.sender.ask(Change::Create(collection.to_owned()))
     }
 
     fn delete(&mut self, query: Query) -> Result<(), String> {
@@ -66,7 +81,7 @@ impl Changes for ChangeSender {
 
     fn delete_exactly(&mut self, query: Query, margins: Margins) -> Result<(), String> {
         self.may_delete()?;
-        self.ask(Change::Delete(Box::new(query), margins))
+        self.sender.ask(Change::Delete(Box::new(query), margins))
     }
 }
 

@@ -1,24 +1,46 @@
-//! Limits how many queries and followers run at once, and each caller's share of them.
+//! Limits how many queries, jobs and followers there are at once, and each caller's share of them.
 //!
-//! Followers stay as long as they like, so they have a limit apart from that of queries. The control socket
-//! has limits of its own.
+//! A query or a job first takes a place in the line, and is refused only if there is none. Followers stay as long as
+//! they like, so they have a limit of their own and do not wait. The control socket has all limits once more.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 
 use super::caller::Caller;
 use super::error::ApiError;
+use crate::stores::query_line::{QueryLine, QueryTicket, TIME_LIMIT, acquire, waited_too_long};
 
-/// The limits of long-running HTTP requests, by kind of request and by how it came.
+/// Counts a request against its limits until it is dropped.
+pub(super) type Permits = Vec<OwnedSemaphorePermit>;
+
+/// The limits of long-running HTTP requests, by how they came.
 #[derive(Debug)]
 pub(super) struct RequestLimits {
-    queries: Limit,
+    line: QueryLine,
+    listeners: Limits,
+    control: Limits,
+}
+
+#[derive(Debug)]
+struct Limits {
+    /// Queries and jobs, running or waiting. They leave some of the connections to other requests.
+    places: Limit,
+    /// Large queries that have a turn, are next in line, or still send their answer.
+    large_queries: WaitingLimit,
+    jobs: WaitingLimit,
     followers: Limit,
-    control_queries: Limit,
-    control_followers: Limit,
+}
+
+/// A number of permits that requests wait for, of which one holder may have a share.
+#[derive(Debug)]
+struct WaitingLimit {
+    share: usize,
+    all: Arc<Semaphore>,
+    holders: RefCell<BTreeMap<Box<str>, Arc<Semaphore>>>,
 }
 
 /// A number of permits that is shared fairly among their holders, which are users or addresses.
@@ -36,23 +58,69 @@ struct Limit {
 impl RequestLimits {
     pub fn new() -> Self {
         Self {
-            queries: Limit { share: 8, common: 8, reserved: 2, holders: RefCell::default() },
-            followers: Limit { share: 8, common: 24, reserved: 8, holders: RefCell::default() },
-            control_queries: Limit { share: 4, common: 4, reserved: 0, holders: RefCell::default() },
-            control_followers: Limit { share: 8, common: 8, reserved: 0, holders: RefCell::default() },
+            line: QueryLine::new(),
+            listeners: Limits {
+                places: Limit { share: 100, common: 100, reserved: 12, holders: RefCell::default() },
+                large_queries: WaitingLimit::new(8, 10),
+                jobs: WaitingLimit::new(8, 10),
+                followers: Limit { share: 8, common: 24, reserved: 8, holders: RefCell::default() },
+            },
+            control: Limits {
+                places: Limit { share: 16, common: 16, reserved: 0, holders: RefCell::default() },
+                large_queries: WaitingLimit::new(4, 4),
+                jobs: WaitingLimit::new(4, 4),
+                followers: Limit { share: 8, common: 8, reserved: 0, holders: RefCell::default() },
+            },
         }
     }
 
-    /// Takes a permit for a query, an export or a backup.
-    pub fn acquire_query(&self, caller: &Caller) -> Result<OwnedSemaphorePermit, ApiError> {
-        let limit = if caller.from_control { &self.control_queries } else { &self.queries };
-        limit.acquire(&caller.holder).ok_or_else(too_many)
+    /// Takes a place in the line, for a query or an export.
+    pub fn acquire_place(&self, caller: &Caller) -> Result<Permits, ApiError> {
+        Ok(vec![self.of(caller).places.acquire(&caller.holder).ok_or_else(too_many)?])
+    }
+
+    /// The ticket of a query that has its place.
+    pub fn query_ticket(&self, caller: &Caller) -> QueryTicket {
+        QueryTicket {
+            line: self.line.clone(),
+            threads: self.of(caller).large_queries.semaphores(&caller.holder),
+            hang_up: Arc::clone(&caller.hang_up),
+        }
+    }
+
+    /// Takes a place, and waits for other jobs: records, reports, tests and replays of rules, peeks, moves and backups.
+    pub async fn acquire_job(&self, caller: &Caller) -> Result<Permits, ApiError> {
+        let mut permits = self.acquire_place(caller)?;
+        let waiting = async {
+            for semaphore in self.of(caller).jobs.semaphores(&caller.holder) {
+                permits.push(acquire(&semaphore).await);
+            }
+        };
+        timeout(TIME_LIMIT, waiting).await.map_err(|_| waited_too_long(TIME_LIMIT))?;
+        Ok(permits)
     }
 
     /// Takes a permit for a request that waits for messages or readings, however long that takes.
     pub fn acquire_follower(&self, caller: &Caller) -> Result<OwnedSemaphorePermit, ApiError> {
-        let limit = if caller.from_control { &self.control_followers } else { &self.followers };
-        limit.acquire(&caller.holder).ok_or_else(too_many)
+        self.of(caller).followers.acquire(&caller.holder).ok_or_else(too_many)
+    }
+
+    const fn of(&self, caller: &Caller) -> &Limits {
+        if caller.from_control { &self.control } else { &self.listeners }
+    }
+}
+
+impl WaitingLimit {
+    fn new(share: usize, all: usize) -> Self {
+        Self { share, all: Arc::new(Semaphore::new(all)), holders: RefCell::default() }
+    }
+
+    /// The holder's share and the whole, in the order in which they are acquired.
+    fn semaphores(&self, holder: &str) -> [Arc<Semaphore>; 2] {
+        let mut holders = self.holders.borrow_mut();
+        holders.retain(|_, share| Arc::strong_count(share) > 1);
+        let share = holders.entry(holder.into()).or_insert_with(|| Arc::new(Semaphore::new(self.share)));
+        [Arc::clone(share), Arc::clone(&self.all)]
     }
 }
 

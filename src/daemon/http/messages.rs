@@ -90,7 +90,7 @@ pub(super) async fn publish(
 /// Others see the payloads that the ACL lets them read.
 pub(super) async fn peek(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
     let core = state.core();
-    let _permit = state.request_limits.acquire_query(caller)?;
+    let _permit = state.request_limits.acquire_job(caller).await?;
     let identity = caller.identity();
     let reader = (caller.role < Some(Role::Admin)).then_some(identity);
     let limit = usize::try_from(call.integer("limit").unwrap_or(PEEK_LIMIT_DEFAULT)).unwrap_or(usize::MAX);

@@ -27,7 +27,7 @@ const UNWRITTEN: &str = "a power cut now would put the last of them back";
 /// hyper drops this future when the caller hangs up, which ends the move.
 pub(super) async fn answer(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
     let core = state.core();
-    let _permit = state.request_limits.acquire_query(caller)?;
+    let _permit = state.request_limits.acquire_job(caller).await?;
     let request = request_of(call)?;
     if core.gateway().broker().has_outage() {
         return Err(ApiError::unavailable("the flash cannot be written now; nothing was moved"));

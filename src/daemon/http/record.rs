@@ -10,7 +10,7 @@ use super::response::ok;
 use super::state::HttpState;
 use super::tile_cache::TileCache;
 use crate::core::Core;
-use crate::stores::rules::on_query_thread;
+use crate::stores::running_query::JobOwner;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::excerpt;
 use gatewayd_documents::{
@@ -32,7 +32,7 @@ pub(super) async fn answer(state: &HttpState, call: &Call, caller: &Caller) -> R
     let core = state.core();
     let allowed = caller.allowed.as_ref();
     let request = RecordRequest::parse(core.now(), call).map_err(ApiError::BadRequest)?;
-    let _permit = state.request_limits.acquire_query(caller)?;
+    let _permit = state.request_limits.acquire_job(caller).await?;
 
     let index = state.tiles.index(core).await?;
     let asked = only(index.find(call.name(), allowed), call.name())?;
@@ -163,7 +163,7 @@ impl RecordReader<'_> {
         let words = caption.states;
 
         let meters = DeclaredMeters::new(self.core.gateway().rules());
-        let read = on_query_thread(self.core, move |source| {
+        let read = self.core.series().compute(JobOwner::Client, move |source| {
             let mut figures = DailyFigures::read(&history, read_as, &span, &zone, pause_max_ms, source)?;
             figures.states.extend(last_truth);
             let Some(usage) = Usage::of(kind, &words, &figures.states) else {

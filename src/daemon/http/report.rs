@@ -43,7 +43,7 @@ pub(super) async fn answer(state: &HttpState, call: &Call, caller: Caller) -> Re
             "days needs the format csv; the record of a tile has its days in JSON too",
         ));
     }
-    let permit = state.request_limits.acquire_query(&caller)?;
+    let permit = state.request_limits.acquire_job(&caller).await?;
 
     let index = state.tiles.index(core).await?;
     let group = call.parameter("group").map(str::to_owned);

@@ -10,6 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use super::body::AnswerBody;
 use super::error::ApiError;
 use super::gaps::Ending;
+use super::limits::Permits;
 use crate::stores::series_thread::Piece;
 use gatewayd_documents::Document;
 use gatewayd_http::{Response, page};
@@ -27,10 +28,10 @@ pub(super) fn ok(document: &impl Document) -> Response {
 pub(super) async fn stream_after_first_piece(
     mut pieces: mpsc::Receiver<Piece>,
     content_type: &'static str,
-    permit: OwnedSemaphorePermit,
+    permits: Permits,
 ) -> Result<HttpResponse, ApiError> {
     let first = pieces.recv().await.transpose()?;
-    let body = AnswerBody::Pieces { first, rest: pieces, ending: Ending::Plain, _permit: permit };
+    let body = AnswerBody::Pieces { first, rest: pieces, ending: Ending::Plain, _permits: permits };
     Ok(with_headers(200, content_type, body))
 }
 
@@ -40,7 +41,8 @@ pub(super) fn stream(
     content_type: &'static str,
     permit: OwnedSemaphorePermit,
 ) -> HttpResponse {
-    let body = AnswerBody::Pieces { first: None, rest: pieces, ending: Ending::Plain, _permit: permit };
+    let body =
+        AnswerBody::Pieces { first: None, rest: pieces, ending: Ending::Plain, _permits: vec![permit] };
     with_headers(200, content_type, body)
 }
 

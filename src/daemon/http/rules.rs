@@ -13,7 +13,7 @@ use super::state::HttpState;
 use super::workers::once_kept;
 use crate::core::Core;
 use crate::spawn::spawn_blocking;
-use crate::stores::rules::on_query_thread;
+use crate::stores::running_query::JobOwner;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::{is_invisible, shortened};
 use gatewayd_base::time::Now;
@@ -218,7 +218,7 @@ fn person(call: &Call, caller: &Caller) -> Result<String, ApiError> {
 async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let span = span_of(core, call, ["since", "until"])?;
-    let _permit = state.request_limits.acquire_query(caller)?;
+    let _permit = state.request_limits.acquire_job(caller).await?;
     let (source, _) = state.reloader()?.loaded();
     let loaded = spawn_blocking(move || source.read()).await.map_err(ApiError::unavailable)?;
     let config = loaded.map_err(|errors| ApiError::Conflict(errors.join("; ")))?.config;
@@ -226,7 +226,7 @@ async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpRes
     let mut trial = trial.ok_or_else(|| no_rule(config.rules.keys().cloned().collect()))?;
     restrict(core, caller, &mut trial)?;
     let limit = call.integer("limit").unwrap_or(LISTED_DEFAULT);
-    let run = on_query_thread(core, move |source| {
+    let run = core.series().compute(JobOwner::Client, move |source| {
         let mut first = Vec::new();
         let gaps = Gaps::default();
         let run = run_trial(&trial, &mut gaps.watch(source), &mut |output| {
@@ -259,7 +259,7 @@ fn listed(output: &Output) -> RuleMessage {
 async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     let span = span_of(core, call, ["from", "to"])?;
-    let _permit = state.request_limits.acquire_query(caller)?;
+    let _permit = state.request_limits.acquire_job(caller).await?;
     let trial = core.with_services(|services, context| {
         services.rules.rules.replay(context.now, context.broker, call.name(), span)
     });
@@ -269,7 +269,7 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpR
     })?;
     restrict(core, caller, &mut trial)?;
     let (sender, batches) = mpsc::channel(1);
-    let run = on_query_thread(core, move |source| {
+    let run = core.series().compute(JobOwner::Client, move |source| {
         let mut batch = Vec::new();
         let mut bytes = 0;
         let gaps = Gaps::default();

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use gatewayd_series::QueryError;
 
-const OWN_BYTES: usize = 1 << 20;
+pub(super) const OWN_BYTES: usize = 1 << 20;
 const POOL_BYTES: usize = 16 << 20;
 const RESERVE_BYTES: usize = 48 << 20;
 /// Memory that only makes a query faster leaves a quarter of the pool and of the reserve to what is needed.
@@ -78,6 +78,17 @@ impl<'m> Holding<'m> {
         }
         self.bytes.set(total);
         Ok(())
+    }
+
+    /// Takes bytes that the query needs, if that is possible without the reserve.
+    pub fn take_from_pool(&self, bytes: usize) -> bool {
+        let total = self.bytes.get().saturating_add(bytes);
+        let is_granted =
+            !self.has_reserve.get() && total <= RESERVE_BYTES && self.pool_covers(total, POOL_BYTES);
+        if is_granted {
+            self.bytes.set(total);
+        }
+        is_granted
     }
 
     /// Takes bytes that the query can do without, if they are to spare.
@@ -155,9 +166,10 @@ mod tests {
             let held = holding.bytes.get();
             let scale = 1 << below(26);
             let bytes = below(scale);
-            match below(3) {
+            match below(4) {
                 0 => holding.give_back(below(held + 1)),
                 1 => drop(holding.take_spare(bytes)),
+                2 => drop(holding.take_from_pool(bytes)),
                 _ if takes_at_once(holding, bytes) || held + bytes > RESERVE_BYTES => {}
                 _ => {
                     assert!(held + bytes > OWN_BYTES, "a small query never waits");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::core::Core;
-use crate::stores::rules::on_query_thread;
+use crate::stores::running_query::JobOwner;
 use gatewayd_gateway::is_replayed;
 use gatewayd_series::{Allowed, Gaps, Origin, Query, QueryError, Source as _, StreamPage, StreamStart};
 use gatewayd_uplink::Replay;
@@ -53,12 +53,13 @@ pub(crate) async fn known_gaps(
 ) -> Result<Gaps, QueryError> {
     let query =
         Query { since: Some(replay.from_ms), until: Some(replay.to_ms), allowed, ..series_of(replay) };
-    on_query_thread(core, move |source| {
-        let gaps = Gaps::default();
-        gaps.watch_ahead(source).snapshot(&query)?;
-        Ok(gaps)
-    })
-    .await
+    core.series()
+        .compute(JobOwner::Client, move |source| {
+            let gaps = Gaps::default();
+            gaps.watch_ahead(source).snapshot(&query)?;
+            Ok(gaps)
+        })
+        .await
 }
 
 /// Whether a replay asks for readings that `allowed` takes, and the uplink forwards none of them.
@@ -71,7 +72,7 @@ pub(crate) async fn would_send_nothing(
     // The readings are read on a query thread, but only the core knows the bindings of a source queue.
     let (ask, mut questions) = mpsc::channel::<(Origin, oneshot::Sender<bool>)>(1);
     let asked = replay.clone();
-    let search = on_query_thread(core, move |source| {
+    let search = core.series().compute(JobOwner::Client, move |source| {
         leaves_out_everything(source, (&asked, scope), allowed, &mut |origin| {
             let (reply, answer) = oneshot::channel();
             drop(ask.blocking_send((origin.clone(), reply)));

@@ -9,7 +9,7 @@ use crate::terms::captions::{DEFAULT_FIELD, SeriesCaption, field_key};
 use crate::terms::origin::Origin;
 
 /// The series that a query selects, each with its name and its captions.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct CsvCaptions {
     series: BTreeMap<Origin, (String, SeriesCaption)>,
     /// The position of the topic among the query's groups.
