@@ -1,5 +1,6 @@
 //! What people see of the rules beside a series: their conditions and limits, its open alarms, and its times in alarm.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -14,30 +15,31 @@ use gatewayd_documents::{
 use gatewayd_series::captions::{field_in_query, field_key, has_tag};
 use gatewayd_series::{Alignment, Origin};
 
-use crate::alarm::{FIELD_TAG, Point, comparisons};
+use crate::alarm::{FIELD_TAG, Limits, comparisons};
 use crate::memo::Group;
 use crate::plan::{Plan, millis};
 use crate::rule::{Machine, Rule};
 use crate::{LIMITS_RULE, Rules, history};
 
 /// An alarm that is raised or silent. Its document is made only on request.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct OpenAlarm<'r> {
     pub collection: &'r str,
-    pub origin: &'r Origin,
+    pub origin: Cow<'r, Origin>,
     /// False for silence.
     pub is_raised: bool,
     rule: &'r Rule,
     index: u32,
-    point: Option<&'r Point>,
+    /// The key of the field, and the limits, of a point.
+    point: Option<(&'r str, &'r Limits)>,
 }
 
 impl OpenAlarm<'_> {
     /// The keys of the fields that it is about. Without any, it is about the whole series.
     #[must_use]
     pub fn fields(&self) -> Vec<String> {
-        if let Some(point) = self.point {
-            return vec![point.field.clone()];
+        if let Some((field, _)) = self.point {
+            return vec![field.to_owned()];
         }
         self.rule.plan.condition_fields.iter().map(|(name, _)| field_key(name)).collect()
     }
@@ -49,7 +51,7 @@ impl OpenAlarm<'_> {
         let plan = &self.rule.plan;
         let limits = self
             .point
-            .map_or_else(|| limits_of(plan), |point| point_limits(plan, &point.field, &point.limits.values));
+            .map_or_else(|| limits_of(plan), |(field, limits)| point_limits(plan, field, &limits.values));
         TileAlarm { rule, state, since_ms, text, acknowledged_by, muted_until_ms, open: 1, limits }
     }
 
@@ -87,7 +89,7 @@ impl Rules {
                 open.push(OpenAlarm {
                     collection,
                     origin: watch.sensor(origin),
-                    point: watch.point(),
+                    point: watch.field(origin).zip(watch.limits()),
                     is_raised: watch.state_name() == "raised",
                     rule,
                     index,
@@ -125,7 +127,8 @@ impl Rules {
         let mut known_since_ms =
             history::complete_after_ms(broker, |cut| origins.iter().any(|origin| is_about(cut, origin)));
         for origin in origins {
-            let open = open.iter().filter(|alarm| alarm.collection == collection && alarm.origin == *origin);
+            let open =
+                open.iter().filter(|alarm| alarm.collection == collection && *alarm.origin == **origin);
             spans.extend(spans_of(broker, origin, open.map(OpenAlarm::alarm), &mut known_since_ms));
         }
         // The history does not name collections. A rule that is gone may have read this one.

@@ -1,13 +1,12 @@
 //! The state that one rule keeps for each series, and which of it has changed since it was last saved.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::message::record::Reader;
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
-use gatewayd_series::Origin;
+use gatewayd_series::{HashIndex, Origin};
 
 use crate::memo::{Group, put_origin, read_origin};
 
@@ -38,10 +37,7 @@ pub(crate) struct Table<R> {
     rows: Map<u32, Box<(Origin, R)>>,
     /// The indexes of the rows, for walks in order.
     ordered: BTreeSet<u32>,
-    /// The keys are origins in their stored form, so that a look-up compares one piece of memory and not every tag.
-    indexes: Map<Box<[u8]>, u32>,
-    /// The buffer for the key of a look-up.
-    key: RefCell<Vec<u8>>,
+    by_origin: HashIndex,
     /// The rows that were added, changed or removed since the last save.
     unsaved: BTreeSet<u32>,
     next_index: u32,
@@ -52,8 +48,7 @@ impl<R: Row> Table<R> {
         Self {
             rows: hash_map::map(seed),
             ordered: BTreeSet::new(),
-            indexes: hash_map::map(seed),
-            key: RefCell::default(),
+            by_origin: HashIndex::new(seed),
             unsaved: BTreeSet::new(),
             next_index: 0,
         }
@@ -95,10 +90,7 @@ impl<R: Row> Table<R> {
     }
 
     pub fn find(&self, origin: &Origin) -> Option<u32> {
-        let mut key = self.key.borrow_mut();
-        key.clear();
-        put_origin(&mut key, origin);
-        self.indexes.get(key.as_slice()).copied()
+        self.by_origin.find(origin, |index| (self.rows.get(&index)?.0 == *origin).then_some(index))
     }
 
     pub fn get(&self, index: u32) -> Option<(&Origin, &R)> {
@@ -143,7 +135,7 @@ impl<R: Row> Table<R> {
     pub fn remove(&mut self, index: u32) -> Option<(Origin, R)> {
         let (origin, row) = *self.rows.remove(&index)?;
         self.ordered.remove(&index);
-        self.indexes.remove(&key_of(&origin));
+        self.by_origin.remove(&origin, index);
         self.touch(index);
         Some((origin, row))
     }
@@ -156,14 +148,8 @@ impl<R: Row> Table<R> {
     }
 
     fn place(&mut self, index: u32, origin: Origin, row: R) {
-        self.indexes.insert(key_of(&origin), index);
+        self.by_origin.insert(&origin, index);
         self.rows.insert(index, Box::new((origin, row)));
         self.ordered.insert(index);
     }
-}
-
-fn key_of(origin: &Origin) -> Box<[u8]> {
-    let mut key = Vec::new();
-    put_origin(&mut key, origin);
-    key.into()
 }

@@ -164,7 +164,7 @@ impl TileCache {
 fn alarmed_series(core: &Core) -> BTreeMap<String, BTreeSet<Origin>> {
     let mut alarmed: BTreeMap<String, BTreeSet<Origin>> = BTreeMap::new();
     for alarm in core.gateway().rules().alarms_by_series() {
-        alarmed.entry(alarm.collection.to_owned()).or_default().insert(alarm.origin.clone());
+        alarmed.entry(alarm.collection.to_owned()).or_default().insert(alarm.origin.into_owned());
     }
     alarmed
 }

@@ -152,7 +152,7 @@ pub(super) fn alarmed(core: &Core, index: &Index) -> Alarmed {
     let mut alarmed = Alarmed::new();
     for alarm in core.gateway().rules().alarms_by_series() {
         let fields = alarm.fields();
-        let positions = index.positions(alarm.collection, alarm.origin).into_iter();
+        let positions = index.positions(alarm.collection, &alarm.origin).into_iter();
         for at in positions.filter(|at| index.entries[*at].is_concerned(&fields)) {
             *alarmed.entry(at).or_default() |= alarm.is_raised;
         }
@@ -173,10 +173,11 @@ pub(super) fn attach_alarms(core: &Core, wanted: &mut [Wanted]) -> Vec<Option<(T
 /// The alarm of each series: a raised one before silence, and of those one that nobody has acknowledged.
 fn gravest_with_fields(core: &Core, wanted: &[Wanted]) -> Vec<Option<(TileAlarm, Vec<String>)>> {
     let gateway = core.gateway();
-    let mut open: BTreeMap<(&str, &Origin), Vec<OpenAlarm<'_>>> =
+    let all = gateway.rules().alarms_by_series();
+    let mut open: BTreeMap<(&str, &Origin), Vec<&OpenAlarm<'_>>> =
         wanted.iter().flat_map(|one| one.entry.places()).map(|place| (place, Vec::new())).collect_tree();
-    for alarm in gateway.rules().alarms_by_series() {
-        open.entry((alarm.collection, alarm.origin)).and_modify(|alarms| alarms.push(alarm));
+    for alarm in &all {
+        open.entry((alarm.collection, &*alarm.origin)).and_modify(|alarms| alarms.push(alarm));
     }
     let gravest = |one: &Wanted| {
         let of_series = one.entry.places().flat_map(|place| &open[&place]);

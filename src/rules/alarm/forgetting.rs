@@ -53,11 +53,11 @@ impl Watch {
     /// retained message, which a pager never sees. `remark` ends its sentence.
     pub(super) fn forgotten(&self, subject: &Subject<'_>, now: Moment, remark: &str) -> Option<Output> {
         let Subject { rule, origin, .. } = *subject;
-        let change = self.deletion(subject, now).filter(|_| self.told.is_open)?.change?;
+        let change = self.deletion(subject, now).filter(|_| self.alarm().told.is_open)?.change?;
         let text = format!("{}{remark}", change.text);
         let message = AlarmMessage {
             is_estimated: change.estimated,
-            sequence: Some(self.change.sequence + 1),
+            sequence: Some(self.alarm().change.sequence + 1),
             severity: Some(subject.severity.name()),
             ..AlarmMessage::new(
                 message_subject(rule, origin),

@@ -7,7 +7,7 @@ use super::Alarms;
 use super::known::Known;
 use super::last_message::Part;
 use super::message::shown;
-use super::points::Point;
+use super::terms::Limits;
 use super::timers::wait_end_ms;
 use super::watch::{Phase, PointState, Start, State, Watch};
 use crate::plan::Plan;
@@ -36,23 +36,23 @@ impl Verdict {
         let is_outdated = watch.raise_checksum != Some(watch.terms(plan).raise_checksum);
         if is_raised
             && is_outdated
-            && Self::by_values(plan, watch.point(), &watch.known, false, item) == Some(Self::Neither)
+            && Self::by_values(plan, watch.limits(), &watch.alarm().known, false, item) == Some(Self::Neither)
         {
             return Some(Self::Voids);
         }
-        Self::by_values(plan, watch.point(), &watch.known, is_raised, item)
+        Self::by_values(plan, watch.limits(), &watch.alarm().known, is_raised, item)
     }
 
     /// The verdict for a series with these known values.
     pub fn by_values(
         plan: &Plan,
-        point: Option<&Point>,
+        limits: Option<&Limits>,
         known: &Known,
         is_raised: bool,
         item: &Item<'_>,
     ) -> Option<Self> {
-        if let Some(point) = point {
-            return point.limits.verdict(&plan.condition_fields.first()?.1.value(item));
+        if let Some(limits) = limits {
+            return limits.verdict(&plan.condition_fields.first()?.1.value(item));
         }
         let settings = &plan.settings;
         let raises = settings.raise.as_ref().map_or(Some(false), |raise| {
@@ -81,8 +81,8 @@ impl Verdict {
     }
 
     /// The phase that follows, before the length of a wait is looked at.
-    pub const fn next_phase(self, watch: &Watch, start: Start) -> Phase {
-        let is_silent = matches!(watch.change.state, State::Silent);
+    pub fn next_phase(self, watch: &Watch, start: Start) -> Phase {
+        let is_silent = matches!(watch.alarm().change.state, State::Silent);
         match (self, watch.phase) {
             (Self::Raises, Phase::Expected | Phase::Normal) => Phase::Pending(start),
             (Self::Raises, Phase::Pending(_)) => watch.phase,
@@ -111,13 +111,13 @@ impl Alarms {
         let freshness = if is_repeat { None } else { watch.newest.admit(step, item, delivery) };
         let has_birth_news = is_birth
             && if plan.is_limits() {
-                watch.units.note(plan, item)
+                watch.alarm_mut().units.note(plan, item)
             } else {
-                watch.units.note_birth(plan, item)
+                watch.alarm_mut().units.note_birth(plan, item)
             };
         if freshness != Some(Freshness::Live) {
             step.counters.late += 1;
-            if plan.joins_fields && watch.known.note_unknown(plan, item) || has_birth_news {
+            if plan.joins_fields && watch.alarm_mut().known.note_unknown(plan, item) || has_birth_news {
                 self.table.touch(index);
             }
             if freshness == Some(Freshness::Delayed) {
@@ -156,11 +156,15 @@ impl Alarms {
         let Some((_, watch)) = self.table.get_mut(index) else { return false };
         let is_quiet = watch.phase == Phase::Normal && !watch.is_open() && verdict != Some(Verdict::Raises);
         let needs_values = plan.joins_fields || verdict.is_some() && !is_quiet;
-        let has_news =
-            if needs_values { watch.known.note(plan, item) } else { is_quiet && watch.known.clear() };
-        let has_other_unit = needs_values && watch.units.note(plan, item);
+        let has_news = if needs_values {
+            watch.alarm_mut().known.note(plan, item)
+        } else {
+            is_quiet && watch.alarm.as_mut().is_some_and(|alarm| alarm.known.clear())
+        };
+        let has_other_unit = needs_values && watch.alarm_mut().units.note(plan, item);
         // A start compares a point's last value with its limits, so the memo must have it.
-        let has_other_value = plan.is_limits() && std::mem::take(&mut watch.known.has_unsaved_number);
+        let has_other_value = plan.is_limits()
+            && watch.alarm.as_mut().is_some_and(|alarm| std::mem::take(&mut alarm.known.has_unsaved_number));
         if has_news || has_other_value || has_birth_news || has_other_unit {
             self.table.touch(index);
         }
@@ -176,7 +180,7 @@ impl Alarms {
         let Some((_, watch)) = self.table.get_mut(index) else { return false };
         let would_undo = matches!(watch.phase, Phase::Pending(_) | Phase::Raised)
             && !watch.is_tentative
-            && watch.change.state != State::Silent
+            && watch.alarm().change.state != State::Silent
             && Verdict::of(step.plan, watch, item).is_some_and(|verdict| verdict != Verdict::Raises);
         if would_undo {
             step.counters.late += 1;
@@ -203,11 +207,11 @@ impl Alarms {
             return;
         }
         watch.raise_checksum = Some(plan.terms.raise_checksum);
-        if watch.known.recall(plan, &raise.value, origin) != Some(true) {
+        if watch.alarm().known.recall(plan, &raise.value, origin) != Some(true) {
             watch.phase = Phase::Normal;
         }
-        if watch.phase == Phase::Normal && watch.change.state == State::Raised {
-            watch.reading = shown(plan, item).into();
+        if watch.phase == Phase::Normal && watch.alarm().change.state == State::Raised {
+            watch.alarm_mut().reading = shown(plan, item);
             self.change(step, index, State::Ok, Start::of(item, step.moment));
         } else {
             self.update(plan, index);
@@ -256,7 +260,7 @@ impl Alarms {
         let is_unchanged = phase == watch.phase
             && phase.wait().is_none()
             && !watch.is_heard_saved
-            && watch.change.state != State::Silent
+            && watch.alarm().change.state != State::Silent
             && watch.point_state == point_state
             && watch.raise_checksum == raise_checksum;
         watch.standstill.note(watch.heard, start);
@@ -277,11 +281,11 @@ impl Alarms {
             _ => phase,
         };
         let state = watch.phase.state();
-        let has_changed = state != watch.change.state;
+        let has_changed = state != watch.alarm().change.state;
         if has_changed || matches!(phase, Phase::Pending(_)) {
-            watch.reading = shown(plan, item).into();
-        } else if verdict == Verdict::Clears {
-            watch.clearing_reading = shown(plan, item).into();
+            watch.alarm_mut().reading = shown(plan, item);
+        } else if verdict == Verdict::Clears && matches!(phase, Phase::Clearing(_)) {
+            watch.alarm_mut().clearing_reading = shown(plan, item);
         }
         if has_changed {
             let since = phase.wait().filter(|_| watch.phase != phase).unwrap_or(start);

@@ -10,7 +10,7 @@ use crate::plan::Plan;
 const TEXT_BYTES_MAX: usize = 256;
 
 /// The known values of one series, by the names of their fields.
-#[derive(Debug, Default)]
+#[derive(PartialEq, Debug, Default)]
 pub(super) struct Known {
     values: Vec<(Box<str>, Value)>,
     /// A reading has lacked a field that an earlier one had.
@@ -20,6 +20,8 @@ pub(super) struct Known {
 }
 
 impl Known {
+    pub const NONE: Self = Self { values: Vec::new(), is_partial: false, has_unsaved_number: false };
+
     /// Whether a condition holds. A reading that has only some of its fields is completed by the known ones.
     pub fn judge(&self, plan: &Plan, condition: &Condition, item: &Item<'_>) -> Option<bool> {
         condition.judge(item).or_else(|| {

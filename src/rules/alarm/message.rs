@@ -22,24 +22,24 @@ const READING_BYTES_MAX: usize = 256;
 impl Watch {
     /// The retained message for its present state. An acknowledgement and a reminder repeat the last change.
     pub(super) fn message(&self, plan: &Plan, origin: &Origin) -> Output {
-        let change = &self.change;
+        let change = &self.alarm().change;
         let text = Wording::of(plan, origin, self).sentence();
-        let acknowledgement = self.acknowledgement.as_ref().map(|one| AlarmAcknowledgement {
+        let acknowledgement = self.alarm().acknowledgement.as_ref().map(|one| AlarmAcknowledgement {
             by: &one.by,
             time_ms: one.time_ms,
             note: one.note.as_deref(),
         });
-        let is_reminder = acknowledgement.is_none() && self.told.reminders > 0;
+        let is_reminder = acknowledgement.is_none() && self.alarm().told.reminders > 0;
         let subject = message_subject(&plan.name, origin);
         let message = AlarmMessage {
             since_ms: change.since_ms,
             is_estimated: change.is_estimated,
             sequence: Some(change.sequence),
             acknowledgement,
-            reminder: is_reminder.then_some(self.told.reminders),
+            reminder: is_reminder.then_some(self.alarm().told.reminders),
             severity: Some(self.terms(plan).severity.name()),
             reading_time_ms: change.old_reading_ms,
-            reading: (!self.reading.is_empty()).then_some(&self.reading),
+            reading: (!self.alarm().reading.is_empty()).then_some(&self.alarm().reading),
             ..AlarmMessage::new(subject, change.state.name(), change.was.name(), change.time_ms, &text)
         };
         // The gateway itself observes a silence. Any other state is as old as its reading.
@@ -57,7 +57,7 @@ impl Watch {
 
         // The state may rest on a reading with a wrong time. Only one that arrived after the spell shows that it is over.
         let is_heard_since = !self.is_from_earlier_start && Some(self.heard.listened_ms) > spell.listened_ms;
-        let present = match self.change.state {
+        let present = match self.alarm().change.state {
             State::Ok if self.phase != Phase::Normal => "",
             State::Ok if spell.has_end() || is_heard_since => "; it is back to normal",
             State::Ok => "; the last live reading was normal",
@@ -71,12 +71,12 @@ impl Watch {
         let report = AlarmMessage {
             is_past: true,
             since_ms: spell.first_ms,
-            sequence: Some(self.change.sequence),
+            sequence: Some(self.alarm().change.sequence),
             severity: Some(self.terms(plan).severity.name()),
             reading: Some(&spell.reading),
             ..AlarmMessage::new(
                 subject,
-                self.change.state.name(),
+                self.alarm().change.state.name(),
                 State::Raised.name(),
                 spell.end_ms(),
                 &text,
@@ -120,7 +120,7 @@ impl Watch {
         let Subject { rule, origin, name, severity } = subject;
         let forgotten = self.is_open().then(|| Alarm {
             state: "forgotten".to_owned(),
-            was: self.change.state.name().to_owned(),
+            was: self.alarm().change.state.name().to_owned(),
             since_ms: now.wall_ms,
             time_ms: now.wall_ms,
             estimated: !now.is_trusted,
@@ -130,7 +130,8 @@ impl Watch {
             severity: Some(severity.name().to_owned()),
             ..self.document(rule, origin)
         });
-        (self.change.sequence > 0).then(|| Output { change: forgotten.map(Box::new), ..self.empty_message() })
+        (self.alarm().change.sequence > 0)
+            .then(|| Output { change: forgotten.map(Box::new), ..self.empty_message() })
     }
 
     pub(super) fn empty_message(&self) -> Output {
@@ -147,16 +148,16 @@ impl Watch {
                 .iter()
                 .map(|(name, value)| (name.to_string(), value.to_string()))
                 .collect_tree(),
-            state: self.change.state.name().to_owned(),
-            was: self.change.was.name().to_owned(),
-            since_ms: self.change.since_ms,
-            time_ms: self.change.time_ms,
-            estimated: self.change.is_estimated,
-            reading: serde_json::from_str(&self.reading).unwrap_or_default(),
+            state: self.alarm().change.state.name().to_owned(),
+            was: self.alarm().change.was.name().to_owned(),
+            since_ms: self.alarm().change.since_ms,
+            time_ms: self.alarm().change.time_ms,
+            estimated: self.alarm().change.is_estimated,
+            reading: serde_json::from_str(&self.alarm().reading).unwrap_or_default(),
             published_on: self.topic.to_string(),
-            acknowledged_by: self.acknowledgement.as_ref().map(|one| one.by.to_string()),
-            acknowledged_ms: self.acknowledgement.as_ref().map(|one| one.time_ms),
-            note: self.acknowledgement.as_ref().and_then(|one| one.note.clone()),
+            acknowledged_by: self.alarm().acknowledgement.as_ref().map(|one| one.by.to_string()),
+            acknowledged_ms: self.alarm().acknowledgement.as_ref().map(|one| one.time_ms),
+            note: self.alarm().acknowledgement.as_ref().and_then(|one| one.note.clone()),
             ..Alarm::default()
         }
     }

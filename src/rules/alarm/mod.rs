@@ -21,12 +21,13 @@
 //! | `last_message` | which readings repeat a retained value |
 //! | `terms` | the times, the severity and the hours of a rule or a limit |
 //! | `timers`, `hours` | the order in which series are due, and when the rule applies |
-//! | `points` | the series of the built-in rule, which have limits in place of conditions |
+//! | `points`, `extractors` | the series of the built-in rule, which have limits in place of conditions; those of each sensor |
 //! | `review` | what new settings do to a series |
 //! | `survey` | what the stored readings say of new settings |
 //! | `mutes` | the series whose messages are withheld for a time |
 //! | `message`, `sentence`, `forgetting` | the message, its sentence, and the document for the API; the last message of all |
 
+mod extractors;
 mod forgetting;
 mod hours;
 mod judgement;
@@ -47,7 +48,6 @@ mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::units::HOUR;
 use gatewayd_documents::{Alarm, PointLimits};
 use gatewayd_series::{Item, Origin};
@@ -56,16 +56,16 @@ use crate::on_call::Actor;
 use crate::plan::{Plan, millis};
 use crate::step::{Moment, Step};
 use crate::table::Table;
+use extractors::Extractors;
 pub(crate) use forgetting::Subject;
 use hours::WeeklyHours;
 pub(crate) use mutes::{Mute, Mutes};
-use points::Extractor;
-pub(crate) use points::{FIELD_TAG, Point, comparisons, field_of, sensor_and_field};
+pub(crate) use points::{FIELD_TAG, comparisons, field_of, sensor_and_field};
 use review::Review;
 pub(crate) use sentence::name_of;
 pub(crate) use survey::{Survey, SurveyJob, SurveyPage};
-pub(crate) use terms::Terms;
-use terms::{Limits, SharedLimits};
+use terms::SharedLimits;
+pub(crate) use terms::{Limits, Terms};
 pub(crate) use timers::Timers;
 use timers::{Schedule, Timer};
 pub(crate) use watch::Watch;
@@ -89,10 +89,9 @@ pub(crate) struct Alarms {
     /// The number of series in each [`State`].
     counts: [usize; 3],
     review: Option<Review>,
-    /// In the built-in rule, the points of each sensor that was heard since the captions changed.
-    extractors: Map<Origin, Arc<[Extractor]>>,
-    /// The lists among those that sensors share, by the fingerprint of their keys.
-    shared_extractors: Map<u64, Arc<[Extractor]>>,
+    extractors: Extractors,
+    /// The series of the point that was read last, whose memory serves the next.
+    last_point: Origin,
     shared_limits: SharedLimits,
 }
 
@@ -112,13 +111,13 @@ impl Alarms {
         let mut owners = BTreeMap::new();
         let mut counts = [0; 3];
         for index in table.select(|_, _| true) {
-            let Some((origin, watch)) = table.get_mut(index) else { continue };
-            watch.point = plan.is_limits().then(|| Box::new(Point::new(origin, Arc::clone(&no_limits))));
+            let Some((_, watch)) = table.get_mut(index) else { continue };
+            watch.limits = plan.is_limits().then(|| Arc::clone(&no_limits));
             if !watch.is_heard_saved {
                 watch.heard = Start::at(listened_ms);
             }
             owners.insert(watch.topic.clone(), index);
-            counts[watch.change.state as usize] += 1;
+            counts[watch.alarm().change.state as usize] += 1;
         }
         Self {
             table,
@@ -128,8 +127,8 @@ impl Alarms {
             schedule: Schedule::default(),
             counts,
             review: None,
-            extractors: hash_map::map(seed),
-            shared_extractors: hash_map::map(seed),
+            extractors: Extractors::new(seed),
+            last_point: Origin::default(),
             shared_limits: SharedLimits::default(),
         }
     }
@@ -217,7 +216,7 @@ impl Alarms {
         };
         watch.phase = phase;
         if phase == Phase::Normal {
-            watch.reading = std::mem::take(&mut watch.clearing_reading);
+            watch.alarm_mut().reading = std::mem::take(&mut watch.alarm_mut().clearing_reading);
         }
         self.change(step, index, phase.state(), since);
     }
@@ -230,7 +229,7 @@ impl Alarms {
         }
         // Nobody knows whether a condition still holds.
         watch.phase = watch.phase.without_wait();
-        watch.reading = Box::default();
+        watch.alarm_mut().reading = String::new();
         watch.old_reading_ms = None;
         watch.is_heard_saved = true;
         let since = watch.heard;
@@ -239,9 +238,9 @@ impl Alarms {
 
     fn remind(&mut self, step: &mut Step<'_>, index: u32) {
         let Some((origin, watch)) = self.table.get_mut(index) else { return };
-        watch.told.listened_ms = step.moment.listened_ms;
+        watch.alarm_mut().told.listened_ms = step.moment.listened_ms;
         if self.mutes.of(origin).is_none() {
-            watch.told.reminders += 1;
+            watch.alarm_mut().told.reminders += 1;
             step.emit(watch.message(step.plan, origin));
         }
         self.update(step.plan, index);
@@ -250,11 +249,11 @@ impl Alarms {
     /// Notes who has seen an open alarm, and publishes that. False if somebody has done so before.
     pub fn acknowledge(&mut self, step: &mut Step<'_>, index: u32, by: Actor<'_>) -> bool {
         let Some((_, watch)) = self.table.get_mut(index) else { return false };
-        if !watch.is_open() || watch.acknowledgement.is_some() {
+        if !watch.is_open() || watch.alarm().acknowledgement.is_some() {
             return false;
         }
         let time_ms = step.moment.wall_ms;
-        watch.acknowledgement =
+        watch.alarm_mut().acknowledgement =
             Some(Box::new(Acknowledgement { by: by.name.into(), note: by.note.map(str::to_owned), time_ms }));
         if let Some(alarm) = self.document(step.plan, index) {
             let estimated = alarm.estimated || !step.moment.is_trusted;
@@ -267,11 +266,11 @@ impl Alarms {
 
     fn change(&mut self, step: &mut Step<'_>, index: u32, state: State, since: Start) {
         let Some((_, watch)) = self.table.get_mut(index) else { return };
-        let was = watch.change.state;
+        let was = watch.alarm().change.state;
         self.counts[was as usize] -= 1;
         self.counts[state as usize] += 1;
-        watch.change = Change {
-            sequence: watch.change.sequence + 1,
+        watch.alarm_mut().change = Change {
+            sequence: watch.alarm().change.sequence + 1,
             state,
             was,
             since_ms: since.wall_ms(step.moment),
@@ -279,8 +278,8 @@ impl Alarms {
             is_estimated: !step.moment.is_trusted,
             old_reading_ms: watch.old_reading_ms,
         };
-        watch.acknowledgement = None;
-        watch.told.reminders = 0;
+        watch.alarm_mut().acknowledgement = None;
+        watch.alarm_mut().told.reminders = 0;
         self.document(step.plan, index).into_iter().for_each(|alarm| step.record(alarm));
         self.tell(step, index);
     }
@@ -288,11 +287,11 @@ impl Alarms {
     /// Publishes the present state of a series. A mute withholds all but the end of an alarm that was published.
     fn tell(&mut self, step: &mut Step<'_>, index: u32) {
         let Some((origin, watch)) = self.table.get_mut(index) else { return };
-        let is_news = watch.is_open() || watch.told.is_open;
-        watch.told.is_withheld = watch.is_open() && self.mutes.of(origin).is_some();
-        watch.told.listened_ms = step.moment.listened_ms;
-        if is_news && !watch.told.is_withheld {
-            watch.told.is_open = watch.is_open();
+        let is_news = watch.is_open() || watch.alarm().told.is_open;
+        watch.alarm_mut().told.is_withheld = watch.is_open() && self.mutes.of(origin).is_some();
+        watch.alarm_mut().told.listened_ms = step.moment.listened_ms;
+        if is_news && !watch.alarm().told.is_withheld {
+            watch.alarm_mut().told.is_open = watch.is_open();
             step.emit(watch.message(step.plan, origin));
         }
         self.update(step.plan, index);
@@ -336,7 +335,7 @@ impl Alarms {
     /// Has the numbers and times saved that are not worth a write while the gateway runs.
     pub fn save_at_stop(&mut self, plan: &Plan) {
         let is_unsaved = |origin: &Origin, watch: &Watch| {
-            plan.joins_fields && watch.known.has_unsaved_number
+            plan.joins_fields && watch.alarm().known.has_unsaved_number
                 || watch.newest.measured_ms.is_some() && plan.selects_within(origin)
         };
         for index in self.table.select(is_unsaved) {
@@ -349,15 +348,15 @@ impl Alarms {
     fn add(&mut self, step: &mut Step<'_>, origin: &Origin, first: Option<&Item<'_>>) -> Option<u32> {
         let plan = step.plan;
         let topic: Arc<str> = step.topic_for(origin)?.into();
-        let point = if plan.is_limits() {
-            Some(Box::new(Point::limited(plan, &mut self.shared_limits, origin)?))
+        let limits = if plan.is_limits() {
+            Some(points::limits_of(plan, &mut self.shared_limits, origin)?)
         } else {
             None
         };
-        let terms = point.as_ref().map_or(&plan.terms, |point| &point.limits.terms);
+        let terms = limits.as_ref().map_or(&plan.terms, |limits| &limits.terms);
         self.schedule.periods.follow(terms, step.moment);
         let raise_checksum = Some(terms.raise_checksum);
-        let has_no_data = point.is_some() && terms.silent_ms.is_some();
+        let has_no_data = limits.is_some() && terms.silent_ms.is_some();
 
         if let Some(index) = self.owners.get(&topic).copied() {
             let (owner, watch) = self.table.get(index)?;
@@ -367,21 +366,22 @@ impl Alarms {
                 step.counters.note_fault(format!("a second series of {topic:.80} is not watched: {remedy}"));
                 return None;
             }
-            self.table.reassign(index, origin.clone());
-            self.table.get_mut(index)?.1.point = point;
+            self.reassign(index, origin.clone());
+            self.table.get_mut(index)?.1.limits = limits;
             return Some(index);
         }
-        let expecting = point.as_ref().map_or_else(
-            || self.table.find(plan.expected.get(&origin.topic)?),
-            |point| self.row_expecting(plan, point),
-        );
+        let expecting = if plan.is_limits() {
+            self.row_expecting(plan, origin)
+        } else {
+            plan.expected.get(&origin.topic).and_then(|expected| self.table.find(expected))
+        };
         if let Some(index) = expecting
             && let Some((_, watch)) = self.table.get_mut(index)
             && watch.phase.is_expected()
         {
             if let Some(item) = first.filter(|_| watch.is_open()) {
                 // Those who were told of the silence hear of its end, before the alarm goes on under other tags.
-                watch.reading = message::shown(plan, item).into();
+                watch.alarm_mut().reading = message::shown(plan, item);
                 self.change(step, index, State::Ok, Start::of(item, step.moment));
             }
             self.forget(step, index);
@@ -394,8 +394,8 @@ impl Alarms {
             heard: Start::at(step.moment.listened_ms),
             raise_checksum,
             tagging_checksum: Some(plan.tagging.checksum(&origin.topic)),
-            point_state: PointState { is_new: point.is_some(), has_no_data, ..PointState::default() },
-            point,
+            point_state: PointState { is_new: limits.is_some(), has_no_data, ..PointState::default() },
+            limits,
             ..Watch::default()
         };
         let index = self.table.insert(origin.clone(), watch);
@@ -403,6 +403,14 @@ impl Alarms {
         self.counts[State::Ok as usize] += 1;
         self.update(plan, index);
         Some(index)
+    }
+
+    /// Gives a row to a series that has none.
+    fn reassign(&mut self, index: u32, origin: Origin) {
+        if let Some((before, _)) = self.table.get(index) {
+            self.extractors.unlink(index, before);
+        }
+        self.table.reassign(index, origin);
     }
 
     /// Whether one more series may be kept. A full rule forgets the series that has been idle for longest.
@@ -421,7 +429,8 @@ impl Alarms {
     pub fn forget(&mut self, step: &mut Step<'_>, index: u32) {
         let Some((origin, mut watch)) = self.table.remove(index) else { return };
         self.owners.remove(&watch.topic);
-        self.counts[watch.change.state as usize] -= 1;
+        self.extractors.unlink(index, &origin);
+        self.counts[watch.alarm().change.state as usize] -= 1;
         self.schedule.remove(index, &mut watch);
         self.survey.note_forgotten(step.plan, &origin, &watch);
         let subject = Subject::of(step.plan, &origin, &watch);

@@ -40,7 +40,8 @@ impl Alarms {
     /// True when the messages of the alarm on this topic are withheld.
     pub fn is_muted(&self, topic: &str) -> bool {
         let series = self.owners.get(topic).and_then(|index| self.table.get(*index));
-        series.is_some_and(|(origin, watch)| watch.told.is_withheld || self.mutes.of(origin).is_some())
+        series
+            .is_some_and(|(origin, watch)| watch.alarm().told.is_withheld || self.mutes.of(origin).is_some())
     }
 }
 

@@ -186,7 +186,7 @@ impl Watch {
     fn live_spell(&self) -> Option<LiveSpell> {
         let (first_ms, was_raised) = match self.phase {
             Phase::Pending(since) => (since.measured_ms()?, false),
-            Phase::Raised => (self.change.since_ms, true),
+            Phase::Raised => (self.alarm().change.since_ms, true),
             Phase::Expected | Phase::Normal | Phase::Clearing(_) => return None,
         };
         Some(LiveSpell { first_ms, end_ms: i64::MAX, was_raised })
@@ -205,7 +205,7 @@ impl Alarms {
         let had_spell = past.spell.is_some();
 
         // Asked as for a raised alarm, the verdict also says whether the reading clears.
-        let verdict = Verdict::by_values(plan, watch.point.as_deref(), &past.known, true, item);
+        let verdict = Verdict::by_values(plan, watch.limits.as_deref(), &past.known, true, item);
         past.known.prune(plan);
         past.known.note(plan, item);
         let Some(verdict) = verdict else { return };

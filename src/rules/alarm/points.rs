@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_base::freshness::Freshness;
-use gatewayd_base::hash_map::fingerprint;
 use gatewayd_documents::json::Object;
 use gatewayd_documents::{Calibration, PointLimits};
 use gatewayd_series::captions::{
@@ -25,40 +24,21 @@ use crate::step::{Delivery, Step};
 /// The tag that has the key of a point's field.
 pub(crate) const FIELD_TAG: &str = "_field";
 
-/// So many sensors without limits are remembered as such.
-const UNLIMITED_SENSORS_MAX: usize = 4096;
 /// A field that readings leave out counts as unchanged for so long, as on its tile.
 const LAPSE_MS: i64 = 86_400_000;
-
-/// What the alarm of a point knows from the captions. None of it is saved.
-#[derive(Debug)]
-pub(crate) struct Point {
-    pub sensor: Origin,
-    pub field: String,
-    pub limits: Arc<Limits>,
-}
 
 /// How to take one point's value from the readings of its sensor.
 #[derive(PartialEq, Debug)]
 pub(super) struct Extractor {
     pub key: String,
     field: FieldRef,
-    offsets: Vec<Calibration>,
+    pub offsets: Vec<Calibration>,
 }
 
-impl Point {
-    /// The point that a series of the built-in rule stands for.
-    pub(super) fn new(origin: &Origin, limits: Arc<Limits>) -> Self {
-        let (sensor, field) = sensor_and_field(origin);
-        Self { sensor, field, limits }
-    }
-
-    /// The same with the limits that the captions give it; `None` if it has none.
-    pub(super) fn limited(plan: &Plan, shared: &mut SharedLimits, origin: &Origin) -> Option<Self> {
-        let (sensor, field) = sensor_and_field(origin);
-        let limits = shared.of(plan, plan.captions.of(&sensor).active_limits(&field)?);
-        Some(Self { sensor, field, limits })
-    }
+/// The limits that the captions give the series of a point.
+pub(super) fn limits_of(plan: &Plan, shared: &mut SharedLimits, origin: &Origin) -> Option<Arc<Limits>> {
+    let (sensor, field) = sensor_and_field(origin);
+    Some(shared.of(plan, plan.captions.of(&sensor).active_limits(&field)?))
 }
 
 /// Takes the series of a point apart.
@@ -88,6 +68,23 @@ pub(super) fn series_of(mut sensor: Origin, field: &str) -> Origin {
     sensor
 }
 
+/// Makes `series` what [`series_of`] returns. The parts that it has already cost no allocation.
+fn set_series(series: &mut Origin, sensor: &Origin, field: &str) {
+    fn set(part: &mut Box<str>, text: &str) {
+        if **part != *text {
+            *part = text.into();
+        }
+    }
+
+    set(&mut series.topic, &sensor.topic);
+    series.tags.resize_with(sensor.tags.len() + 1, Default::default);
+    let tags = sensor.tags.iter().map(|(name, value)| (&**name, &**value)).chain([(FIELD_TAG, field)]);
+    for (tag, (name, value)) in series.tags.iter_mut().zip(tags) {
+        set(&mut tag.0, name);
+        set(&mut tag.1, value);
+    }
+}
+
 /// The comparisons that raise the alarm of a point.
 pub(crate) fn comparisons(limits: &PointLimits) -> impl Iterator<Item = (&'static str, f64)> + use<> {
     [("<", limits.low), (">", limits.high)]
@@ -101,7 +98,7 @@ impl Extractor {
     }
 
     /// The series of its point on this sensor.
-    fn series(&self, sensor: &Origin) -> Origin {
+    pub fn series(&self, sensor: &Origin) -> Origin {
         series_of(sensor.clone(), &self.key)
     }
 
@@ -148,18 +145,22 @@ impl Alarms {
         let (plan, sensor) = (step.plan, item.origin);
         let is_unwatched = self.survey.unwatched.has(sensor);
         let mut caption_of_newcomer = None;
-        let extractors = self.extractors.get(sensor).cloned().unwrap_or_else(|| {
+        let remembered = self.extractors.get(&self.table, sensor).cloned();
+        let is_first = remembered.is_none();
+        let extractors = remembered.unwrap_or_else(|| {
             let caption = plan.captions.of(sensor);
-            let extractors = self.make_extractors(plan, sensor, &caption);
+            let extractors = self.extractors.add(plan, self.table.len(), sensor, &caption);
             let is_known = is_unwatched || extractors.iter().any(|one| self.has_heard(&one.series(sensor)));
             caption_of_newcomer = (!is_known && !sensor.is_long()).then_some(caption);
             extractors
         });
 
         let mut usable = Vec::new();
+        let mut series = std::mem::take(&mut self.last_point);
         for extractor in &*extractors {
             let is_usable = extractor.reading(item, is_birth).is_some_and(|payload| {
-                let item = Item { origin: &extractor.series(sensor), payload: payload.as_bytes(), ..*item };
+                set_series(&mut series, sensor, &extractor.key);
+                let item = Item { origin: &series, payload: payload.as_bytes(), ..*item };
                 self.read(step, &item, delivery, is_birth)
             });
             if is_usable && (is_unwatched || caption_of_newcomer.is_some()) {
@@ -167,6 +168,10 @@ impl Alarms {
             } else if !is_usable && delivery.freshness == Freshness::Live {
                 self.note_unusable(step, extractor, item);
             }
+        }
+        self.last_point = series;
+        if is_first {
+            self.extractors.link(&self.table, sensor);
         }
 
         // One reading can show that all limits apply. That one does not, only the stored readings can show.
@@ -185,7 +190,7 @@ impl Alarms {
     fn note_unusable(&mut self, step: &Step<'_>, extractor: &Extractor, item: &Item<'_>) {
         let Some(index) = self.table.find(&extractor.series(item.origin)) else { return };
         let Some((_, watch)) = self.table.get_mut(index) else { return };
-        let Some(limits) = watch.point().map(|point| &point.limits.values) else { return };
+        let Some(limits) = watch.limits().map(|limits| &limits.values) else { return };
         // Invalid values have an alarm of their own.
         if !(watch.point_state.has_lapsed || watch.point_state.sends_invalid)
             && step.moment.listened_ms.saturating_sub(watch.heard.listened_ms) >= LAPSE_MS
@@ -204,35 +209,6 @@ impl Alarms {
         row.is_some_and(|(_, watch)| watch.point_state.has_lapsed)
     }
 
-    fn make_extractors(&mut self, plan: &Plan, sensor: &Origin, caption: &SeriesCaption) -> Arc<[Extractor]> {
-        // Series without limits may come and go without end.
-        if self.extractors.len() >= self.table.len() + UNLIMITED_SENSORS_MAX {
-            self.forget_extractors();
-        }
-        let limits = if is_sensor(plan, sensor) { caption.limits() } else { Vec::new() };
-        let keys: Vec<String> = limits.into_iter().map(|(key, _)| key).collect();
-        let keys_hash = fingerprint(&keys);
-        let mut extractors: Arc<[_]> = keys.into_iter().map(|key| Extractor::new(caption, key)).collect();
-        if sensor.is_long() {
-            return extractors;
-        }
-
-        // A pattern gives thousands of sensors the same points, unless they are calibrated.
-        if extractors.iter().all(|one| one.offsets.is_empty()) {
-            let shared = self.shared_extractors.entry(keys_hash).or_insert_with(|| Arc::clone(&extractors));
-            if *shared == extractors {
-                extractors = Arc::clone(shared);
-            }
-        }
-        self.extractors.insert(sensor.clone(), Arc::clone(&extractors));
-        extractors
-    }
-
-    pub(super) fn forget_extractors(&mut self) {
-        self.extractors.clear();
-        self.shared_extractors.clear();
-    }
-
     /// Whether one of the rule's series has had a reading.
     pub fn has_heard(&self, origin: &Origin) -> bool {
         let row = self.table.find(origin).and_then(|index| self.table.get(index));
@@ -242,13 +218,13 @@ impl Alarms {
     /// Notes an unusable value of a point that has a valid range. That leads to "no data" even without such a time.
     pub(super) fn note_invalid(&mut self, step: &Step<'_>, index: u32) {
         let Some((_, watch)) = self.table.get_mut(index) else { return };
-        let Some(limits) = watch.point().map(|point| &point.limits.values) else { return };
+        let Some(limits) = watch.limits().map(|limits| &limits.values) else { return };
         if !has_valid_range(limits) || watch.point_state.sends_invalid {
             return;
         }
 
         // The last valid value may be hours old, and a single bad one is no fault yet.
-        if limits.no_data_ms.is_none() && watch.change.state != State::Silent {
+        if limits.no_data_ms.is_none() && watch.alarm().change.state != State::Silent {
             watch.heard = Start::at(step.moment.listened_ms);
             watch.is_heard_saved = true;
         }
@@ -298,19 +274,19 @@ impl Alarms {
     }
 
     fn has_point(&self, plan: &Plan, topic: &str, tags: &BTreeMap<String, String>, field: &str) -> bool {
-        let mut points =
-            self.points_on(plan, topic).into_iter().filter_map(|index| self.table.get(index)?.1.point());
-        points.any(|point| point.field == field && has_tags(&point.sensor, tags))
+        let rows = self.points_on(plan, topic).into_iter().filter_map(|index| self.table.get(index));
+        rows.map(|(origin, _)| sensor_and_field(origin))
+            .any(|(sensor, key)| key == field && has_tags(&sensor, tags))
     }
 
     /// The row that expects a point, which has turned out to have more tags than its caption names.
-    pub(super) fn row_expecting(&self, plan: &Plan, point: &Point) -> Option<u32> {
-        let topic = &point.sensor.topic;
-        let covering =
-            plan.captions.exact_for(topic).filter(|caption| has_tags(&point.sensor, &caption.tags));
+    pub(super) fn row_expecting(&self, plan: &Plan, point: &Origin) -> Option<u32> {
+        let (sensor, field) = sensor_and_field(point);
+        let topic = &sensor.topic;
+        let covering = plan.captions.exact_for(topic).filter(|caption| has_tags(&sensor, &caption.tags));
         covering
             .filter_map(|caption| {
-                self.table.find(&series_of(plan.tagging.series_with(topic, &caption.tags), &point.field))
+                self.table.find(&series_of(plan.tagging.series_with(topic, &caption.tags), &field))
             })
             .find(|index| self.table.get(*index).is_some_and(|(_, watch)| watch.phase == Phase::Expected))
     }

@@ -7,7 +7,7 @@ use gatewayd_series::Origin;
 use gatewayd_series::captions::has_valid_range;
 
 use super::judgement::Verdict;
-use super::points::{Point, series_of};
+use super::points::{limits_of, series_of};
 use super::watch::{Phase, Start, State, Watch};
 use super::{Alarms, Subject};
 use crate::plan::Plan;
@@ -39,7 +39,7 @@ impl Alarms {
 
     /// Has the points on some topics compared with their captions.
     pub fn review_topics(&mut self, topics: &[Box<str>]) {
-        self.forget_extractors();
+        self.extractors.clear();
         self.review.get_or_insert_default().topics.extend(topics.iter().cloned());
     }
 
@@ -80,14 +80,14 @@ impl Alarms {
         }
         let quiet_ms = step.moment.listened_ms.saturating_sub(watch.heard.listened_ms);
         let is_long_quiet = |silent_ms| !watch.is_heard_saved || quiet_ms >= silent_ms;
-        let is_silent =
-            watch.change.state == State::Silent && watch.silent_ms(step.plan).is_some_and(is_long_quiet);
+        let is_silent = watch.alarm().change.state == State::Silent
+            && watch.silent_ms(step.plan).is_some_and(is_long_quiet);
         let state = if is_silent { State::Silent } else { watch.phase.state() };
-        if state != watch.change.state {
+        if state != watch.alarm().change.state {
             // While a point had no data, nothing was concluded from its last value.
-            watch.point_state.is_new |= watch.point.is_some() && watch.change.state == State::Silent;
+            watch.point_state.is_new |= watch.limits.is_some() && watch.alarm().change.state == State::Silent;
             self.change(step, index, state, Start::at(step.moment.listened_ms));
-        } else if watch.told.is_withheld && self.mutes.of(origin).is_none() {
+        } else if watch.alarm().told.is_withheld && self.mutes.of(origin).is_none() {
             self.tell(step, index);
         } else {
             self.schedule.update(step.plan, index, watch);
@@ -106,15 +106,15 @@ impl Alarms {
             Some(saved) => saved != checksum,
             None => false,
         };
-        let data = plan.data_of_births(watch.sensor(origin));
+        let data = plan.data_of_births(&watch.sensor(origin));
         if let Some(data) = &data {
             watch.tagging_checksum = Some(plan.tagging.checksum(&data.topic));
         }
-        let mut current = data.unwrap_or_else(|| plan.tagging.current(watch.sensor(origin)));
-        if let Some(point) = &mut watch.point {
-            current = series_of(current, &point.field);
-            **point = Point::limited(plan, &mut self.shared_limits, &current)
-                .filter(|point| !is_expected || point.limits.terms.silent_ms.is_some())?;
+        let mut current = data.unwrap_or_else(|| plan.tagging.current(&watch.sensor(origin)));
+        if let Some(field) = watch.field(origin) {
+            current = series_of(current, field);
+            let limits = limits_of(plan, &mut self.shared_limits, &current);
+            watch.limits = Some(limits.filter(|limits| !is_expected || limits.terms.silent_ms.is_some())?);
         }
         let is_taken = self.table.find(&current).is_some_and(|other| other != index);
         if is_obsolete || is_taken || !plan.takes_series(&current) {
@@ -122,7 +122,7 @@ impl Alarms {
         }
         let topic = plan.topic_for(&current).ok()?;
         if saved != Some(checksum) || self.table.find(&current).is_none() {
-            self.table.reassign(index, current);
+            self.reassign(index, current);
         }
         self.owners.get(&*topic).is_none_or(|owner| *owner == index).then_some(topic)
     }
@@ -137,15 +137,15 @@ impl Alarms {
         if let Some(forgotten) = watch.forgotten(&subject, step.moment, " on this topic") {
             step.emit(forgotten);
             // One number has gone to that message, and the one on the new topic needs a higher one.
-            watch.change.sequence += 2;
+            watch.alarm_mut().change.sequence += 2;
         }
-        if watch.change.sequence > 0 {
+        if watch.alarm().change.sequence > 0 {
             step.emit(watch.empty_message());
         }
         self.owners.remove(&watch.topic);
         watch.topic = topic.into();
         self.owners.insert(watch.topic.clone(), index);
-        watch.told.is_open = false;
+        watch.alarm_mut().told.is_open = false;
         self.tell(step, index);
     }
 
@@ -153,14 +153,14 @@ impl Alarms {
     /// stays until its next reading.
     fn review_phase(&mut self, plan: &Plan, now: Moment, index: u32) {
         let Some((origin, watch)) = self.table.get_mut(index) else { return };
-        if watch.point.is_some() {
+        if watch.limits.is_some() {
             if watch.review_limits(now) {
                 self.table.touch(index);
             }
             return;
         }
 
-        let is_pruned = watch.known.prune(plan);
+        let is_pruned = watch.alarm.as_mut().is_some_and(|alarm| alarm.known.prune(plan));
         let before = watch.phase;
         let is_outdated =
             *watch.raise_checksum.get_or_insert(plan.terms.raise_checksum) != plan.terms.raise_checksum;
@@ -168,7 +168,7 @@ impl Alarms {
             (_, Phase::Expected) => false,
             (None, _) => true,
             (Some(raise), Phase::Pending(_)) => {
-                is_outdated && watch.known.recall(plan, &raise.value, origin) != Some(true)
+                is_outdated && watch.alarm().known.recall(plan, &raise.value, origin) != Some(true)
             }
             (Some(_), _) => false,
         };
@@ -199,8 +199,7 @@ impl Watch {
     ///
     /// The memo has what is compared, so a restart finds only the limits new that were changed meanwhile.
     fn review_limits(&mut self, now: Moment) -> bool {
-        let Some(point) = &self.point else { return false };
-        let limits = &point.limits;
+        let Some(limits) = self.limits.clone() else { return false };
         let (checksum, has_no_data) = (limits.terms.raise_checksum, limits.terms.silent_ms.is_some());
         let saved = self.raise_checksum.replace(checksum);
         let before = self.point_state;
@@ -210,22 +209,22 @@ impl Watch {
         if saved != Some(checksum) {
             self.point_state.is_new |= is_comparable;
             // An alarm that these limits would not have raised ends at once, without hysteresis or delay.
-            let verdict = self.known.iter().next().map(|(_, value)| limits.verdict(value));
+            let verdict = self.alarm().known.iter().next().map(|(_, value)| limits.verdict(value));
             // Beneath "no data" there is no alarm to keep while the survey looks for a valid value.
             let is_void = |one: Option<Verdict>| {
-                one.map_or(self.change.state == State::Silent, |one| one != Verdict::Raises)
+                one.map_or(self.alarm().change.state == State::Silent, |one| one != Verdict::Raises)
             };
             if !self.phase.is_expected() && verdict.is_some_and(is_void) {
                 self.phase = Phase::Normal;
             }
             if verdict == Some(None) {
                 // An invalid value is not "back to normal". The survey finds the last valid one, which decides.
-                self.known.clear();
-                self.reading = Box::default();
+                self.alarm_mut().known.clear();
+                self.alarm_mut().reading = String::new();
             }
         }
 
-        if has_no_data && !before.has_no_data && is_comparable && self.change.state != State::Silent {
+        if has_no_data && !before.has_no_data && is_comparable && self.alarm().change.state != State::Silent {
             self.heard = Start::at(now.listened_ms);
             self.is_heard_saved = true;
         }

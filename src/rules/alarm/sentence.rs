@@ -30,17 +30,16 @@ pub(super) struct Wording<'w> {
 
 impl<'w> Wording<'w> {
     pub fn of(plan: &'w Plan, origin: &'w Origin, watch: &'w Watch) -> Self {
-        let point = watch.point();
-        let sensor = watch.sensor(origin);
+        let point = watch.field(origin);
+        let sensor = &*watch.sensor(origin);
         let field = match (point, &plan.condition_fields[..]) {
-            (Some(point), _) => Some(point.field.clone()),
+            (Some(point), _) => Some(point.to_owned()),
             (None, [(name, _)]) => Some(field_key(name)),
             (None, _) => None,
         };
 
         let mut caption = plan.captions.of(sensor);
-        let units =
-            watch.units.iter().map(|(key, unit)| (point.map_or(key, |point| point.field.clone()), unit));
+        let units = watch.alarm().units.iter().map(|(key, unit)| (point.map_or(key, str::to_owned), unit));
         caption.add_sent_units(units);
         let name = name_of(&caption, sensor, plan.tagging.own_tags(sensor), field.as_deref());
         Self { plan, watch, topic: &origin.topic, caption, field, name }
@@ -49,27 +48,30 @@ impl<'w> Wording<'w> {
     /// The sentence for the present state.
     pub fn sentence(&self) -> String {
         let Self { plan, watch, name, .. } = self;
-        let is_reminder = watch.told.reminders > 0 && watch.acknowledgement.is_none();
-        let has_values = shown_values(&watch.known).next().is_some();
-        let statement = || self.statement(&watch.known, "is");
+        let is_reminder = watch.alarm().told.reminders > 0 && watch.alarm().acknowledgement.is_none();
+        let has_values = shown_values(&watch.alarm().known).next().is_some();
+        let statement = || self.statement(&watch.alarm().known, "is");
 
-        let text = match watch.change.state {
+        let text = match watch.alarm().change.state {
             State::Silent => self.silence(is_reminder),
             State::Raised if matches!(watch.phase, Phase::Clearing(_)) => {
                 let length = spoken(watch.terms(plan).clear_for_ms);
                 format!("{}; the alarm ends when it has been normal for {length}", statement())
             }
-            State::Raised => {
-                self.own_text(is_reminder).unwrap_or_else(|| self.breach(&watch.known, "is", is_reminder))
-            }
-            State::Ok if watch.reading.is_empty() && (watch.change.was == State::Silent || !has_values) => {
+            State::Raised => self
+                .own_text(is_reminder)
+                .unwrap_or_else(|| self.breach(&watch.alarm().known, "is", is_reminder)),
+            State::Ok
+                if watch.alarm().reading.is_empty()
+                    && (watch.alarm().change.was == State::Silent || !has_values) =>
+            {
                 format!("{name}: the alarm has ended, because its settings have changed")
             }
             // The value may be beyond its limit, with `for` still running.
-            State::Ok if watch.change.was == State::Silent && has_values => {
+            State::Ok if watch.alarm().change.was == State::Silent && has_values => {
                 format!("{}, reporting again", statement())
             }
-            State::Ok if watch.change.was == State::Silent => format!("{name} is reporting again"),
+            State::Ok if watch.alarm().change.was == State::Silent => format!("{name} is reporting again"),
             State::Ok if has_values => format!("{}, back to normal", statement()),
             State::Ok => format!("{name}: alarm {} has ended", plan.name),
         };
@@ -79,7 +81,7 @@ impl<'w> Wording<'w> {
             None => text,
         };
 
-        let Some(acknowledgement) = &watch.acknowledgement else { return printable(&text) };
+        let Some(acknowledgement) = &watch.alarm().acknowledgement else { return printable(&text) };
         printable(&format!("{text}; acknowledged by {}", acknowledgement.by))
     }
 
@@ -93,7 +95,7 @@ impl<'w> Wording<'w> {
                 format!("usable {}", self.label(field))
             }
             Some(field)
-                if watch.point().is_some() && !self.is_implied(field) && self.caption.limits().len() > 1 =>
+                if watch.limits().is_some() && !self.is_implied(field) && self.caption.limits().len() > 1 =>
             {
                 format!("{} data", self.label(field))
             }
@@ -112,14 +114,14 @@ impl<'w> Wording<'w> {
         let statement = self.statement(known, verb);
         match self.crossed_limit(known) {
             Some((side, limit)) => format!("{statement}, {still}{side} {limit}"),
-            None if self.watch.point().is_some() => format!("{statement}, {still}in alarm"),
+            None if self.watch.limits().is_some() => format!("{statement}, {still}in alarm"),
             None => format!("{statement}, {still}in alarm ({})", self.plan.name),
         }
     }
 
     /// The rule's `text`. What a placeholder brings is not expanded again.
     fn own_text(&self, is_reminder: bool) -> Option<String> {
-        let known = &self.watch.known;
+        let known = &self.watch.alarm().known;
         let mut pieces = self.plan.settings.on_call.text.as_ref()?.split('{');
         let mut text = format!("{}{}", if is_reminder { "Reminder: " } else { "" }, pieces.next()?);
         for (placeholder, rest) in pieces.filter_map(|piece| piece.split_once('}')) {
@@ -177,8 +179,8 @@ impl<'w> Wording<'w> {
     }
 
     fn limits(&self, field: &str) -> Vec<(&'static str, f64)> {
-        if let Some(point) = self.watch.point() {
-            return comparisons(&point.limits.values).collect();
+        if let Some(limits) = self.watch.limits() {
+            return comparisons(&limits.values).collect();
         }
         let all = self.plan.settings.raise.iter().flat_map(|raise| raise.value.limits());
         let own = all.filter(|(limited, ..)| field_key(&limited.to_string()) == field);

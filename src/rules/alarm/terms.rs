@@ -125,7 +125,7 @@ impl SharedLimits {
 
 impl Watch {
     pub(super) fn terms<'t>(&'t self, plan: &'t Plan) -> &'t Terms {
-        self.point().map_or(&plan.terms, |point| &point.limits.terms)
+        self.limits().map_or(&plan.terms, |limits| &limits.terms)
     }
 
     /// The time without a usable reading that raises an alarm.

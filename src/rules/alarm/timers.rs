@@ -74,18 +74,18 @@ impl Timer {
     fn start_ms(self, plan: &Plan, periods: &Periods, watch: &Watch) -> Option<i64> {
         let terms = watch.terms(plan);
         let has_silent = watch.silent_ms(plan).is_some();
-        let may_fall_silent = has_silent && watch.change.state != State::Silent;
+        let may_fall_silent = has_silent && watch.alarm().change.state != State::Silent;
         let quiet_since_ms = || periods.counted_from(terms, watch.heard.listened_ms);
         match (self, watch.phase) {
             (Self::For, Phase::Pending(_)) | (Self::ClearFor, Phase::Clearing(_)) => {
                 wait_end_ms(periods, terms, watch.phase)
             }
             (Self::Silent, _) if may_fall_silent => quiet_since_ms(),
-            (Self::NoData, _) if may_fall_silent && watch.point().is_some() => {
+            (Self::NoData, _) if may_fall_silent && watch.limits().is_some() => {
                 Some(quiet_since_ms()?.saturating_add(watch.silent_ms(plan)?))
             }
-            (Self::Remind, _) if watch.is_open() && watch.acknowledgement.is_none() => {
-                Some(watch.told.listened_ms.saturating_add(terms.remind_ms?))
+            (Self::Remind, _) if watch.is_open() && watch.alarm().acknowledgement.is_none() => {
+                Some(watch.alarm().told.listened_ms.saturating_add(terms.remind_ms?))
             }
             (Self::Past, _) => watch.past.as_ref()?.waits_since_ms(),
             (Self::Idle, Phase::Normal) if !has_silent => {
@@ -130,9 +130,8 @@ impl Schedule {
     /// As [`Schedule::update`], after a reading that has changed nothing else. Moving a timer costs more the more there
     /// are, so that of a point stays until half of it has run. If it then ends early, it is moved and does not fire.
     pub fn note_heard(&mut self, plan: &Plan, index: u32, watch: &mut Watch) {
-        let may_stay = watch.point().is_some_and(|point| {
-            let (timer, slack_ms) = point
-                .limits
+        let may_stay = watch.limits().is_some_and(|limits| {
+            let (timer, slack_ms) = limits
                 .terms
                 .silent_ms
                 .map_or((Timer::Idle, IDLE_SLACK_MS), |length_ms| (Timer::Silent, length_ms / 2));

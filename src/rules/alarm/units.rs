@@ -8,10 +8,12 @@ use gatewayd_series::{Item, Path, sparkplug};
 use crate::plan::Plan;
 
 /// Signs by [`field_key`].
-#[derive(Debug, Default)]
-pub(super) struct SentUnits(Box<[(String, String)]>);
+#[derive(PartialEq, Debug, Default)]
+pub(super) struct SentUnits(Vec<(String, String)>);
 
 impl SentUnits {
+    pub const NONE: Self = Self(Vec::new());
+
     /// Takes the units of a Sparkplug birth, which its data does not repeat. True when they have changed.
     pub fn note_birth(&mut self, plan: &Plan, item: &Item<'_>) -> bool {
         let Payload::Object(json) = Payload::of(item.payload) else { return false };
@@ -31,9 +33,12 @@ impl SentUnits {
         self.set(units)
     }
 
-    fn set(&mut self, units: Box<[(String, String)]>) -> bool {
+    fn set(&mut self, units: Vec<(String, String)>) -> bool {
         let has_changed = self.0 != units;
-        self.0 = units;
+        if has_changed {
+            self.0 = units;
+            self.0.shrink_to_fit();
+        }
         has_changed
     }
 

@@ -1,5 +1,6 @@
 //! What an alarm rule knows about one series, and its stored form.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
@@ -8,7 +9,8 @@ use gatewayd_series::{Item, Origin};
 use super::known::Known;
 use super::last_message::LastMessage;
 use super::past::Past;
-use super::points::Point;
+use super::points::sensor_and_field;
+use super::terms::Limits;
 use super::timers::Starts;
 use super::units::SentUnits;
 use crate::memo::{put_option, put_signed, read_option, read_signed};
@@ -162,7 +164,7 @@ impl Phase {
 }
 
 /// The last change of an alarm's state.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Change {
     /// Counts the changes of the series. A subscriber that sees a number twice has seen a repeat.
     pub sequence: u64,
@@ -176,7 +178,7 @@ pub(super) struct Change {
 }
 
 /// Who has seen the present state of an alarm, and when.
-#[derive(Debug)]
+#[derive(PartialEq, Debug)]
 pub(super) struct Acknowledgement {
     pub by: Box<str>,
     pub note: Option<String>,
@@ -184,7 +186,7 @@ pub(super) struct Acknowledgement {
 }
 
 /// What subscribers know of an alarm.
-#[derive(Debug, Default)]
+#[derive(PartialEq, Debug, Default)]
 pub(super) struct Told {
     /// The last message said `raised` or `silent`.
     pub is_open: bool,
@@ -209,12 +211,46 @@ pub(super) struct PointState {
     pub has_lapsed: bool,
 }
 
+/// What a series needs for its alarms and their messages. Most series never have one.
+#[derive(PartialEq, Debug, Default)]
+pub(super) struct AlarmDetails {
+    pub change: Change,
+    /// As JSON, the reading that raised the alarm or may raise it. Empty when there is none.
+    pub reading: String,
+    /// The same for the reading that may clear it.
+    pub clearing_reading: String,
+    pub known: Known,
+    pub units: SentUnits,
+    pub told: Told,
+    pub acknowledgement: Option<Box<Acknowledgement>>,
+}
+
+/// The default, for all series that have no details of their own.
+static NO_ALARM: AlarmDetails = AlarmDetails {
+    change: Change {
+        sequence: 0,
+        state: State::Ok,
+        was: State::Ok,
+        since_ms: 0,
+        time_ms: 0,
+        is_estimated: false,
+        old_reading_ms: None,
+    },
+    reading: String::new(),
+    clearing_reading: String::new(),
+    known: Known::NONE,
+    units: SentUnits::NONE,
+    told: Told { is_open: false, is_withheld: false, listened_ms: 0, reminders: 0 },
+    acknowledgement: None,
+};
+
 /// One series of an alarm rule.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
     /// The topic of its alarm.
     pub(super) topic: Arc<str>,
-    pub(super) change: Change,
+    /// `None` stands for [`NO_ALARM`].
+    pub(super) alarm: Option<Box<AlarmDetails>>,
     pub(super) phase: Phase,
     /// Its last usable reading.
     pub(super) heard: Start,
@@ -229,22 +265,14 @@ pub(crate) struct Watch {
     pub(super) past: Option<Box<Past>>,
     pub(super) newest: Newest,
     pub(super) standstill: Standstill,
-    /// As JSON, the reading that raised the alarm or may raise it. Empty when there is none.
-    pub(super) reading: Box<str>,
-    /// The same for the reading that may clear it.
-    pub(super) clearing_reading: Box<str>,
-    pub(super) known: Known,
-    pub(super) units: SentUnits,
-    pub(super) told: Told,
-    pub(super) acknowledgement: Option<Box<Acknowledgement>>,
     /// Is kept if the rule has `silent`.
     pub(super) last_message: Option<Box<LastMessage>>,
     /// The checksums of the `raise` that judged it last, and of the way in which it got its tags. A memo of 0.4.0
     /// has neither.
     pub(super) raise_checksum: Option<u32>,
     pub(super) tagging_checksum: Option<u32>,
-    /// Is set in the built-in rule.
-    pub(super) point: Option<Box<Point>>,
+    /// Are set in the built-in rule, from the captions, and are not saved.
+    pub(super) limits: Option<Arc<Limits>>,
     pub(super) point_state: PointState,
     /// Its last reading since the start was not usable.
     pub(super) sends_unusable: bool,
@@ -253,25 +281,39 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    pub(crate) fn point(&self) -> Option<&Point> {
-        self.point.as_deref()
+    pub(super) fn alarm(&self) -> &AlarmDetails {
+        self.alarm.as_deref().unwrap_or(&NO_ALARM)
+    }
+
+    /// Allocates them, so a quiet reading must not call it.
+    pub(super) fn alarm_mut(&mut self) -> &mut AlarmDetails {
+        self.alarm.get_or_insert_default()
+    }
+
+    pub(crate) fn limits(&self) -> Option<&Limits> {
+        self.limits.as_deref()
     }
 
     /// The series from which its readings come. `origin` is its own.
-    pub(crate) fn sensor<'w>(&'w self, origin: &'w Origin) -> &'w Origin {
-        self.point().map_or(origin, |point| &point.sensor)
+    pub(crate) fn sensor<'o>(&self, origin: &'o Origin) -> Cow<'o, Origin> {
+        if self.limits.is_some() { Cow::Owned(sensor_and_field(origin).0) } else { Cow::Borrowed(origin) }
+    }
+
+    /// The key of its field, if it is a point. `origin` is its own.
+    pub(crate) fn field<'o>(&self, origin: &'o Origin) -> Option<&'o str> {
+        self.limits.is_some().then(|| origin.tags.last().map_or("", |(_, field)| field))
     }
 
     pub(crate) fn is_open(&self) -> bool {
-        self.change.state != State::Ok
+        self.alarm().change.state != State::Ok
     }
 
-    pub(crate) const fn changed_ms(&self) -> i64 {
-        self.change.time_ms
+    pub(crate) fn changed_ms(&self) -> i64 {
+        self.alarm().change.time_ms
     }
 
-    pub(crate) const fn state_name(&self) -> &'static str {
-        self.change.state.name()
+    pub(crate) fn state_name(&self) -> &'static str {
+        self.alarm().change.state.name()
     }
 
     /// Appends the second part of the memo, which 0.4.0 passes over.
@@ -279,8 +321,8 @@ impl Watch {
         let is_measured = self.phase.wait().is_some_and(|since| since.is_measured);
         let flags = [
             (is_measured, WAIT_IS_MEASURED),
-            (self.told.is_open, TOLD_OPEN),
-            (self.told.is_withheld, WITHHELD),
+            (self.alarm().told.is_open, TOLD_OPEN),
+            (self.alarm().told.is_withheld, WITHHELD),
             (self.point_state.is_new, LIMITS_ARE_NEW),
             (self.point_state.has_no_data, HAS_NO_DATA),
             (self.point_state.sends_invalid, SENDS_INVALID),
@@ -290,11 +332,11 @@ impl Watch {
         put_option(out, self.newest.measured_ms, put_signed);
         put_option(out, self.phase.wait().filter(|_| self.phase.state() == State::Raised), |out, since| {
             Start::put(out, since);
-            put_bytes(out, self.clearing_reading.as_bytes());
+            put_bytes(out, self.alarm().clearing_reading.as_bytes());
         });
-        put_signed(out, self.told.listened_ms);
-        put_integer(out, self.told.reminders);
-        put_option(out, self.acknowledgement.as_ref(), |out, acknowledgement| {
+        put_signed(out, self.alarm().told.listened_ms);
+        put_integer(out, self.alarm().told.reminders);
+        put_option(out, self.alarm().acknowledgement.as_ref(), |out, acknowledgement| {
             put_bytes(out, acknowledgement.by.as_bytes());
             put_signed(out, acknowledgement.time_ms);
         });
@@ -302,11 +344,11 @@ impl Watch {
         for checksum in [self.raise_checksum, self.tagging_checksum] {
             put_option(out, checksum.map(u64::from), put_integer);
         }
-        self.known.put(out);
-        self.units.put(out);
+        self.alarm().known.put(out);
+        self.alarm().units.put(out);
         // Version 0.5.0 reads no further.
-        let note = self.acknowledgement.as_ref().and_then(|one| one.note.as_deref());
-        let old_readings_ms = [self.change.old_reading_ms, self.old_reading_ms];
+        let note = self.alarm().acknowledgement.as_ref().and_then(|one| one.note.as_deref());
+        let old_readings_ms = [self.alarm().change.old_reading_ms, self.old_reading_ms];
         let has_old_reading = old_readings_ms != [None; 2];
         if note.is_some() || self.past.is_some() || has_old_reading {
             put_bytes(out, note.unwrap_or_default().as_bytes());
@@ -328,7 +370,7 @@ impl Watch {
             read_option(reader, |reader| Some((Start::read(reader)?, reader.string()?)))?
         {
             self.phase = Phase::Clearing(since);
-            self.clearing_reading = reading.into();
+            self.alarm_mut().clearing_reading = reading.into();
         }
         if let Phase::Pending(since) | Phase::Clearing(since) = &mut self.phase {
             since.is_measured = flags & WAIT_IS_MEASURED != 0;
@@ -339,13 +381,13 @@ impl Watch {
             sends_invalid: flags & SENDS_INVALID != 0,
             has_lapsed: flags & HAS_LAPSED != 0,
         };
-        self.told = Told {
+        self.alarm_mut().told = Told {
             is_open: flags & TOLD_OPEN != 0,
             is_withheld: flags & WITHHELD != 0,
             listened_ms: read_signed(reader)?,
             reminders: reader.integer()?,
         };
-        self.acknowledgement = read_option(reader, |reader| {
+        self.alarm_mut().acknowledgement = read_option(reader, |reader| {
             Some(Box::new(Acknowledgement {
                 by: reader.string()?.into(),
                 note: None,
@@ -356,14 +398,14 @@ impl Watch {
         self.last_message = self.is_heard_saved.then(|| Box::new(last_message));
         self.raise_checksum = read_option(reader, Reader::integer32)?;
         self.tagging_checksum = read_option(reader, Reader::integer32)?;
-        self.known = Known::read(reader)?;
-        self.units = SentUnits::read(reader)?;
+        self.alarm_mut().known = Known::read(reader)?;
+        self.alarm_mut().units = SentUnits::read(reader)?;
         let note = reader.string().filter(|note| !note.is_empty());
-        if let Some(acknowledgement) = &mut self.acknowledgement {
+        if let Some(acknowledgement) = &mut self.alarm_mut().acknowledgement {
             acknowledgement.note = note.map(str::to_owned);
         }
         self.past = Past::read(reader).map(Box::new);
-        self.change.old_reading_ms = read_option(reader, read_signed).flatten();
+        self.alarm_mut().change.old_reading_ms = read_option(reader, read_signed).flatten();
         self.old_reading_ms = read_option(reader, read_signed).flatten();
         Some(())
     }
@@ -373,7 +415,7 @@ impl Row for Watch {
     const KIND: u8 = 2;
 
     fn put(&self, out: &mut Vec<u8>) {
-        let change = &self.change;
+        let change = &self.alarm().change;
         put_bytes(out, self.topic.as_bytes());
         let phase_flag = match self.phase {
             Phase::Expected => EXPECTED,
@@ -388,7 +430,7 @@ impl Row for Watch {
         }
         put_option(out, self.phase.wait().filter(|_| self.phase.state() == State::Ok), Start::put);
         put_option(out, self.is_heard_saved.then_some(self.heard), Start::put);
-        put_bytes(out, self.reading.as_bytes());
+        put_bytes(out, self.alarm().reading.as_bytes());
         self.put_second_part(out);
     }
 
@@ -412,21 +454,26 @@ impl Row for Watch {
             None => Phase::Normal,
         };
         let heard = read_option(reader, Start::read)?;
-        let mut watch = Self {
-            topic,
+        let alarm = AlarmDetails {
             told: Told { is_open: change.state != State::Ok, ..Told::default() },
             change,
+            reading: reader.string()?.to_owned(),
+            ..AlarmDetails::default()
+        };
+        let mut watch = Self {
+            topic,
+            alarm: Some(Box::new(alarm)),
             phase,
             heard: heard.unwrap_or_default(),
             is_heard_saved: heard.is_some(),
             is_from_earlier_start: true,
             newest,
-            reading: reader.string()?.into(),
             ..Self::default()
         };
         if !reader.is_empty() {
             watch.read_second_part(reader)?;
         }
+        watch.alarm.take_if(|alarm| **alarm == NO_ALARM);
         Some(watch)
     }
 }

@@ -37,17 +37,17 @@ impl Alarms {
         }
 
         let since_ms = match watch.phase {
-            _ if watch.change.state == State::Silent => return,
+            _ if watch.alarm().change.state == State::Silent => return,
             Phase::Expected | Phase::Normal => return,
             Phase::Pending(since) => since.wall_ms(step.moment),
-            Phase::Raised | Phase::Clearing(_) => watch.change.since_ms,
+            Phase::Raised | Phase::Clearing(_) => watch.alarm().change.since_ms,
         };
         if last.is_some_and(|last| !last.is_normal || last.time_ms >= since_ms) {
             return;
         }
         watch.phase = Phase::Normal;
-        watch.known.clear();
-        watch.reading = Box::default();
+        watch.alarm_mut().known.clear();
+        watch.alarm_mut().reading = String::new();
         watch.old_reading_ms = None;
         if watch.is_open() {
             self.change(step, index, State::Ok, Start::at(step.moment.listened_ms));
@@ -148,12 +148,12 @@ impl Alarms {
     fn evaluate_stored(&mut self, step: &mut Step<'_>, index: u32, beyond: Option<&StoredReading>) {
         let plan = step.plan;
         let Some((origin, watch)) = self.table.get_mut(index) else { return };
-        if watch.change.state == State::Silent {
+        if watch.alarm().change.state == State::Silent {
             return;
         }
         watch.point_state.is_new = false;
         // The new limits have made the last live value invalid, so the phase may rest on a fault of the sensor.
-        let lacks_value = watch.known.iter().next().is_none();
+        let lacks_value = watch.alarm().known.iter().next().is_none();
         if watch.phase.is_expected() || lacks_value && beyond.is_none() {
             watch.phase = Phase::Normal;
         }
@@ -164,9 +164,9 @@ impl Alarms {
             let payload = payload.as_bytes();
             let item = Item { time: *time_ms, estimated: *is_estimated, measured: false, origin, payload };
             watch.phase = Verdict::Raises.next_phase(watch, Start::at(step.moment.listened_ms));
-            watch.known.note(plan, &item);
-            watch.units.note(plan, &item);
-            watch.reading = shown(plan, &item).into();
+            watch.alarm_mut().known.note(plan, &item);
+            watch.alarm_mut().units.note(plan, &item);
+            watch.alarm_mut().reading = shown(plan, &item);
             watch.old_reading_ms = (!is_estimated).then_some(*time_ms);
         }
 

@@ -122,8 +122,8 @@ impl Survey {
 
     /// Keeps the stored readings of a point from bringing back what somebody has made the rule forget.
     pub(super) fn note_forgotten(&mut self, plan: &Plan, origin: &Origin, watch: &Watch) {
-        let Some(point) = watch.point().filter(|_| !watch.phase.is_expected()) else { return };
-        let Some(limits) = plan.captions.of(&point.sensor).active_limits(&point.field) else { return };
+        let Some(field) = watch.field(origin).filter(|_| !watch.phase.is_expected()) else { return };
+        let Some(limits) = plan.captions.of(&watch.sensor(origin)).active_limits(field) else { return };
         if limits.no_data_ms.is_some() || watch.phase != Phase::Normal || watch.point_state.sends_invalid {
             self.record.add(Skip::of(origin, &limits), SkipReason::Forgotten, self.pass_number);
         }
