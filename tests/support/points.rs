@@ -8,7 +8,7 @@ pub use gatewayd_http::Refused;
 use gatewayd_http::points::{self, Change, Edit, Fetched, IndexKind, Known, Need, Stop};
 use gatewayd_http::routes;
 pub use gatewayd_http::tiles::Index;
-use gatewayd_http::tiles::{self, Entry, IndexTerms};
+use gatewayd_http::tiles::{self, Entry, IndexScope, IndexTerms};
 use serde_json::Value;
 
 use crate::driver::World;
@@ -53,8 +53,10 @@ fn fetch(world: &World, need: Need, fetched: &mut Fetched) {
     }
 }
 
-fn index_terms(world: &World) -> IndexTerms {
+/// The terms of a complete index.
+pub fn index_terms(world: &World) -> IndexTerms {
     IndexTerms {
+        scope: IndexScope::Complete,
         captions: Arc::clone(world.gateway.captions().in_force()),
         summaries: world.gateway.captions().summaries().clone(),
         paces: BTreeMap::new(),
@@ -83,7 +85,8 @@ pub fn update_index(world: &World, index: Index) -> Index {
     updated
 }
 
-fn describe(entry: &Entry) -> String {
+/// What the index has found out about a tile.
+pub fn describe(entry: &Entry) -> String {
     let Entry { id, title, extent, is_hidden, is_stale, is_replaced, birth, awaited_data, .. } = entry;
     let earlier: Vec<_> = entry.earlier.iter().map(describe).collect();
     let flags = [is_hidden, is_stale, is_replaced];

@@ -158,7 +158,10 @@ pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpR
         return Ok(refusal);
     };
     let allowed = (!reads_all).then(|| core.guard().allowed(display.by.clone()));
-    let index = state.tiles.index(core).await?;
+    let has_chosen = |index: &Index| {
+        display.tiles.iter().all(|chosen| index.with_id(&chosen.id).is_some_and(|entry| !entry.is_replaced))
+    };
+    let index = state.tiles.smallest_index(core, &has_chosen).await?;
     let mut entries = tiles::wall_entries(&index, &display, allowed.as_ref());
     let left_out = entries.len().saturating_sub(TILES_MAX);
     if left_out > 0 {

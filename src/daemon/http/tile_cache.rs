@@ -17,7 +17,7 @@ use crate::spawn::spawn_local;
 use crate::stores::rules::on_query_thread;
 use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Mono;
-use gatewayd_http::tiles::{self, Index, IndexTerms, Lookup, Pace, Recent, Wanted};
+use gatewayd_http::tiles::{self, Index, IndexScope, IndexTerms, Lookup, Pace, Recent, Wanted};
 use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::captions::Captions;
 use gatewayd_series::{MeteredSource, Origin};
@@ -45,26 +45,44 @@ pub(super) struct TileCache {
     recent: Mutex<BTreeMap<String, (Rc<Recent>, Mono)>>,
     /// The pace of each of those. The index takes them without waiting for a line that is being read.
     paces: RefCell<BTreeMap<String, Pace>>,
+    /// Until then, a new index is complete. Requests of both kinds would otherwise make the summaries again and again.
+    complete_until: Cell<Mono>,
     /// Whether a request has come since the last look; `None` while the cache is empty.
     was_used: Cell<Option<bool>>,
 }
 
 impl TileCache {
-    /// The index under the present captions.
+    /// An index under the present captions. It may lack hidden summaries if `is_enough` accepts it without them.
+    pub async fn smallest_index(
+        self: &Rc<Self>,
+        core: &Core,
+        is_enough: &dyn Fn(&Index) -> bool,
+    ) -> Result<Arc<Index>, ApiError> {
+        let index = self.index_if(core, IndexScope::Shown, Arc::ptr_eq).await?;
+        if is_enough(&index) {
+            return Ok(index);
+        }
+        // Only an index that nobody holds is extended in place.
+        drop(index);
+        self.index(core).await
+    }
+
+    /// The complete index under the present captions.
     pub async fn index(self: &Rc<Self>, core: &Core) -> Result<Arc<Index>, ApiError> {
-        self.index_if(core, Arc::ptr_eq).await
+        self.index_if(core, IndexScope::Complete, Arc::ptr_eq).await
     }
 
     /// An index that may lack the latest captions of single topics. Naming each series then does not list all again.
     pub async fn index_of_series(self: &Rc<Self>, core: &Core) -> Result<Arc<Index>, ApiError> {
-        self.index_if(core, |before, now| now.has_patterns_of(before)).await
+        self.index_if(core, IndexScope::Complete, |before, now| now.has_patterns_of(before)).await
     }
 
     /// Asks about the series of the last index under the present captions. `ask` gets `None` if that takes a new index.
     pub async fn look_up<T>(&self, core: &Core, ask: impl FnOnce(Option<&Lookup>) -> T) -> T {
         let mut listed = self.listed.lock().await;
         let present = Arc::clone(core.gateway().captions().in_force());
-        ask(listed.as_mut().and_then(|Listed { index, captions, lookup, .. }| {
+        let complete = listed.as_mut().filter(|listed| listed.index.scope == IndexScope::Complete);
+        ask(complete.and_then(|Listed { index, captions, lookup, .. }| {
             lookup.get_or_insert_with(|| Lookup::new(index, captions)).update(&present)
         }))
     }
@@ -76,6 +94,7 @@ impl TileCache {
     async fn index_if(
         self: &Rc<Self>,
         core: &Core,
+        scope: IndexScope,
         serves: fn(&Arc<Captions>, &Arc<Captions>) -> bool,
     ) -> Result<Arc<Index>, ApiError> {
         if self.was_used.replace(Some(true)).is_none() {
@@ -84,12 +103,17 @@ impl TileCache {
         let mut listed = self.listed.lock().await;
         let now = core.now();
         let captions = Arc::clone(core.gateway().captions().in_force());
+        if scope == IndexScope::Complete {
+            self.complete_until.set(now.mono + IDLE);
+        }
         if let Some(listed) =
             listed.as_ref().filter(|one| now.mono < one.until && serves(&one.captions, &captions))
+            && listed.index.scope >= scope
         {
             return Ok(Arc::clone(&listed.index));
         }
         let terms = IndexTerms {
+            scope: if now.mono < self.complete_until.get() { IndexScope::Complete } else { scope },
             captions: Arc::clone(&captions),
             summaries: core.gateway().captions().summaries().clone(),
             paces: self.paces.borrow().clone(),

@@ -81,7 +81,9 @@ async fn list(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Resu
         with_hidden: call.parameter("hidden") == Some("true") || wanted_state == Some(TileState::Unwatched),
         allowed,
     };
-    let index = state.tiles.index(core).await?;
+    let summaries_may_match = filter.with_hidden
+        && filter.collection.is_none_or(|name| core.gateway().captions().summaries().contains(name));
+    let index = state.tiles.smallest_index(core, &|_| !summaries_may_match).await?;
     let unwatched = tiles::unwatched_positions(core.gateway().rules(), &index);
     let Listing { page, counts } = Listing::of(
         &index,
@@ -104,9 +106,24 @@ async fn list(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Resu
     Ok(response)
 }
 
+/// An index in which to find a tile. A name may also be that of hidden summaries, and summaries may be made of those.
+async fn index_with(
+    state: &HttpState,
+    id_or_name: &str,
+    allowed: Option<&Allowed>,
+) -> Result<Arc<Index>, ApiError> {
+    let core = state.core();
+    let has_tile = |index: &Index| {
+        index.with_id(id_or_name).is_some_and(|entry| {
+            entry.is_readable(allowed) && history::rule_of(core, &entry.collection).is_none()
+        })
+    };
+    state.tiles.smallest_index(core, &has_tile).await
+}
+
 /// The tile of an id or a name, without its line.
 async fn one(state: &HttpState, id_or_name: &str, allowed: Option<&Allowed>) -> Result<Tile, ApiError> {
-    let index = state.tiles.index(state.core()).await?;
+    let index = index_with(state, id_or_name, allowed).await?;
     let wanted = Wanted::new(only(index.find(id_or_name, allowed), id_or_name)?, false, allowed);
     let (_, mut tiles) = documents(state, &[wanted], allowed).await?;
     Ok(tiles.pop().expect("each wanted series has a tile"))
@@ -193,7 +210,7 @@ fn gravest_with_fields(core: &Core, wanted: &[Wanted]) -> Vec<Option<(TileAlarm,
 async fn alarms(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Result<Response, ApiError> {
     let core = state.core();
     let span = span_of(core, call, ["since", "until"])?;
-    let index = state.tiles.index(core).await?;
+    let index = index_with(state, call.name(), allowed).await?;
     let entry = only(index.find(call.name(), allowed), call.name())?;
     // Summaries show the limits and alarms of their readings, unless a rule watches the summaries themselves.
     let is_watched = |collection: &str| {
@@ -238,7 +255,7 @@ pub(super) async fn narrow_query(
         Reach::Stored
     };
     let Some(tile) = call.parameter("tile") else { return Ok(stored) };
-    let index = state.tiles.index(core).await?;
+    let index = index_with(state, tile, query.allowed.as_ref()).await?;
     let found = index.find(tile, query.allowed.as_ref());
     let within = |collection: &str| -> Vec<&Arc<Entry>> {
         found.iter().copied().filter(|entry| *entry.collection == *collection).collect()

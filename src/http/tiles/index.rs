@@ -8,7 +8,7 @@ use gatewayd_base::text::excerpt;
 use gatewayd_gateway::tile_id;
 use gatewayd_series::captions::{Captions, Sensor, SeriesCaption, origin_of};
 use gatewayd_series::{
-    Allowed, Extent, LastFields, MEASUREMENT_TAG, Origin, Query, QueryError, Source, sparkplug,
+    Allowed, Extent, LastFields, MEASUREMENT_TAG, Member, Origin, Query, QueryError, Source, sparkplug,
 };
 
 use super::succession;
@@ -26,9 +26,20 @@ pub struct Pace {
     pub(super) interval_ms: Option<i64>,
 }
 
+/// The series that an index has. An archive doubles their number, and few requests look at its hidden tiles.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum IndexScope {
+    /// All but the summaries, none of which has an effect on a tile that is shown.
+    Shown,
+    #[default]
+    Complete,
+}
+
 /// What the index needs beside the series themselves.
 #[derive(Debug)]
 pub struct IndexTerms {
+    /// The least that it must have.
+    pub scope: IndexScope,
     pub captions: Arc<Captions>,
     /// The collections whose tiles are hidden unless a caption says otherwise.
     pub summaries: BTreeSet<String>,
@@ -255,6 +266,7 @@ pub(super) const fn is_stale(time_ms: i64, stale_after_ms: i64, now_ms: i64) -> 
 /// All series that have a tile.
 #[derive(Debug, Default)]
 pub struct Index {
+    pub scope: IndexScope,
     /// By group, those without one last, and then by title.
     pub entries: Vec<Arc<Entry>>,
     /// Positions in `entries`, by collection and origin.
@@ -282,7 +294,7 @@ impl Index {
     /// # Errors
     /// See [`QueryError`].
     pub fn updated(self, source: &mut dyn Source, terms: &IndexTerms) -> Result<Self, QueryError> {
-        let mut entries = present_series(self.into_series(), source, &terms.captions)?;
+        let (mut entries, scope) = present_series(self.into_series(), source, terms)?;
         entries.compact_sort_by(|one, other| one.place().cmp(&other.place()));
 
         let mut writable: Vec<&mut Entry> = entries.iter_mut().map(Arc::make_mut).collect();
@@ -296,7 +308,7 @@ impl Index {
         }
         give_titles(&mut writable);
         join_births(&mut writable);
-        Ok(Self::of(succession::join(entries, terms)))
+        Ok(Self::of(succession::join(entries, terms), scope))
     }
 
     /// Drops the other lists, which share their entries with this one.
@@ -305,7 +317,7 @@ impl Index {
     }
 
     /// Adds the tiles of single fields to those of the series, and sorts them in each order.
-    fn of(mut entries: Vec<Arc<Entry>>) -> Self {
+    fn of(mut entries: Vec<Arc<Entry>>, scope: IndexScope) -> Self {
         let earlier = entries.iter().flat_map(|entry| &entry.earlier).cloned().map(Arc::new);
         let mut series: Vec<Arc<Entry>> = entries.iter().cloned().chain(earlier).collect();
         series.compact_sort_by(|one, other| {
@@ -331,12 +343,12 @@ impl Index {
 
         let mut by_place: Vec<usize> = (0..entries.len()).collect();
         by_place.compact_sort_by_key(|at| entries[*at].place());
-        let mut by_awaited_data = by_place.clone();
-        by_awaited_data.retain(|at| entries[*at].awaited_data.is_some());
+        let mut by_awaited_data: Vec<usize> =
+            by_place.iter().copied().filter(|at| entries[*at].awaited_data.is_some()).collect();
         by_awaited_data.compact_sort_by_key(|at| entries[*at].places().last());
         let mut by_id = by_place.clone();
         by_id.compact_sort_by_key(|at| entries[*at].id.as_str());
-        Self { entries, by_place, by_awaited_data, by_id, series, made_names }
+        Self { scope, entries, by_place, by_awaited_data, by_id, series, made_names }
     }
 
     /// The positions in [`Index::entries`] of the tiles of a series.
@@ -432,11 +444,17 @@ pub fn only(mut found: Vec<&Arc<Entry>>, id_or_name: &str) -> Result<Arc<Entry>,
 fn present_series(
     mut known: Vec<Arc<Entry>>,
     source: &mut dyn Source,
-    captions: &Arc<Captions>,
-) -> Result<Vec<Arc<Entry>>, QueryError> {
+    terms: &IndexTerms,
+) -> Result<(Vec<Arc<Entry>>, IndexScope), QueryError> {
     let snapshot = source.snapshot(&Query { all_collections: true, ..Query::default() })?;
+    let members = snapshot.as_ref().map_or(&[][..], |snapshot| snapshot.members());
+    let scope = scope_for(members, terms);
+
     let mut present: Vec<Arc<Entry>> = Vec::with_capacity(known.len());
-    for member in snapshot.iter().flat_map(|snapshot| snapshot.members()) {
+    for member in members {
+        if scope == IndexScope::Shown && terms.summaries.contains(member.collection()) {
+            continue;
+        }
         let (collection, extent) = (member.collection(), member.extent());
         let Some(origin) = member.origin().filter(|_| extent.readings > 0) else { continue };
 
@@ -446,7 +464,7 @@ fn present_series(
                 present.push(Arc::clone(&known[at]));
             }
             Err(_) => {
-                let mut entry = Entry::new(collection, origin, extent, captions);
+                let mut entry = Entry::new(collection, origin, extent, &terms.captions);
                 if let Some(previous) = present.last() {
                     entry.share_with(previous);
                 }
@@ -454,7 +472,23 @@ fn present_series(
             }
         }
     }
-    Ok(present)
+    Ok((present, scope))
+}
+
+/// Summaries are left out all together or not at all, since titles and successions depend on a series' neighbours.
+fn scope_for(members: &[Member], terms: &IndexTerms) -> IndexScope {
+    let is_needed = |origin: &Origin| {
+        let caption = terms.captions.of(origin);
+        // A point is never hidden, and the titles of entities are told apart across collections.
+        caption.hidden() == Some(false) || !caption.point_keys().is_empty() || caption.is_titled_by_entity()
+    };
+    let summaries = members.iter().filter(|member| terms.summaries.contains(member.collection()));
+    let mut origins = summaries.filter_map(Member::origin).peekable();
+    if terms.scope == IndexScope::Shown && origins.peek().is_some() && !origins.any(is_needed) {
+        IndexScope::Shown
+    } else {
+        IndexScope::Complete
+    }
 }
 
 /// A title has the tags in which the series of one topic differ. `entries` are in the order of their places.

@@ -22,7 +22,7 @@ mod succession;
 mod watching;
 
 pub use fields::{caption_with_sent_units, empty_wall_tile, field_in_alarm, tile, wall_tile};
-pub use index::{Entry, Index, IndexTerms, Pace, only};
+pub use index::{Entry, Index, IndexScope, IndexTerms, Pace, only};
 pub use listing::{Alarmed, Listing, TileFilter, TileState, wall_entries};
 pub use lookup::Lookup;
 pub use recent::{LINE_STEP_MS, Recent, Wanted, line_start_ms, refresh};
