@@ -16,7 +16,7 @@ use gatewayd_base::time::{Mono, Wall};
 /// The table takes at most this part of `memory_max`, and never more than [`TABLE_BYTES_MAX`].
 const MEMORY_SHARE: u64 = 16;
 const TABLE_BYTES_MAX: u64 = 8 << 20;
-/// The memory of a topic without its name and payload: its places in both indexes, and two allocations.
+/// The memory of a topic without its name and payload: its places in both indexes, and its allocations.
 const ENTRY_BYTES: usize = 192;
 /// Bytes of a payload that are kept.
 const PAYLOAD_BYTES_MAX: usize = 192;
@@ -46,7 +46,8 @@ pub struct LastMessage {
 
 /// The table of topics.
 pub(crate) struct SeenTopics {
-    last: Map<Rc<str>, LastMessage>,
+    /// Boxed, since more than half of the places in a map may be empty.
+    last: Map<Rc<str>, Box<LastMessage>>,
     /// The same topics in order, for lists. Only a new topic touches it.
     names: BTreeSet<Rc<str>>,
     bytes: usize,
@@ -74,7 +75,7 @@ impl SeenTopics {
     }
 
     pub fn get(&self, topic: &str) -> Option<&LastMessage> {
-        self.last.get(topic)
+        self.last.get(topic).map(Box::as_ref)
     }
 
     /// The topics from `start` on, in order.
@@ -119,7 +120,7 @@ impl SeenTopics {
         let name: Rc<str> = topic.into();
         self.bytes += charge;
         self.names.insert(Rc::clone(&name));
-        self.last.insert(name, last);
+        self.last.insert(name, Box::new(last));
     }
 
     fn forget_silent(&mut self, now: Mono) {
