@@ -89,7 +89,7 @@ describe_part() {
             variables='PYTEST_ADDOPTS|SEED|UPDATE_GOLDEN|(SITE|CRASH)_.*'
             ;;
         simulations)
-            sources+=(tests/{sim,site,store,support}) pages=(docs/guides/notify.md)
+            sources+=(tests/{sim,site,store,support}) pages=(docs/guides/notify.md docs/guides/run-a-pumping-station.md)
             variables='SEEDS?|UPDATE_GOLDEN|(SITE|UPLINK|CARGO_PROFILE_SIM)_.*'
             ;;
         fuzz) sources+=(tests/{fuzz,protocol,support}) variables='CARGO_PROFILE_FUZZ_.*' ;;

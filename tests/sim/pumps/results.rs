@@ -128,6 +128,25 @@ fn a_joined_command_runs_when_verify_ends_if_the_value_has_gone() {
 }
 
 #[test]
+fn with_the_times_of_the_guide_a_joined_correction_does_not_expire() {
+    let guide = include_str!("../../../docs/guides/run-a-pumping-station.md");
+    let times = guide.lines().filter(|line| line.starts_with("verify =") || line.starts_with("expire ="));
+    let keys = times.collect::<Vec<_>>().join("\n");
+    for failure in [Behaviour::Forgets, Behaviour::Rejects] {
+        let mut site = quiet_site(Protocol::Mqtt, &keys);
+        site.tanks[0].run = 1;
+        site.tanks[0].behaviour = failure;
+        send_level(&mut site, 90);
+        site.tanks[0].behaviour = Behaviour::Obeys;
+        send_level(&mut site, 91);
+        assert_eq!(site.tanks[0].run, 1);
+
+        site.pass(65);
+        assert_eq!((&*site.tanks[0].writes, &*site.problems()), (&[0, 0][..], ""), "{failure:?}");
+    }
+}
+
+#[test]
 fn only_a_rule_joins_and_only_the_newest_command() {
     for protocol in [Protocol::Mqtt, Protocol::Driver] {
         let mut site = quiet_site(protocol, "");
