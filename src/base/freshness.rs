@@ -20,6 +20,8 @@ pub enum Freshness {
     Tentative = 3,
     /// It is the first live one since the clock of its device was set back.
     SetBack = 4,
+    /// It is live, but has come in a burst from a wrong clock. Its age is unknown, so it commands no set-point.
+    Burst = 5,
 }
 
 impl Freshness {
@@ -31,6 +33,7 @@ impl Freshness {
             1 => Self::Delayed,
             3 => Self::Tentative,
             4 => Self::SetBack,
+            5 => Self::Burst,
             _ => Self::History,
         }
     }
@@ -39,7 +42,7 @@ impl Freshness {
     #[must_use]
     pub const fn plain(self) -> Self {
         match self {
-            Self::Live | Self::Tentative | Self::SetBack => Self::Live,
+            Self::Live | Self::Tentative | Self::SetBack | Self::Burst => Self::Live,
             Self::Delayed | Self::History => self,
         }
     }
@@ -48,7 +51,7 @@ impl Freshness {
     #[must_use]
     pub const fn header(self) -> Option<&'static str> {
         match self {
-            Self::Live | Self::Tentative | Self::SetBack => None,
+            Self::Live | Self::Tentative | Self::SetBack | Self::Burst => None,
             Self::Delayed => Some(DELAYED_HEADER),
             Self::History => Some(REPLAYED_HEADER),
         }

@@ -424,6 +424,7 @@ impl Reader {
             is_of_earlier_start: self.clock.is_of_earlier_start(reading, turn.now),
             arrived_ms: Some(arrival_ms(reading)),
             has_timestamp: reading.measured,
+            is_of_burst: reading.freshness == Freshness::Burst,
         };
         let now = turn.now.mono;
         for at in 0..self.rules.len() {

@@ -45,6 +45,8 @@ pub(crate) struct Delivery {
     pub arrived_ms: Option<i64>,
     /// The reading has brought a time of its own.
     pub has_timestamp: bool,
+    /// It has come in a burst from a wrong clock, and is older than its time says.
+    pub is_of_burst: bool,
 }
 
 /// The hash for a [`ReadingKey`], which is the same for the topic of a message and those of its readings. They differ
@@ -61,6 +63,7 @@ impl Delivery {
             arrived_ms: self.arrived_ms?,
             topic_hash: arrival_hash(&item.origin.topic),
             has_timestamp: self.has_timestamp,
+            is_of_burst: self.is_of_burst,
             is_estimated: item.estimated,
         })
     }

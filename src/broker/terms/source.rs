@@ -34,6 +34,8 @@ pub struct ReadingKey {
     pub arrived_ms: i64,
     /// The reading has a time of its own.
     pub has_timestamp: bool,
+    /// It has come in a burst from a wrong clock, and is older than its time says.
+    pub is_of_burst: bool,
     /// Its time is from a clock that was not trusted.
     pub is_estimated: bool,
 }

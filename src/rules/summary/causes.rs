@@ -17,7 +17,9 @@ impl Causes {
     /// Notes a reading for the window that starts at this time. True if that is new.
     pub fn add(&mut self, freshness: Freshness, start_ms: i64) -> bool {
         let from_ms = match freshness {
-            Freshness::Live | Freshness::Tentative | Freshness::SetBack => &mut self.live_from_ms,
+            Freshness::Live | Freshness::Tentative | Freshness::SetBack | Freshness::Burst => {
+                &mut self.live_from_ms
+            }
             Freshness::Delayed => &mut self.delayed_from_ms,
             Freshness::History => return false,
         };

@@ -117,7 +117,7 @@ impl Search {
         for (time_ms, offset, freshness) in readings {
             let timing = Timing { time_ms, arrival_ms: (offset >> RANK_BITS).cast_signed(), offset };
             match freshness {
-                Freshness::Live => self.candidates.push(timing),
+                Freshness::Live | Freshness::Burst => self.candidates.push(timing),
                 Freshness::SetBack => {
                     self.candidates.push(timing);
                     self.from_offset = self.from_offset.max(offset);

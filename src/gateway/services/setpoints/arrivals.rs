@@ -25,6 +25,8 @@ pub(super) struct Arrival {
     pub reread_of: Option<Mono>,
     /// See [`Sent::Retained`].
     pub was_retained: bool,
+    /// See [`ReadingKey::is_of_burst`].
+    pub is_of_burst: bool,
 }
 
 /// The hash of a topic, and a time of arrival by the wall clock.
@@ -92,6 +94,9 @@ impl Arrivals {
 
     /// Nothing is known of a reading of an earlier run.
     pub fn find(&self, reading: ReadingKey) -> Arrival {
+        if reading.is_of_burst {
+            return Arrival { is_of_burst: true, ..Arrival::default() };
+        }
         let key = (reading.topic_hash, reading.arrived_ms);
         if !reading.has_timestamp {
             return self.by_key.get(&key).copied().unwrap_or_default();

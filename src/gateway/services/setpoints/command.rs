@@ -140,7 +140,9 @@ impl Command {
         let mut arrival = Arrival::default();
         if let Sent::Reading(reading) = received.sent {
             arrival = arrivals.find(reading);
-            if arrival.was_retained && !reading.has_timestamp {
+            if arrival.is_of_burst {
+                staleness = Some("its reading has come in a burst from a wrong clock, and may be of any age");
+            } else if arrival.was_retained && !reading.has_timestamp {
                 staleness = Some("its reading was retained at a remote broker, and may be of any age");
             }
         }
