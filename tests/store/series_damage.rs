@@ -1,7 +1,7 @@
 //! Damage to `series.redb`: it costs what it has hit, every missing reading lies in a gap, and none is wrong or back.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
@@ -14,6 +14,7 @@ use gatewayd_store::scrub::ScrubSlice;
 use gatewayd_test_support::disk::{Damage, ERASE_BLOCK, PAGE, Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::live_pages::redb_pages;
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{self, DAY, NOW, everything, flush, reading, stream};
 
@@ -100,6 +101,30 @@ impl History {
         Self { disk: disk.fork(1), content: content(&store), transaction: store.last_transaction(), earlier }
     }
 
+    /// Late readings and deletions cut its chunks anew, so that those of different moments overlap.
+    fn drawn(seed: u64) -> Self {
+        let disk = SimDisk::new(seed);
+        let (mut store, _) = SeriesStore::open(disk.disk(), options()).unwrap();
+        let mut random = Random::new(seed);
+        let mut earlier = Vec::new();
+        for count in [1200, 30, 30, 30, 30, 30] {
+            let topic = format!("room{:02}", random.below(4));
+            let from = NOW + random.below(90_000).cast_signed();
+            store.delete("readings", &|origin| *origin.topic == topic, from..from + 3000).unwrap();
+            for _ in 0..count {
+                let noise = [(); 20].map(|()| random.next().to_string()).join("x");
+                let point = Reading {
+                    timestamp: Timestamp::of_ms(NOW + 50 * random.below(1800).cast_signed()),
+                    ..reading(NOW, format!("room{:02}", random.below(4)), noise)
+                };
+                store.add_message([point].into_iter(), Twins::Merged);
+            }
+            earlier.extend(disk.content(FILE));
+            flush(&mut store, Some(NOW));
+        }
+        Self { disk: disk.fork(1), content: content(&store), transaction: store.last_transaction(), earlier }
+    }
+
     fn open(&self, disk: &SimDisk) -> Result<SeriesStore, StoreError> {
         let facts = StartFacts {
             transaction: self.transaction,
@@ -182,42 +207,62 @@ fn check_count(store: &mut SeriesStore, missing: usize) {
     );
 }
 
-/// Topics, times and payloads. Unlike [`Content`] it takes a reading twice, which a whole stale erase block can cause.
-#[derive(Default)]
-struct Present(BTreeSet<((String, i64), Vec<u8>)>);
+/// The erase blocks of an earlier file that have changed since, with their offsets.
+fn stale_blocks<'e>(history: &History, earlier: &'e [u8]) -> Vec<(usize, &'e [u8])> {
+    let newest = history.disk.content(FILE).unwrap();
+    let block_bytes = usize::try_from(ERASE_BLOCK).unwrap();
+    let blocks = (0..newest.len()).step_by(block_bytes).zip(earlier.chunks(block_bytes));
+    blocks.filter(|(at, block)| !newest[*at..].starts_with(block)).collect()
+}
 
-impl Sink for Present {
-    fn item(&mut self, item: &Item<'_>) -> bool {
-        self.0.insert(((item.origin.topic.to_string(), item.time), item.payload.to_vec()));
-        true
-    }
+fn check_start_with_block(history: &History, (at, block): (usize, &[u8])) {
+    let mut mixed = history.disk.content(FILE).unwrap();
+    mixed[at..].iter_mut().zip(block).for_each(|(byte, old)| *byte = *old);
+    let disk = history.disk.fork(1);
+    disk.plant(FILE, &mixed);
 
-    fn bucket(&mut self, _: &Bucket<'_>) -> bool {
-        true
-    }
+    let mut store = history.open(&disk).unwrap();
+    scrub(&mut store).unwrap();
+    let lost = history.check(&store);
+    check_count(&mut store, lost);
+    let stored: u64 = store.series().map(|(id, _)| store.extent_with_tail(id).readings).sum();
+    assert_eq!(stored, content(&store).0.len() as u64, "the file has each reading once");
 }
 
 #[test]
 fn the_count_for_an_erase_block_that_has_fallen_back_is_right_or_a_lower_bound() {
     let history = History::new();
-    let newest = history.disk.content(FILE).unwrap();
-    let block_bytes = usize::try_from(ERASE_BLOCK).unwrap();
     for earlier in history.earlier.iter().take(effort(2, 4)) {
-        let blocks = (0..newest.len()).step_by(block_bytes).zip(earlier.chunks(block_bytes));
-        for (at, block) in blocks.filter(|(at, block)| !newest[*at..].starts_with(block)) {
-            let mut mixed = newest.clone();
-            mixed[at..].iter_mut().zip(block).for_each(|(byte, old)| *byte = *old);
-            let disk = history.disk.fork(1);
-            disk.plant(FILE, &mixed);
-
-            let mut store = history.open(&disk).unwrap();
-            scrub(&mut store).unwrap();
-            let mut found = Present::default();
-            run(&everything(), &mut &store, &mut found).unwrap();
-            let missing = history.content.0.clone().into_iter().filter(|reading| !found.0.contains(reading));
-            check_count(&mut store, missing.count());
+        for block in stale_blocks(&history, earlier) {
+            check_start_with_block(&history, block);
         }
     }
+}
+
+/// The block takes a branch with it, so nothing tells its old leaves from the live ones.
+#[test]
+fn a_stale_erase_block_doubles_no_reading() {
+    Seeds::new(5..effort(6, 8)).run(|seed| {
+        let history = History::drawn(seed);
+        let branches = redb_pages(&history.disk, FILE).structure;
+        let mut blocks: Vec<_> =
+            history.earlier.iter().flat_map(|file| stale_blocks(&history, file)).collect();
+        blocks.retain(|(at, _)| {
+            branches.iter().any(|page| page * PAGE / ERASE_BLOCK == *at as u64 / ERASE_BLOCK)
+        });
+        let (at, block) = blocks[usize::try_from(Random::new(seed).below(blocks.len() as u64)).unwrap()];
+        check_start_with_block(&history, (at, block));
+
+        // A read-only card gets no audit. The query may fail, but `Content` refuses a reading that it has seen.
+        let disk = history.disk.fork(1);
+        let mut store = history.open(&disk).unwrap();
+        let file = disk.disk().open(FILE, false).unwrap().unwrap();
+        file.write(at as u64, block).unwrap();
+        file.sync_data().unwrap();
+        disk.set_read_only(true);
+        drop(scrub(&mut store));
+        drop(run(&everything(), &mut &store, &mut Content::default()));
+    });
 }
 
 #[test]

@@ -21,6 +21,7 @@ use crate::query::snapshot::{FileState, Member};
 use crate::query::{CounterReport, QueryError, Report, Source};
 use crate::storage::database::{Marker, ReadView};
 use crate::storage::keys;
+use crate::storage::offsets::OFFSET_FIRST;
 use crate::storage::registry::{SeriesId, SeriesState};
 
 /// Bytes of chunks that one read transaction copies at most, beyond those that hold the next reading.
@@ -253,6 +254,9 @@ impl<'m> Walk<'m> {
             if position == END || position == self.next_gap {
                 return Ok(None);
             } else if position < self.unopened() {
+                if self.open.len() > 1 && self.drop_duplicate(position) {
+                    continue;
+                }
                 break;
             }
             context.source.check()?;
@@ -280,6 +284,23 @@ impl<'m> Walk<'m> {
         let rows = &open.rows[open.done..];
         let count = rows.partition_point(|row| order.in_chunk(&open.chunk, *row) < rival).max(1);
         Ok(Some((&open.chunk, &rows[..count])))
+    }
+
+    /// Steps over the older version of a reading that two pieces have next. A salvage can link in a stale chunk, which
+    /// stays until the disk takes the audit's writes.
+    fn drop_duplicate(&mut self, position: Key) -> bool {
+        let order = self.order;
+        let offset = |open: &Open| open.chunk.stamps.offsets[open.rows[open.done]];
+        // The offsets of format 1 are stand-ins, which different readings may share.
+        let mut holders = self
+            .open
+            .iter_mut()
+            .filter(|open| open.next_key(order) == position && offset(open) >= OFFSET_FIRST);
+        let (Some(one), Some(other)) = (holders.next(), holders.next()) else { return false };
+        let older = if offset(one) < offset(other) { one } else { other };
+        older.done += 1;
+        self.open.retain(|open| open.done < open.rows.len());
+        true
     }
 
     /// Whether the walk has learnt of a gap, behind it or ahead.

@@ -76,6 +76,8 @@ struct Recount {
     is_extent_certain: bool,
     found: Extent,
     stale: StaleFilter,
+    /// Some chunks were found within the damage. No parent vouches for them, so they may be older versions.
+    has_salvaged_chunks: bool,
     /// The gaps of the index entries without a chunk, and the number of those.
     gaps: Vec<Gap>,
     missing_chunks: u64,
@@ -222,6 +224,7 @@ impl Audit {
                 is_extent_certain,
                 deletions,
             },
+            has_salvaged_chunks: false,
             gaps: Vec::new(),
             missing_chunks: 0,
         }))
@@ -292,6 +295,7 @@ impl Recount {
             put(rows, &keys::damaged(&key), &bytes)?;
             return Ok(Some(bytes.len()));
         };
+        self.has_salvaged_chunks |= ranges.contain(&key);
         // What the filter writes in a chunk's place is looked at next.
         if !self.stale.apply(rows, ranges, (&key, &bytes), summary)? {
             self.count(start_of(&key), bytes.len(), summary);
@@ -360,7 +364,7 @@ impl Recount {
         let Self { id, before, found, .. } = *self;
         let chunks = keys::of_series(keys::CHUNK, id);
         // An older version of a chunk may stand in for a lost one.
-        let is_uncertain = ranges.are_uncertain(&chunks);
+        let is_uncertain = self.has_salvaged_chunks || ranges.are_uncertain(&chunks);
         let lacks_some = if self.is_extent_known {
             found.readings < before.readings || (is_uncertain && found.bytes != before.bytes)
         } else {

@@ -1,4 +1,4 @@
-//! Removes the readings that a salvage has brought back out of freed pages: deleted, revised, moved and doubled ones.
+//! Removes the readings that a salvage has brought back out of freed or stale pages: deleted, revised, moved and doubled ones.
 //!
 //! The index lists every live chunk, so while it is whole it decides. Otherwise the extent, the recorded deletions and
 //! the readings' offsets do.
@@ -45,7 +45,8 @@ impl StaleFilter {
         if ranges.contain(key) && (self.has_ended || self.is_unlisted(rows, key, summary)?) {
             return remove(rows, key).map(|()| true);
         }
-        if !ranges.are_uncertain(&keys::of_series(keys::CHUNK, self.id)) {
+        // A page that redb calls live can hold an older leaf too, if its parent is lost with the same erase block.
+        if !ranges.touch(&keys::of_series(keys::CHUNK, self.id)) {
             return Ok(false);
         }
 
