@@ -312,3 +312,91 @@ fn a_file_of_format_2_becomes_format_3_wherever_the_power_fails() {
         assert_eq!(found.len() as u64, SERIES * u64::from(format - 1));
     }
 }
+
+/// An hour's mean, minimum and maximum of each field.
+fn summary(random: &mut Random, fields: u64) -> String {
+    let mut members = Vec::new();
+    for field in 0..fields {
+        for ending in ["", "_min", "_max"] {
+            let (whole, tenths) = (30 + random.below(40), random.below(10));
+            members.push(format!(r#""circuit_{field}_flow_temperature{ending}":{whole}.{tenths}"#));
+        }
+    }
+    format!(r#"{{{},"count":60}}"#, members.join(","))
+}
+
+#[test]
+fn a_wide_device_takes_room_in_proportion_to_its_fields() {
+    const HOURS: i64 = 120;
+    let mut sizes = Vec::new();
+    // A replay stores all at once. Beside many neighbours, the readings are staged first.
+    let ways = [(HOURS, 0), (1, 20), (1, 0)];
+    for (way, (hours_per_flush, neighbours)) in ways.into_iter().enumerate() {
+        for fields in [10, 40, 100, 400].into_iter().take(if way == 0 { 4 } else { effort(3, 4) }) {
+            let disk = SimDisk::new(fields);
+            let mut store = open(&disk, None);
+            let mut random = Random::new(fields);
+            let sent: Vec<String> = (0..HOURS).map(|_| summary(&mut random, fields)).collect();
+            for (hour, payload) in (1..).zip(&sent) {
+                let time = NOW + hour * HOUR;
+                store.add(reading(time, "wide", payload));
+                (0..neighbours).for_each(|topic| store.add(reading(time, topic, 1)));
+                if hour % hours_per_flush == 0 {
+                    flush(&mut store, None);
+                }
+            }
+
+            let store = open(&disk.fork(1), None);
+            assert!(ask(&store, &everything()).0.iter().filter(|payload| *payload != "1").eq(&sent));
+            let name = format!("circuit_{}_flow_temperature_max", fields - 1);
+            let values = sent.iter().map(|payload| &payload.rsplit_once("_max\":").unwrap().1[..4]);
+            let highest: f64 = values.max().unwrap().parse().unwrap();
+            assert_eq!(ask(&store, &aggregates(&format!("max({name})"))).0, [highest.to_string()]);
+
+            let (id, _) = store.series().next().unwrap();
+            let summary_bytes = store.extent_with_tail(id).bytes / HOURS.cast_unsigned();
+            println!(
+                "{fields} fields: {summary_bytes} bytes a summary, {} written in all",
+                disk.bytes_written()
+            );
+            sizes.push((fields, summary_bytes));
+        }
+    }
+    assert!(sizes.iter().all(|(fields, bytes)| *bytes <= 11 * fields), "{sizes:?}");
+}
+
+/// From 86 fields on, a summary is in one piece while it is staged, and in columns once it is packed.
+#[test]
+fn wide_readings_come_back_whatever_their_order_and_their_neighbours() {
+    Seeds::new(0..effort(1, 4)).run(|seed| {
+        let mut disk = SimDisk::new(seed);
+        let mut store = open(&disk, None);
+        let mut random = Random::new(seed);
+        let usual_fields = [86, 85, 20, 130][usize::try_from(seed % 4).unwrap()];
+        let mut sent = BTreeMap::new();
+        for hour in 0..60 {
+            let payload = match random.below(20) {
+                0 => "offline".to_owned(),
+                1 => format!("{:?}", [hour; 300]),
+                2 => summary(&mut random, usual_fields - 1),
+                3 => summary(&mut random, usual_fields + 1),
+                _ => summary(&mut random, usual_fields),
+            };
+            let late_hours = if random.below(8) == 0 { random.below(40).cast_signed() } else { 0 };
+            let time = NOW + (hour - late_hours) * HOUR + hour;
+            store.add(Reading {
+                timestamp: Timestamp::of_ms(time),
+                ..reading(NOW + hour * HOUR, "wide", &payload)
+            });
+            sent.insert(time, payload);
+            (0..random.below(2) * 20).for_each(|topic| store.add(reading(NOW + hour * HOUR, topic, 1)));
+
+            flush(&mut store, None);
+            if random.below(20) == 0 {
+                disk = disk.fork(seed);
+                store = open(&disk, None);
+            }
+        }
+        assert!(ask(&store, &everything()).0.iter().filter(|payload| *payload != "1").eq(sent.values()));
+    });
+}

@@ -19,23 +19,26 @@ use std::ops::Range;
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
+use crate::encoding::capacity::Capacity;
 use crate::encoding::column::{Column, TEXT_BYTES_MAX, Texts};
 use crate::encoding::integers;
 use crate::encoding::slots::{Needed, Slots};
 use crate::encoding::stamps::{self, Stamps};
-use crate::terms::document::{NUMBER, Payload, SLOTS_MAX, STRING, WHOLE, WORD, join, split, unescape};
+use crate::terms::document::{
+    NUMBER, Payload, SLOTS_MAX, STRING, WHOLE, WORD, join, split_for_chunk, unescape,
+};
 use crate::terms::path::{JsonSpan, Kind, Path};
 use crate::terms::time::ExactTime;
 use crate::terms::value::Field;
 
 /// Readings in one chunk.
 pub(crate) const READINGS_MAX: usize = 4096;
-/// Bytes of a chunk, unless a single reading has more: with its key it fills a page of 4 KiB.
+/// Bytes of a chunk that fills a page of 4 KiB with its key. [`Capacity`] says which may have more.
 pub(crate) const BYTES_MAX: usize = 4_040;
 /// Skeletons of one chunk; documents beyond them are stored whole.
 const SKELETONS_MAX: usize = 64;
-/// Payload bytes that one chunk is made of, unless a single reading has more.
-const PAYLOAD_BYTES_MAX: usize = 256 << 10;
+/// Payload bytes that such a chunk is made of.
+pub(super) const PAYLOAD_BYTES_MAX: usize = 256 << 10;
 
 const VERSION: u8 = 2;
 const _: () = assert!(
@@ -178,7 +181,7 @@ impl Chunk {
         let mut stamps = Stamps::with_capacity(rows.len());
         for row in rows {
             stamps.push(row);
-            split(&row.payload, &mut skeleton, &mut slots);
+            split_for_chunk(&row.payload, &mut skeleton, &mut slots);
             let find = |skeleton: &[u8]| shapes.iter().position(|known| known.skeleton == skeleton);
             if shapes.len() >= SKELETONS_MAX && find(&skeleton).is_none() {
                 skeleton.clear();
@@ -472,6 +475,18 @@ impl Chunk {
         32 * self.len() + self.shapes.iter().map(shape).sum::<usize>()
     }
 
+    /// The bytes of the payloads, without their numbers and quotes.
+    pub fn payload_bytes_min(&self) -> usize {
+        let mut bytes = 0;
+        for shape in &self.shapes {
+            bytes += shape.readings * shape.skeleton.len();
+            for texts in shape.columns.iter().filter_map(Column::texts) {
+                bytes += (0..shape.readings).map(|at| texts.at(at).len()).sum::<usize>();
+            }
+        }
+        bytes
+    }
+
     /// The chunk's readings again as rows.
     pub fn rows(&self) -> Vec<Row> {
         self.rows_in(0..self.len())
@@ -523,27 +538,39 @@ impl Shape {
 /// Packs rows, which are in order of time, into as many chunks as it takes.
 pub(crate) fn pack(rows: &[Row], estimated: Option<u32>) -> Vec<Packed> {
     let payload_bytes: Vec<usize> = rows.iter().map(|row| row.payload.len()).collect();
-    pack_parts(&payload_bytes, &|part| Chunk::of(&rows[part], estimated))
+    let capacity_at = |first: usize| {
+        let mut skeleton = Vec::new();
+        split_for_chunk(&rows[first].payload, &mut skeleton, &mut Vec::new());
+        Capacity::of(&skeleton)
+    };
+    pack_parts(&payload_bytes, &capacity_at, &|part| Chunk::of(&rows[part], estimated))
 }
 
 /// As [`pack`], for readings in any form. `payload_bytes` has an entry for each, and `chunk_of` takes some apart.
-pub(super) fn pack_parts(payload_bytes: &[usize], chunk_of: &dyn Fn(Range<usize>) -> Chunk) -> Vec<Packed> {
+/// `capacity_at` gives the limits of a chunk that begins with a reading.
+pub(super) fn pack_parts(
+    payload_bytes: &[usize],
+    capacity_at: &dyn Fn(usize) -> Capacity,
+    chunk_of: &dyn Fn(Range<usize>) -> Chunk,
+) -> Vec<Packed> {
     let mut packed = Vec::new();
     let mut first = 0;
     let mut count = READINGS_MAX;
     let mut spared = 1;
     while first < payload_bytes.len() {
+        let capacity = if count > 1 { capacity_at(first) } else { Capacity::PAGE };
         let mut bytes = 0;
         let fits = payload_bytes[first..].iter().take(count).take_while(|more| {
             bytes += **more;
-            bytes <= PAYLOAD_BYTES_MAX
+            bytes <= capacity.payload_bytes_max()
         });
         count = count.min(fits.count().max(1));
         let chunk = chunk_of(first..first + count).pack();
-        if chunk.bytes.len() > BYTES_MAX && count > 1 {
+        if chunk.bytes.len() > capacity.bytes_max() && count > 1 {
             // Try again with as many rows as should fit, less a margin of some 64ths that grows with each
             // try.
-            count = (count * BYTES_MAX / chunk.bytes.len() * (64 - spared) / 64).clamp(1, count - 1);
+            let fitting = capacity.readings_that_fit(count, chunk.bytes.len());
+            count = (fitting * (64 - spared) / 64).clamp(1, count - 1);
             spared = (spared * 2).min(8);
             continue;
         }
@@ -565,6 +592,14 @@ pub(crate) fn peek(bytes: &[u8]) -> Option<Summary> {
 /// The summary in a chunk's header; `None` when the bytes are no chunk, or damaged.
 pub(crate) fn summary(bytes: &[u8]) -> Option<Summary> {
     peek(verified(bytes)?)
+}
+
+/// The limits of a stored chunk, without decoding its columns.
+pub(crate) fn capacity(bytes: &[u8]) -> Option<Capacity> {
+    let Head { summary, mut reader, .. } = head(bytes)?;
+    integers::skip(&mut reader, summary.readings)?;
+    let _skeletons = reader.integer()?;
+    reader.bytes().map(Capacity::of)
 }
 
 /// As [`Stamps::may_be_out_of_order`], from a chunk's header.

@@ -1,6 +1,7 @@
 //! How readings become bytes: documents are taken apart into columns, and columns are packed into chunks.
 
 pub(crate) mod blocks;
+pub(crate) mod capacity;
 pub(crate) mod chunk;
 pub(crate) mod column;
 pub(crate) mod integers;

@@ -6,7 +6,7 @@ use crate::terms::path::{Kind, Path};
 /// Tells which slots of a skeleton are needed.
 pub(crate) type Needed<'n> = &'n dyn Fn(&[u8]) -> Slots;
 
-/// A set of slots.
+/// A set of slots. Those that are a multiple of [`SLOTS_MAX`] apart share a bit, so it may have more than were added.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Slots([u64; SLOTS_MAX / 64]);
 
@@ -32,14 +32,12 @@ impl Slots {
             if matches!(found.kind, Kind::Object | Kind::Array) {
                 return Self::all(skeleton);
             }
-            if let Some(word) = slots.0.get_mut(found.slot / 64) {
-                *word |= 1 << (found.slot % 64);
-            }
+            slots.0[found.slot % SLOTS_MAX / 64] |= 1 << (found.slot % 64);
         }
         slots
     }
 
-    pub fn contains(&self, slot: usize) -> bool {
-        self.0.get(slot / 64).is_none_or(|word| word >> (slot % 64) & 1 != 0)
+    pub const fn contains(&self, slot: usize) -> bool {
+        self.0[slot % SLOTS_MAX / 64] >> (slot % 64) & 1 != 0
     }
 }

@@ -5,12 +5,13 @@
 
 use std::ops::Range;
 
+use crate::encoding::capacity::Capacity;
 use crate::encoding::chunk::{self, Chunk, Packed, Row};
 use crate::encoding::column::{Draft, Value};
 use crate::encoding::slots::{Needed, Slots};
-use crate::encoding::staged::Staged;
+use crate::encoding::staged::{self, Staged};
 use crate::encoding::stamps::Stamps;
-use crate::terms::document::{Slot, join, split, split_as};
+use crate::terms::document::{SLOTS_MAX, Slot, join, split_as, split_for_chunk};
 
 /// A new table makes room for at most so many values, since its readings may turn out not to be alike.
 const RESERVED_VALUES_MAX: usize = 128 << 10;
@@ -42,11 +43,18 @@ impl Table {
         let example = staged.template().or_else(|| Some(&*rows.first()?.payload))?;
         let mut skeleton = Vec::new();
         let mut slots = Vec::new();
-        split(example, &mut skeleton, &mut slots);
+        split_for_chunk(example, &mut skeleton, &mut slots);
         let count = chunks.iter().map(Chunk::len).sum::<usize>() + staged.readings as usize + rows.len();
         let mut table = Self::new(&skeleton, &slots, &Slots::all, count);
         chunks.iter().try_for_each(|chunk| table.push_chunk(chunk))?;
-        staged.add_to(&mut table, &slots, None)?;
+        if slots.len() <= SLOTS_MAX {
+            staged.add_to(&mut table, &slots, None)?;
+        } else {
+            // The records hold such payloads in one piece.
+            for (row, _) in staged::rows(staged.records()) {
+                table.push_row(&row, &mut Vec::new())?;
+            }
+        }
         rows.iter().try_for_each(|row| table.push_row(row, &mut slots))?;
         table.times.iter().zip(&table.stamps.offsets).is_sorted().then_some(table)
     }
@@ -80,7 +88,8 @@ impl Table {
         let values_bytes = |at| self.columns.iter().map(|draft| draft.text_bytes(at)).sum::<usize>();
         let payload_bytes: Vec<usize> =
             range.clone().map(|at| without_values.len() + values_bytes(at)).collect();
-        chunk::pack_parts(&payload_bytes, &|part| {
+        let capacity = Capacity::of(&self.skeleton);
+        chunk::pack_parts(&payload_bytes, &|_| capacity, &|part| {
             self.chunk(range.start + part.start..range.start + part.end)
         })
     }
@@ -105,7 +114,6 @@ mod tests {
 
     use super::*;
     use crate::encoding::staged::Encoder;
-    use crate::terms::document::SLOTS_MAX;
 
     fn below(random: &mut Random, bound: usize) -> usize {
         usize::try_from(random.below(bound as u64)).unwrap()

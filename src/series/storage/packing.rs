@@ -12,6 +12,7 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_store::StoreError;
 
+use crate::encoding::capacity::Capacity;
 use crate::encoding::chunk::{self, Chunk, READINGS_MAX, Row, Summary};
 use crate::encoding::staged::{self, Dated, Encoder, Staged};
 use crate::encoding::table::Table;
@@ -29,8 +30,6 @@ const FEW_SERIES: usize = 16;
 const STAGED_READINGS_MAX: usize = 512;
 const STAGED_BYTES_MAX: usize = 16 << 10;
 const STAGED_PAYLOAD_BYTES_MAX: usize = 128 << 10;
-/// A chunk with fewer bytes than this is still open for more readings.
-const OPEN_BYTES_MAX: usize = 3_650;
 /// An open chunk with this many readings is cheap enough to be taken along by any number of new ones.
 const SMALL_READINGS: usize = 32;
 /// The most chunks that new readings take along.
@@ -312,9 +311,13 @@ impl<'s> Change<'s> {
             };
             let start = start_of(&key);
             let age = time.saturating_sub(start);
-            let is_open =
-                summary.readings < READINGS_MAX && bytes.len() < OPEN_BYTES_MAX && age < self.span_max(id);
-            let is_small = step < self.eager_chunks || summary.readings <= 2 * count + SMALL_READINGS;
+            let capacity = chunk::capacity(&bytes).unwrap_or(Capacity::PAGE);
+            let is_open = summary.readings < READINGS_MAX
+                && capacity.is_open(summary.readings, bytes.len())
+                && age < self.span_max(id);
+            // A chunk of several pages is never cheap to write again, so it only doubles.
+            let is_cheap = step < self.eager_chunks || summary.readings <= 2 * count + SMALL_READINGS;
+            let is_small = if capacity.is_wide() { summary.readings <= 2 * count } else { is_cheap };
             let next = taken.first().and_then(|next| next.times.first());
             let is_apart = next.is_some_and(|next| ends_in_silence(start, summary, *next));
             // After `CHUNKS_MAX` repacked chunks, late readings get chunks of their own, which overlap one
@@ -327,6 +330,13 @@ impl<'s> Change<'s> {
                 self.set_aside(rows, id, &key, &bytes)?;
                 break;
             };
+            // Readings that compress well fill a chunk by their payloads, which its header does not show.
+            if capacity.is_wide()
+                && !is_repacked
+                && chunk.payload_bytes_min() > capacity.payload_bytes_max() / 2
+            {
+                break;
+            }
             self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
             count += chunk.len();
             taken.insert(0, chunk);

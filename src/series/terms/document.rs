@@ -11,8 +11,12 @@ use std::fmt;
 pub const DEPTH_MAX: usize = 100;
 /// Bytes of a document that is taken apart. A larger one is kept as text.
 pub const DOCUMENT_BYTES_MAX: usize = 1 << 20;
-/// Values of a document that are columns of their own. One with more is stored whole.
+/// Values of a document that [`split`] takes out. Staged records depend on it, so it is a part of the format.
 pub(crate) const SLOTS_MAX: usize = 256;
+/// The same for [`split_for_chunk`]. A chunk stores its skeletons, so any version reads any number.
+const CHUNK_SLOTS_MAX: usize = 4096;
+/// About the bytes that a column takes beside its values.
+pub(crate) const COLUMN_BYTES: usize = 8;
 
 /// Stands in a skeleton for a number.
 pub(crate) const NUMBER: u8 = 1;
@@ -91,6 +95,16 @@ impl<'a> Slot<'a> {
 /// `skeleton` is empty or still holds the last call's skeleton, which is tried first: comparing is cheaper
 /// than parsing.
 pub(crate) fn split<'a>(payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut Vec<Slot<'a>>) {
+    split_up_to(SLOTS_MAX, payload, skeleton, slots);
+}
+
+/// As [`split`], but it takes out more values if their names are longer than what their columns cost. So a wide device
+/// is taken apart, and a long array of samples is not.
+pub(crate) fn split_for_chunk<'a>(payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut Vec<Slot<'a>>) {
+    split_up_to(CHUNK_SLOTS_MAX, payload, skeleton, slots);
+}
+
+fn split_up_to<'a>(slots_max: usize, payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut Vec<Slot<'a>>) {
     if split_along(payload, skeleton, slots) {
         return;
     }
@@ -103,7 +117,7 @@ pub(crate) fn split<'a>(payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut V
             skeleton.push(kind);
             slots.push(Slot::of(kind, &payload[start..end]));
             copied = end;
-            slots.len() <= SLOTS_MAX
+            slots.len() <= SLOTS_MAX || slots.len() <= slots_max.min(skeleton.len() / COLUMN_BYTES)
         };
         if scan(text, &mut take).is_ok_and(|whole| whole) {
             skeleton.extend_from_slice(payload.get(copied..).unwrap_or_default());
