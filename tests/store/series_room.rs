@@ -241,11 +241,13 @@ impl SmallDisk {
 fn readings_leave_the_reserve_free_and_the_old_make_room_for_the_new() {
     for (spare_bytes, series) in [(5 * MIB, 1), (8 * MIB, 20), (10 * MIB, 300)] {
         let mut site = SmallDisk::new(spare_bytes);
+        // Many series have staged readings, which need pages as chunks before the log frees any.
+        let excess_bytes_max = if series > 20 { 2 * MIB } else { 3 * MIB / 2 };
         for _ in 0..80 {
             site.write(1, series);
             let used_bytes = site.disk.used_bytes();
             assert!(
-                used_bytes <= spare_bytes + 3 * MIB / 2,
+                used_bytes <= spare_bytes + excess_bytes_max,
                 "{used_bytes} of {spare_bytes}, {series} series"
             );
         }
