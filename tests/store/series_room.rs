@@ -12,6 +12,8 @@ use gatewayd_series::{
 };
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::number;
 
 const NOW: i64 = 1_764_000_000_000;
 
@@ -221,6 +223,26 @@ impl SmallDisk {
         }
     }
 
+    /// Each sensor sends five numbers. Returns how many readings their flush has deleted.
+    fn report(&mut self, sensors: u64) -> u64 {
+        for sensor in 0..sensors {
+            let [a, b, c, d, e] = [(); 5].map(|()| self.random.below(100_000));
+            self.store.add(Reading {
+                collection: "readings".into(),
+                sequence: self.next,
+                received_at: NOW + self.next.cast_signed(),
+                origin: Origin { topic: format!("s/{sensor}").into(), tags: Vec::new() },
+                payload: format!(r#"{{"temp":{a},"hum":{b},"volt":{c},"rssi":{d},"lux":{e}}}"#).into(),
+                ..Reading::default()
+            });
+            self.next += 1;
+        }
+        flush(&mut self.store, self.next - 1).unwrap();
+        let deleted = self.store.take_removals().iter().map(|removal| removal.readings).sum();
+        self.removed += deleted;
+        deleted
+    }
+
     fn restart(mut self) -> Self {
         self.store.close().unwrap();
         self.store = open_with_reserve(&self.disk, 1 << 30, RESERVE).0;
@@ -318,4 +340,57 @@ fn at_the_reserve_new_readings_reuse_the_space_of_deleted_ones() {
     site.disk.set_capacity(site.disk.used_bytes() + RESERVE / 2);
     site.write(12, 4);
     assert_eq!(site.removed, 0);
+}
+
+/// Most of a young history is still staged, and a clean stop cuts the free pages off the file.
+#[test]
+fn a_low_disk_deletes_about_one_reading_of_a_young_history_for_each_new_one() {
+    let sensors = number("SENSORS").unwrap_or(2100);
+    let mut young = SmallDisk::new(256 * MIB);
+    for _ in 0..number("ROUNDS_BEFORE").unwrap_or(50) {
+        young.report(sensors);
+    }
+
+    for stops_cleanly in [false, true] {
+        let disk = young.disk.fork(1);
+        let (store, _) = open_with_reserve(&disk, 1 << 30, RESERVE);
+        let mut site = SmallDisk { disk, store, random: Random::new(1), next: young.next, removed: 0 };
+        if stops_cleanly {
+            site = site.restart();
+        }
+        let used_bytes = site.disk.used_bytes();
+        site.disk.set_capacity(used_bytes + RESERVE - MIB);
+
+        for round in 1..=number("ROUNDS").unwrap_or_else(|| effort(5, 20)) {
+            let deleted = site.report(sensors);
+            let grown_bytes = site.disk.used_bytes().saturating_sub(used_bytes);
+            println!("round {round}: {deleted} deleted, {} in all, {grown_bytes} bytes more", site.removed);
+            assert!(site.removed <= round * sensors * 5 / 4, "clean stop: {stops_cleanly}");
+            assert!(grown_bytes <= 3 * MIB);
+        }
+    }
+}
+
+#[test]
+fn a_flush_that_a_low_disk_refuses_deletes_nothing() {
+    for free_kib in [0, 64, 300, 8000] {
+        let mut site = SmallDisk::new(64 * MIB);
+        site.write(10, 1);
+        site = site.restart();
+        site.disk.set_capacity(site.disk.used_bytes() + (free_kib << 10));
+
+        let (mut stored, mut waiting) = (0, 0);
+        for _ in 0..4 {
+            for _ in 0..2 * FLUSH_READINGS {
+                push(&mut site.store, &mut site.random, site.next, (2000, 1));
+                site.next += 1;
+                waiting += 1;
+            }
+            if flush(&mut site.store, site.next - 1).is_ok() {
+                stored += std::mem::take(&mut waiting);
+            }
+            let deleted = site.store.counters().expired;
+            assert!(deleted <= stored * 5 / 4, "{free_kib} KiB free: {deleted} deleted for {stored}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! `series.redb` as redb sees it: a file of the store's folder that may get longer up to its cap, and while the file
 //! system has more than its reserve; only opening it may go beyond both. The file is sparse, so it also takes blocks
-//! without getting longer. `store::reserve` bounds those.
+//! without getting longer. `store::reserve` bounds those, and lets a flush lengthen the file on a low disk.
 
 use std::io;
 use std::ops::Bound;
@@ -19,14 +19,20 @@ pub(crate) struct Counters {
     pub syncs: AtomicU64,
     /// The cap of the file refused its growth, while the file system had room.
     pub capped: AtomicBool,
-    /// The file could not get longer, because the file system is down to its reserve.
-    pub stopped_by_reserve: AtomicBool,
+    /// A flush is under way whose blocks `store::reserve` bounds, so the file's length does not matter to the reserve.
+    pub is_bounded_by_hold: AtomicBool,
     /// The file is being opened, which may need some pages of the reserve: a start must not fail for lack of
     /// them.
     pub opening: AtomicBool,
 }
 
 impl Counters {
+    /// Whether the disk's reserve keeps the file from getting longer.
+    pub fn is_stopped_by_reserve(&self, disk: &dyn Disk, reserve_free: u64) -> bool {
+        !self.is_bounded_by_hold.load(Ordering::Relaxed)
+            && disk.free_bytes().unwrap_or(u64::MAX) <= reserve_free
+    }
+
     pub fn count_write(&self, offset: u64, len: usize) {
         let page = PAGE_BYTES as u64;
         let pages = offset.saturating_add(len as u64).div_ceil(page).saturating_sub(offset / page);
@@ -60,10 +66,9 @@ impl StorageBackend for Backend {
         let now = self.pages.file().len()?;
         if len > now && !self.counters.opening.load(Ordering::Relaxed) {
             // redb doubles its file, but the pages that it has not written take no room on the disk.
-            let reserved = self.disk.free_bytes().unwrap_or(u64::MAX) <= self.reserve_free;
+            let reserved = self.counters.is_stopped_by_reserve(&*self.disk, self.reserve_free);
             if len > self.bytes_max || reserved {
                 self.counters.capped.store(!reserved, Ordering::Relaxed);
-                self.counters.stopped_by_reserve.store(reserved, Ordering::Relaxed);
                 return Err(io::Error::new(io::ErrorKind::StorageFull, "series.redb may not grow"));
             }
         }

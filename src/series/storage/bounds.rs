@@ -43,7 +43,10 @@ impl<'s> Change<'s> {
             let bytes_max = self.limits.in_force(name).bytes_max;
             self.keep_bytes(rows, [(name, bytes)].into(), bytes_max, &mut left)?;
         }
-        let bytes_max = self.usable_bytes.saturating_sub(self.log.bytes());
+        let mut bytes_max = self.usable_bytes.saturating_sub(self.log.bytes());
+        if let Some(hold) = self.hold {
+            bytes_max = bytes_max.min(hold.chunk_limit_bytes(self.registry, self.staged_bytes_change));
+        }
         self.keep_bytes(rows, self.collection_bytes(), bytes_max, &mut left)
     }
 

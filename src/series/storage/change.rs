@@ -19,7 +19,7 @@ use crate::storage::offsets::{Marks, Offsets};
 use crate::storage::registry::{Extent, Registry, SeriesId, SeriesState, put_name};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::staging::{LogChange, StagingLog};
-use crate::storage::store::{FILE_BYTES_MIN, SeriesCounters, accepts};
+use crate::storage::store::{FILE_BYTES_MIN, Hold, SeriesCounters, accepts};
 use crate::storage::tail::Tail;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
@@ -57,6 +57,10 @@ pub(crate) struct Change<'s> {
     /// The bytes of chunks and staged readings that the file may hold.
     pub usable_bytes: u64,
     pub log_bytes_max: u64,
+    /// A further limit while the disk is down to its reserve.
+    pub hold: Option<Hold>,
+    /// The bytes of the records that were staged, less those that were packed.
+    pub staged_bytes_change: i64,
     pub offsets: &'s BTreeMap<Box<str>, Offsets>,
     pub log: &'s StagingLog,
     pub gaps: &'s GapTable,

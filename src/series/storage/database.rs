@@ -213,7 +213,8 @@ impl SeriesFile {
         let Cap { bytes_max, extend_to_it } = cap;
         let len = file.len()?;
         let full_len = bytes_max - bytes_max % PAGE_BYTES as u64;
-        if extend_to_it && len > 0 && len < full_len && disk.free_bytes().unwrap_or(u64::MAX) > reserve_free {
+        if extend_to_it && len > 0 && len < full_len && !counters.is_stopped_by_reserve(&**disk, reserve_free)
+        {
             file.set_len(full_len)?;
             // The file must not be shorter after a power cut than its header says.
             file.sync_data()?;

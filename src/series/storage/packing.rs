@@ -80,6 +80,7 @@ impl<'s> Change<'s> {
             let readings = due.readings.iter().map(|pending| (&pending.row, pending.estimated));
             encoder.put(&mut records, &due.series.staged, readings);
             self.outcome.log.stage(due.id, &due.series.staged, &records);
+            self.staged_bytes_change += records.len() as i64;
             due.readings.iter().for_each(|pending| self.outcome.log.count(pending.row.time));
             if self.unwritten.contains(&due.id) {
                 self.state_mut(due.id);
@@ -151,6 +152,7 @@ impl<'s> Change<'s> {
             Some(Series { staged, .. }) if !staged.is_empty() && self.outcome.log.packed.insert(id) => staged,
             _ => &none,
         };
+        self.staged_bytes_change -= staged.bytes() as i64;
         let newest_due = due.iter().max_by_key(|pending| pending.row.moment()).map(dated);
         let newest = staged.newest_dated().into_iter().chain(newest_due).max_by_key(|(row, _)| row.moment());
         let Some(newest) = newest else { return Ok(()) };

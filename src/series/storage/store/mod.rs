@@ -25,7 +25,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_store::{Disk, StoreError};
 
 pub use self::damage::{Salvaging, StartFacts};
-use self::reserve::Hold;
+pub(crate) use self::reserve::Hold;
 use self::salvage::Integrity;
 use crate::storage::backend::Counters;
 use crate::storage::clock::{Start, Starts};
@@ -302,13 +302,21 @@ impl SeriesStore {
         let repairs = self.integrity.repairs;
         let chunk_bytes_before = room::chunk_bytes(self);
         self.lift_hold_if_disk_has_room();
-        match room::flush(self, flush) {
-            Err(_) if self.is_open && self.integrity.repairs > repairs => room::flush(self, flush)?,
-            flushed => flushed?,
+
+        let due_bytes = self.due_bytes(flush.parts);
+        self.disk_counters.is_bounded_by_hold.store(self.can_make_up_for(due_bytes), Ordering::Relaxed);
+        let mut flushed = room::flush(self, flush, due_bytes);
+        if flushed.is_err() && self.is_open && self.integrity.repairs > repairs {
+            flushed = room::flush(self, flush, due_bytes);
         }
+        if flushed.is_ok() {
+            // The readings are stored whatever becomes of this, and the next flush tries again.
+            drop(self.keep_reserve(chunk_bytes_before));
+        }
+        self.disk_counters.is_bounded_by_hold.store(false, Ordering::Relaxed);
+        flushed?;
+
         self.taken_over.restart();
-        // The readings are stored whatever becomes of this, and the next flush tries again.
-        drop(self.keep_reserve(chunk_bytes_before));
         // The readings are stored whatever becomes of this. `trim` reports a migration that fails.
         drop(self.migrate_some());
         Ok(())

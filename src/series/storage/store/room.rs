@@ -1,8 +1,5 @@
 //! Makes room in `series.redb` for a flush. The oldest chunks are removed first, in transactions of their
-//! own, so that neither the file's cap nor the disk's reserve keeps newer readings out. The module `bounds` does the
-//! removing.
-
-use std::sync::atomic::Ordering;
+//! own, so that the file's cap does not keep newer readings out. The module `bounds` does the removing.
 
 use gatewayd_store::StoreError;
 
@@ -13,8 +10,6 @@ use crate::storage::store::SeriesStore;
 /// When the cap refuses a flush, at least this many bytes of the oldest chunks are removed; twice as many
 /// each retry.
 const ROOM_BYTES_MIN: u64 = 1 << 20;
-/// The same when the disk's reserve refuses it, which may happen to a much smaller file.
-const RESERVE_ROOM_BYTES_MIN: u64 = 64 << 10;
 /// When no chunk is left to remove, a flush drops the older half of its own readings, at most this many
 /// times.
 const HALVINGS_MAX: u32 = 32;
@@ -22,26 +17,19 @@ const HALVINGS_MAX: u32 = 32;
 const SPARE: u64 = 16;
 
 /// Stores the readings of a flush, after making room for them if that is needed.
-pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>) -> Result<(), StoreError> {
+pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>, due_bytes: u64) -> Result<(), StoreError> {
     let usable = store.usable_bytes().saturating_sub(store.log.bytes());
-    let due = store.due_bytes(flush.parts).min(usable / 2);
+    let due = due_bytes.min(usable / 2);
     if chunk_bytes(store) + due > usable {
         keep_newest(store, usable - due - usable / SPARE)?;
     }
     let mut room = due.max(ROOM_BYTES_MIN);
-    let mut reserve_room = due.max(RESERVE_ROOM_BYTES_MIN);
     let mut halvings = 0;
     let mut has_full_length = false;
     let mut has_packed = false;
     loop {
         let Err(error) = store.try_flush(flush, halvings) else { return Ok(()) };
         let stored = chunk_bytes(store);
-        // The disk may have room again soon, so a flush that would cost most of the history waits for that.
-        if store.is_open() && is_stopped_by_reserve(store) && reserve_room <= stored / 2 {
-            free_pages(store, stored - reserve_room)?;
-            reserve_room *= 2;
-            continue;
-        }
         if !store.is_capped() || !store.is_open() {
             return Err(error);
         }
@@ -73,11 +61,6 @@ pub(super) fn free_pages(store: &mut SeriesStore, bytes_max: u64) -> Result<(), 
     store.transact(|_, _| Ok(()))
 }
 
-/// True when the last change failed because the file may not get longer while the disk is down to its reserve.
-fn is_stopped_by_reserve(store: &SeriesStore) -> bool {
-    store.disk_counters.stopped_by_reserve.load(Ordering::Relaxed)
-}
-
 pub(super) fn chunk_bytes(store: &SeriesStore) -> u64 {
     store.registry.collection_bytes().map(|(_, bytes)| bytes).sum()
 }
@@ -95,7 +78,7 @@ fn keep_newest(store: &mut SeriesStore, bytes_max: u64) -> Result<(), StoreError
             Ok(()) => {}
             Err(error) => {
                 // A smaller step needs fewer pages.
-                let lacks_pages = store.is_capped() || is_stopped_by_reserve(store);
+                let lacks_pages = store.is_capped();
                 store.reopen()?;
                 removals /= 8;
                 if !lacks_pages || removals == 0 {

@@ -28,14 +28,15 @@ impl SeriesStore {
         let number = self.last_transaction + 1;
         self.repeats.clear_cache();
         self.disk_counters.capped.store(false, Ordering::Relaxed);
-        self.disk_counters.stopped_by_reserve.store(false, Ordering::Relaxed);
         let mut change = Change {
             registry: &self.registry,
             tails: &self.tails,
             unwritten: &self.unwritten,
             limits: &self.limits,
-            usable_bytes: self.within_hold(self.usable_bytes()),
+            usable_bytes: self.usable_bytes(),
             log_bytes_max: self.log_limit_bytes(),
+            hold: self.hold,
+            staged_bytes_change: 0,
             offsets: &self.offsets,
             log: &self.log,
             gaps: &gaps,
