@@ -215,6 +215,14 @@ fn dot_net(text: &str) -> Option<Moment> {
 /// Reads a Unix time. Without `unit_ns` its size tells the unit. The arithmetic is in integers: a double does
 /// not hold today's nanoseconds.
 fn number(text: &str, unit_ns: Option<i64>) -> Option<Moment> {
+    // Most devices send a whole number of seconds or milliseconds, which needs no copy and no wide division.
+    if let Ok(whole) = text.parse::<u64>() {
+        let unit_ns = unit_ns.unwrap_or_else(|| unit_ns_of(whole));
+        if unit_ns % 1_000_000 == 0 {
+            return i64::try_from(whole).ok()?.checked_mul(unit_ns / 1_000_000).map(Moment::At);
+        }
+    }
+
     let plain =
         if text.contains(['e', 'E']) { text.parse::<f64>().ok()?.to_string() } else { text.to_owned() };
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
