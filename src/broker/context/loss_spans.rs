@@ -9,6 +9,7 @@ use gatewayd_base::ids::QueueId;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_base::time::Wall;
 
+use super::receipt::LossReceipt;
 use crate::ledger::rows::RecordKey;
 use crate::terms::memo_groups::MemoGroup;
 
@@ -76,6 +77,8 @@ pub struct LossSpans {
     pub open: Vec<LossSpan>,
     /// Messages of closed spans that nothing has made up for, until an operator acknowledges the loss.
     pub unrecovered: u64,
+    /// The messages on the spool's receipts that these spans know of. Version 0.7.0 adds to the receipts alone.
+    pub(crate) receipted: u64,
     /// Times around which messages were purged, each as its earliest and its latest.
     purges: Vec<(Wall, Wall)>,
 }
@@ -172,6 +175,7 @@ impl LossSpans {
 
     fn put(&self, out: &mut Vec<u8>) {
         put_integer(out, self.unrecovered);
+        put_integer(out, self.receipted);
         put_integer(out, self.purges.len() as u64);
         for (earliest, latest) in &self.purges {
             put_integer(out, earliest.0);
@@ -192,7 +196,8 @@ impl LossSpans {
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let mut spans = Self { unrecovered: reader.integer()?, ..Self::default() };
+        let mut spans =
+            Self { unrecovered: reader.integer()?, receipted: reader.integer()?, ..Self::default() };
         for _ in 0..reader.integer()? {
             spans.purges.push((Wall(reader.integer()?), Wall(reader.integer()?)));
         }
@@ -232,6 +237,50 @@ impl SpansBySpool {
         }
         let (memo, spans) = self.0.get_mut(head).expect("it was just inserted");
         (spans, RecordKey::Memo(*memo))
+    }
+
+    /// Follows a change of the messages on a receipt, if `queue` lies below a spool that has spans. Returns their record.
+    pub fn follow_receipt(&mut self, queue: &str, change: i64) -> Option<RecordKey> {
+        let (memo, spans) = self.0.get_mut(queue.split_once('/')?.0)?;
+        spans.receipted = spans.receipted.saturating_add_signed(change);
+        Some(RecordKey::Memo(*memo))
+    }
+
+    /// Adds spans for what only the receipts of a spool know. Their times may cover much that has arrived. Returns the
+    /// record if it has changed.
+    pub fn adopt_receipts<'r>(
+        &mut self,
+        head: &str,
+        receipts: impl Iterator<Item = &'r LossReceipt>,
+    ) -> Option<RecordKey> {
+        let mut receipted = 0;
+        let mut candidates = Vec::new();
+        for receipt in
+            receipts.filter(|receipt| receipt.queue.split_once('/').is_some_and(|(own, _)| own == head))
+        {
+            receipted += receipt.messages;
+            if receipt.unacknowledged > 0 {
+                let (first, last) = (receipt.first_received_at, receipt.last_received_at);
+                candidates.push(LossSpan::new(SpanCause::Other, first, last, receipt.unacknowledged));
+            }
+        }
+        if self.get(head).is_some_and(|spans| spans.receipted == receipted) {
+            return None;
+        }
+
+        let (spans, record) = self.edit(head);
+        let unknown = receipted.saturating_sub(spans.receipted);
+        spans.receipted = receipted;
+        spans.stop_growth();
+        if unknown >= candidates.iter().map(|span| span.messages).sum() {
+            candidates.into_iter().for_each(|span| spans.insert(span));
+        } else if unknown > 0 {
+            // Any of the receipts may be the one that has grown.
+            let first = candidates.iter().map(|span| span.first).min().unwrap_or_default();
+            let last = candidates.iter().map(|span| span.last).max().unwrap_or_default();
+            spans.insert(LossSpan::new(SpanCause::Other, first, last, unknown));
+        }
+        Some(record)
     }
 
     pub fn remove(&mut self, head: &str) -> Option<RecordKey> {
@@ -277,9 +326,69 @@ fn head_of(queue: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use gatewayd_base::ids::RowKey;
     use gatewayd_base::random::Random;
 
     use super::*;
+    use crate::context::receipt::{Losses, LostRun};
+    use crate::terms::counters::LossReason;
+
+    const HEAD: &str = "amq.uplink.cloud";
+
+    fn lose(losses: &mut Losses, queue: &str, at: Wall) -> Vec<RecordKey> {
+        let run = LostRun { messages: 1, bytes: 1, first: (RowKey(0), at), last: (RowKey(0), at) };
+        losses.add_run(queue, None, LossReason::QueueBound, run)
+    }
+
+    #[test]
+    fn each_drop_during_a_rollback_gets_a_span_once() {
+        let number = *MemoGroup::LOSS_SPANS.start();
+        for seed in 0..20 {
+            let mut random = Random::new(seed);
+            let mut losses = Losses::default();
+            losses.adopt_receipts(HEAD);
+            for run in 0..8 {
+                // All earlier spans have been replayed.
+                losses.spans.edit(HEAD).0.open.clear();
+                let mut memo = losses.spans.record(number).unwrap();
+                let is_rolled_back = random.below(2) == 0;
+                let mut missed = Vec::new();
+                for _ in 0..random.below(4) {
+                    let at = Wall(random.below(1000));
+                    let changed = lose(&mut losses, &format!("{HEAD}/{}", random.below(3)), at);
+                    lose(&mut losses, &format!("{HEAD}2/0"), at);
+                    if is_rolled_back {
+                        missed.push(at);
+                    } else if changed.contains(&RecordKey::Memo(number)) {
+                        memo = losses.spans.record(number).unwrap();
+                    }
+                }
+
+                losses.spans.recover(number, &memo).unwrap();
+                assert_eq!(
+                    losses.adopt_receipts(HEAD).is_none(),
+                    missed.is_empty(),
+                    "seed {seed}, run {run}"
+                );
+                let open = &losses.spans.get(HEAD).unwrap().open;
+                assert_eq!(open.iter().map(|span| span.messages).sum::<u64>(), missed.len() as u64);
+                assert!(
+                    missed.iter().all(|at| open.iter().any(|span| (span.first..=span.last).contains(at)))
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_receipt_that_is_folded_away_leaves_the_count() {
+        let mut losses = Losses::default();
+        losses.adopt_receipts(HEAD);
+        lose(&mut losses, &format!("{HEAD}/0"), Wall(1));
+        for other in 0..600 {
+            lose(&mut losses, &other.to_string(), Wall(2));
+        }
+        assert_eq!(losses.spans.get(HEAD).unwrap().receipted, 0);
+    }
 
     #[test]
     fn bounded_spans_cover_every_drop_and_no_purge() {

@@ -131,7 +131,13 @@ impl Losses {
             receipt.last_received_at = receipt.last_received_at.max(run.first.1).max(run.last.1);
         }
         changed.push(RecordKey::Loss(number));
+        changed.extend(self.spans.follow_receipt(queue, run.messages.cast_signed()));
         changed
+    }
+
+    /// See [`SpansBySpool::adopt_receipts`].
+    pub fn adopt_receipts(&mut self, head: &str) -> Option<RecordKey> {
+        self.spans.adopt_receipts(head, self.receipts.values())
     }
 
     /// Acknowledges the receipts of one queue, or all; answers the records that changed.
@@ -246,7 +252,9 @@ impl Losses {
             receipt.first_received_at = receipt.first_received_at.min(old.first_received_at);
             receipt.last_received_at = receipt.last_received_at.max(old.last_received_at);
         }
-        vec![RecordKey::Loss(number), RecordKey::Loss(rest)]
+        let mut changed = vec![RecordKey::Loss(number), RecordKey::Loss(rest)];
+        changed.extend(self.spans.follow_receipt(&old.queue, old.messages.cast_signed().wrapping_neg()));
+        changed
     }
 }
 

@@ -24,7 +24,6 @@ use gatewayd_base::time::Now;
 use super::NamedContext;
 use super::charges::queue_bytes;
 use super::spool_accounts::oldest_received_at;
-use crate::context::loss_spans::{LossSpan, SpanCause};
 use crate::context::receipt::LostRun;
 use crate::ledger::held::{Acknowledgement, Held};
 use crate::ledger::rows::RecordKey;
@@ -115,7 +114,7 @@ impl NamedContext<'_> {
         SpoolIndex(head)
     }
 
-    /// Takes over what an earlier version has left. It had only receipts, whose times may cover much that has arrived.
+    /// Takes over what an earlier version has left, before the first upgrade or during a rollback.
     fn open_loss_spans(&mut self, spool: SpoolIndex, head: &str) {
         for segment in self.queues.spool_queues(spool).segments.clone() {
             // After a rollback, the alarm queue is a segment with an outdated mark.
@@ -123,19 +122,9 @@ impl NamedContext<'_> {
                 self.write_arguments(segment, Vec::new());
             }
         }
-        if self.context.losses.spans.get(head).is_some() {
-            return;
+        if let Some(record) = self.context.losses.adopt_receipts(head) {
+            self.context.ledger.touch_soon(self.context.now.mono, record);
         }
-
-        let mut old = Vec::new();
-        for receipt in self.context.losses.receipts().filter(|receipt| receipt.unacknowledged > 0) {
-            if receipt.queue.strip_prefix(head).is_some_and(|rest| rest.starts_with('/')) {
-                let (first, last) = (receipt.first_received_at, receipt.last_received_at);
-                old.push(LossSpan::new(SpanCause::Other, first, last, receipt.unacknowledged));
-            }
-        }
-        let spans = self.context.edit_loss_spans(head);
-        old.into_iter().for_each(|span| spans.insert(span));
     }
 
     pub fn plan_spool(&mut self, spool: SpoolIndex, plan: Option<SpoolPlan>) {

@@ -29,6 +29,12 @@ impl Queue {
             _ => SpanCause::Other,
         };
         let span = LossSpan::new(cause, run.first.1, run.last.1, run.messages);
-        context.edit_loss_spans(&self.name).add_drop(self.id, span);
+        let had_spans = context.losses.spans.get(&self.name).is_some();
+        let spans = context.edit_loss_spans(&self.name);
+        if !had_spans {
+            // The first start after an upgrade may drop messages before the spool is opened.
+            spans.receipted = run.messages;
+        }
+        spans.add_drop(self.id, span);
     }
 }
