@@ -192,6 +192,10 @@ impl QueueMove {
             Some(Pause::Room) => {
                 broker.queue_context(now).1.hasten_room();
                 broker.commit(now);
+                if let Some(at) = broker.backlog.retry_at {
+                    // The store is asked again as soon as for a publisher that waits.
+                    broker.backlog.not_before = broker.backlog.not_before.min(at);
+                }
                 MoveStep::Wait
             }
             Some(Pause::Stop(obstacle)) => {
@@ -366,6 +370,10 @@ fn check_room(broker: &Broker, target: &Queue, copy: &Held, frees_row: bool) -> 
 
     let needs_row = target.durable && copy.message.assurance != Assurance::AtMostOnce;
     let row_bytes = if needs_row { stored_bytes_of(copy) } else { 0 };
+    if needs_row {
+        check_disk(broker, row_bytes)?;
+    }
+
     let fills_window = needs_row && usage.ledger.bytes_to_keep() + row_bytes > usage.policy.flash_quota_bytes;
     let backlog_bytes = usage.backlog.bytes + BACKLOG_MARGIN * (usage.ledger.bytes_needed() + row_bytes);
     let fills_backlog =
@@ -377,4 +385,27 @@ fn check_room(broker: &Broker, target: &Queue, copy: &Held, frees_row: bool) -> 
     }
     let is_room_coming = usage.is_room_coming_for(row_bytes) || gauges.do_rows_move();
     Err(if is_room_coming { Pause::Room } else { Pause::Stop(MoveObstacle::NoRoom) })
+}
+
+/// Only the store's refusal tells that the disk is down to its reserve. If the window or memory is nearly full by then,
+/// the backlog drops its oldest chunks. So the copies stay well below that until the store has taken the earlier ones.
+fn check_disk(broker: &Broker, row_bytes: u64) -> Result<(), Pause> {
+    let (usage, gauges) = (broker.usage(), broker.gauges());
+    let is_far_ahead = usage.ledger.bytes_needed() + row_bytes > usage.policy.flash_quota_bytes / 4 * 3
+        || usage.memory.get() > usage.policy.memory_max / 4 * 3;
+    if !is_far_ahead {
+        return Ok(());
+    }
+
+    if usage.backlog.retry_at.is_some() {
+        // Removing the chunks that the source has left may make room.
+        let may_fit_later = usage.backlog.pending_cleanups() > 0 && gauges.is_pressed();
+        let is_unwritten = usage.ledger.unpersisted_bytes() > 0;
+        return Err(if may_fit_later || is_unwritten {
+            Pause::Room
+        } else {
+            Pause::Stop(MoveObstacle::NoRoom)
+        });
+    }
+    if gauges.do_rows_move() { Err(Pause::Room) } else { Ok(()) }
 }

@@ -162,8 +162,8 @@ fn describe(obstacle: &MoveObstacle) -> String {
         MoveObstacle::ExpiresAtOnce(name) => format!("the message would expire at once in queue {name}"),
         MoveObstacle::Full(name) => format!("queue {name} is full: move the rest when it has room"),
         MoveObstacle::NoRoom => {
-            "the gateway has no room for the copies: purge a queue, or raise storage.backlog_bytes_max or \
-             limits.memory_max"
+            "the gateway has no room for the copies: purge a queue, free some disk space, or raise \
+             storage.backlog_bytes_max or limits.memory_max"
                 .to_owned()
         }
         MoveObstacle::FlashFails => "the flash fails: see `gatewayd status`".to_owned(),

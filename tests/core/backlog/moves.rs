@@ -268,6 +268,35 @@ fn it_stops_before_the_backlog_would_drop_messages() {
 }
 
 #[test]
+fn a_disk_without_room_stops_it_unless_the_source_frees_its_chunks() {
+    const COUNT: u64 = 600;
+    for is_shared in [true, false] {
+        let options = StoreOptions {
+            gateway_bytes_max: 8 << 20,
+            backlog_bytes_max: 256 << 20,
+            reserve_free: 64 << 20,
+            ..options()
+        };
+        let mut world = World::with(1, options, |_| {});
+        world.declare("to", QueueSettings::default());
+        for name in if is_shared { &["from", "other"][..] } else { &["from"] } {
+            let queue = world.declare(name, QueueSettings::default());
+            world.bind("amq.topic", queue, "from/#");
+        }
+        fill(&mut world, COUNT, 20_000);
+        assert_eq!(world.broker.loss_receipts().count(), 0);
+        world.disk.set_capacity(world.disk.used_bytes() + (50 << 20));
+
+        let report = move_all(&mut world, &Multiples(1));
+        world.cool();
+        assert_eq!(world.broker.loss_receipts().count(), 0, "{report:?}");
+        assert_eq!(report.stopped_by, is_shared.then_some(MoveObstacle::NoRoom));
+        assert_eq!(numbers(&mut world, "to"), Vec::from_iter(0..report.moved));
+        assert_eq!(numbers(&mut world, "from"), Vec::from_iter(report.moved..COUNT));
+    }
+}
+
+#[test]
 fn the_time_to_live_of_the_target_counts_from_the_move() {
     let to = QueueSettings { time_to_live_ms: Some(7_200_000), ..QueueSettings::default() };
     let mut world = world_with(1, 8 << 20, QueueSettings::default(), to);
