@@ -153,7 +153,7 @@ impl Broker {
         let exchange = self.routing.exchanges.find(&exchange)?;
         message.exchange = self.exchange_of(exchange);
         let held = Held::new(message, &self.memory);
-        held.note_never_acknowledged(from.is_never_acknowledged);
+        from.mark(&held);
         let also: Vec<_> = held.message.annotations.iter().flat_map(|a| a.further()).cloned().collect();
         let envelope = Envelope { also: &also, ..Envelope::to(exchange) };
         let matches = self.match_queues(&held.message, &envelope);
@@ -221,7 +221,7 @@ impl Broker {
         avoid: &[Box<str>],
     ) {
         let held = Held::new(message, &self.memory);
-        held.note_never_acknowledged(from.is_never_acknowledged);
+        from.mark(&held);
         let also: Vec<_> = held.message.annotations.iter().flat_map(|a| a.further()).cloned().collect();
         self.agenda.rerouted_key = Some(from.key);
         let outcome = self.route(now, &held, &Envelope { also: &also, ..Envelope::to(exchange) }, avoid);

@@ -106,7 +106,7 @@ pub use insight::taps::Seen;
 pub use insight::topics::LastMessage;
 pub use insight::trace::{Publisher, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch};
 pub use ledger::budget::FlashBudget;
-pub use ledger::gate::Gate;
+pub use ledger::gate::{Gate, HoldsGates};
 pub use ledger::held::Held;
 pub use ledger::ration::Ration;
 pub use queue::memory_share::COPIED_PAYLOAD_BYTES_MAX;
@@ -244,6 +244,10 @@ impl Broker {
         let waiter = (batch, client.into());
         // A reply may wait for the batch in flight, while earlier replies wait for the open one.
         let waiting = &mut self.agenda.pending_replies;
+        if self.ledger.is_failing() && waiting.contains(&waiter) {
+            // The batch stays open, and clients that take turns would lengthen the list with each message.
+            return;
+        }
         let at = waiting.partition_point(|(awaited, _)| *awaited <= batch);
         if waiting.range(..at).next_back() != Some(&waiter) {
             waiting.insert(at, waiter);
@@ -263,14 +267,16 @@ impl Broker {
     }
 
     /// Too much waits for flash, in rows or in readings: publishers of durable messages must be held back.
+    ///
+    /// That is never so while writes fail, since the wait might not end.
     #[must_use]
     pub fn is_congested(&self) -> bool {
-        let waits_for_rows = self.ledger.holds_publishers_back()
+        let is_behind = self.ledger.is_congested()
             || self.ledger.awaits_checkpoint()
-            || self.gauges().is_window_filling();
-        waits_for_rows && !self.ledger.acknowledges_from_memory()
+            || self.gauges().is_window_filling()
             || self.readings_congested
-            || self.agenda.has_full_collection && !self.ledger.has_outage()
+            || self.agenda.has_full_collection;
+        is_behind && !self.ledger.is_failing()
     }
 
     /// Says how many bytes the window's rows take beyond their charge, until the first batch reports that.
@@ -299,6 +305,7 @@ impl Broker {
     /// The next batch, when the store is idle and something in it is due.
     pub fn close_batch(&mut self, now: Now) -> Option<Batch> {
         if self.ledger.has_outage() {
+            self.free_withheld_identifiers(now);
             self.with_ledger(|ledger, view| ledger.compact(view));
         }
         if !self.ledger.is_idle() || !self.ledger.is_due(now.mono) {

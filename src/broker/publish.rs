@@ -14,6 +14,7 @@ use super::context::event::{Event, Published, Routed};
 use super::context::usage::Usage;
 use super::ledger::gate::Gate;
 use super::ledger::held::{Acknowledgement, Held, RETAINED, Stage};
+use super::ledger::publisher::Publisher;
 use super::ledger::{Urgency, stored_bytes_of};
 use super::queue::entry::{Entry, expiry};
 use super::queue::table::Queues;
@@ -61,6 +62,8 @@ pub(super) struct RouteOutcome {
     pub refused: bool,
     refused_by: Option<QueueIndex>,
     unkept: bool,
+    /// It was refused for lack of room that a working flash would have made.
+    lacks_room: bool,
     elision: Elision,
     /// A stream has taken it.
     is_appended: bool,
@@ -113,6 +116,10 @@ impl Broker {
         bound: RetainedBound,
     ) -> Routed {
         self.counters.published += 1;
+        if !held.is_never_acknowledged() && source.is_none_or(|source| !source.is_unconfirmed) {
+            let named = source.and_then(|source| source.publisher);
+            held.set_awaited_by(named.or(envelope.waiter.map(Publisher::of)));
+        }
         let traced = if self.is_tracing() { self.insight.traces.received(now, &held.message) } else { None };
         if envelope.exchange == ExchangeIndex::SHARED {
             self.insight.taps.show(&held.message);
@@ -125,8 +132,14 @@ impl Broker {
             retained_batch = self.retain(now, &held, bound);
             kept = Some(self.counters.retained_refused == refused);
         }
-        let RouteOutcome { mut queues, refused, refused_by, unkept, elision, is_appended } =
+        let RouteOutcome { mut queues, refused, refused_by, mut unkept, lacks_room, elision, is_appended } =
             self.route(now, &held, &envelope, &[]);
+        let is_told = refused && !held.is_refusal_a_loss.get();
+        if lacks_room && !is_told && self.ledger.are_replies_stalled() {
+            // Only closing the connection can refuse it, and that must wait until a repeat can be stored.
+            self.ledger.withhold_acknowledgement(&held);
+            unkept = false;
+        }
         let is_promised = held.message.assurance != Assurance::AtMostOnce || envelope.waiter.is_some();
         let awaits_receipt = refused_by.is_some()
             && held.is_refusal_a_loss.get()
@@ -143,6 +156,10 @@ impl Broker {
             && self.offer_services(source, &held, queues > 0, &mut gate)
         {
             queues = queues.max(1);
+        }
+        if matches!(gate, Gate::Open) {
+            // A collection with an interval may give it a row later, for which nobody waits.
+            held.set_awaited_by(None);
         }
         if queues == 0 {
             self.counters.unrouted += 1;
@@ -187,6 +204,13 @@ impl Broker {
                 let (new_table, new_context) = self.queue_context(now);
                 table = new_table;
                 context = new_context;
+                if let Some(copy) = &spooled
+                    && copy.is_transfer()
+                    && !held.is_transfer()
+                {
+                    let is_awaited = matches!(offered, Some(Offered::TakenDurably { .. }));
+                    context.ledger.set_awaited_by(copy, held.publisher.get().filter(|_| is_awaited));
+                }
                 offered
             } else if let Some(copy) = &spooled
                 && queue.shares_spooled_copy(&context, by.options.assurance_max)
@@ -238,7 +262,18 @@ impl Broker {
         // Deleting a retained value has taken effect, and it makes room.
         let unkept =
             crowded_out && held.is_settled() && !held.message.retain && !is_appended && !is_collected;
-        RouteOutcome { queues, refused: refused || crowded_out, refused_by, unkept, elision, is_appended }
+        let is_collection = |index| self.queue(index).is_some_and(|queue| queue.collection().is_some());
+        let lacks_room =
+            dropped > 0 || refused && (refused_by.is_some_and(is_collection) || self.usage().is_crowded());
+        RouteOutcome {
+            queues,
+            refused: refused || crowded_out,
+            refused_by,
+            unkept,
+            lacks_room,
+            elision,
+            is_appended,
+        }
     }
 
     /// The queues that a message reaches from an exchange, each once with the best of its matching options.
@@ -375,7 +410,9 @@ impl Broker {
             // batch.
             return Gate::Batch(self.ledger.open_batch());
         }
-        held.waiter.set(waiter);
+        if waiter.is_some() && held.publisher.get().is_some() {
+            held.acknowledgement.set(Acknowledgement::Elidable);
+        }
         Gate::Message(self.ledger.open_batch(), Rc::clone(held))
     }
 
@@ -421,7 +458,7 @@ impl Broker {
 
     pub(super) fn unretain(&mut self, now: Mono, old: &Rc<Held>) {
         let is_awaited = self.ledger.unretain(now, old);
-        if is_awaited && let Some(client) = old.waiter.get() {
+        if is_awaited && let Some(client) = old.waiter() {
             self.events.push_back(Event::GatesMayBeDue { client });
         }
     }

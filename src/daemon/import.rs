@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::core::Core;
 use super::rounds::Rounds;
 use crate::lifecycle::offline;
-use gatewayd_broker::{Broker, Imported, SessionPart};
+use gatewayd_broker::{Broker, FlashFaults, Imported, SessionPart};
 use gatewayd_gateway::mosquitto_db;
 use gatewayd_host::clock::Clock;
 use gatewayd_host::files::own_state;
@@ -96,7 +96,7 @@ async fn feed(
 /// Waits as a publisher would while the store is behind.
 async fn wait_while_congested(rounds: &Rounds) {
     let core = rounds.core();
-    while with_broker(core, |broker| broker.is_congested()) {
+    while with_broker(core, |broker| broker.is_congested() || broker.are_writes_failing()) {
         rounds.run_one();
         tokio::time::sleep(Duration::from_millis(1)).await;
     }

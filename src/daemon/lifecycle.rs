@@ -34,7 +34,7 @@ use super::uplink::PreparedUplinks;
 use crate::spawn::spawn_local;
 use gatewayd_broker::FlashFaults;
 use gatewayd_config::OnCorrupt;
-use gatewayd_gateway::{Host, SiteSettings, StartError, Started, StoreAnswer, UplinkMode};
+use gatewayd_gateway::{Acknowledgements, Host, SiteSettings, StartError, Started, StoreAnswer, UplinkMode};
 use gatewayd_host::clock::{self, Clock};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, store_options};
 use gatewayd_host::transfer_hold;
@@ -187,12 +187,8 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         listeners.close();
         let core = Rc::clone(&tasks.core);
         let stopped = tokio::time::timeout(STOP_TIMEOUT, tasks.stop()).await;
-        if stopped.is_err() && core.gateway().broker().acknowledges_from_memory() {
-            tracing::error!(
-                "the flash still fails; what was acknowledged from memory and not delivered is lost"
-            );
-        } else if stopped.is_err() {
-            tracing::error!("the flash did not take the last batch in time; what was acknowledged is on it");
+        if stopped.is_err() {
+            log_unfinished_stop(Acknowledgements::of(&core.gateway().view()));
         }
         if let Ok(Some(control)) = &served {
             control.remove();
@@ -484,6 +480,21 @@ pub(super) async fn accept_control(state: Rc<HttpState>, socket: Rc<SocketPath>)
                 tracing::warn!(%error, "control connection not accepted");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
+        }
+    }
+}
+
+/// Says what a stop has cost whose last batch was not written.
+fn log_unfinished_stop(acknowledgements: Acknowledgements) {
+    match acknowledgements {
+        Acknowledgements::Wait => {
+            tracing::error!("the flash did not take the last batch in time; what was acknowledged is on it");
+        }
+        Acknowledgements::SomeFromMemory { copies } | Acknowledgements::FromMemory { copies } => {
+            tracing::error!(
+                messages = copies,
+                "the flash still fails; what was acknowledged from memory and not delivered is lost"
+            );
         }
     }
 }

@@ -10,8 +10,8 @@ use gatewayd_base::message::{Annotations, Assurance, Message, is_reserved};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::{
-    BindingArguments, Broker, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, QueueIndex, Service,
-    Source, Target, WillNumber,
+    BindingArguments, Broker, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, FlashFaults,
+    QueueIndex, Service, Source, Target, WillNumber,
 };
 
 use super::{Gateway, Ticket};
@@ -123,6 +123,9 @@ impl Gateway {
         self.check_publish(now, publish.user_name, publish.topic, publish.body)?;
         if publish.body.len() as u64 > self.policy.message_bytes_max {
             return Err(PublishRefused::TooLarge);
+        }
+        if self.broker.are_replies_stalled() {
+            self.tickets.keep_newest(WAITING_MAX - 1);
         }
         let keeps = publish.retain || publish.assurance != Assurance::AtMostOnce;
         if keeps && (self.broker.is_congested() || self.tickets.waiting() >= WAITING_MAX) {

@@ -20,6 +20,7 @@ mod maintenance;
 pub mod mosquitto_db;
 mod notice;
 mod operator;
+mod outage;
 mod output_limit;
 mod outputs;
 mod policy;
@@ -48,6 +49,7 @@ pub use direct_publish::{AcceptedPublish, DirectPublish, PublishRefused, accept_
 pub use health::CollectionHealth;
 use insight::Insight;
 pub use insight::View;
+pub use insight::acknowledgements::Acknowledgements;
 pub use insight::client_errors::{ClientErrorLog, ErrorLines};
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
@@ -185,6 +187,8 @@ pub struct Gateway {
     unmeasured_output_bytes: u64,
     /// See [`Stopping::end_finished`].
     is_stopping: bool,
+    /// Writes have failed, or the settings for that have changed, since [`Gateway::follow_outage`] last ran.
+    has_store_changed: bool,
     #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
     lent_tallies: compat::LentTallies,
 }
@@ -246,6 +250,7 @@ impl Gateway {
             input_bytes: 0,
             unmeasured_output_bytes: 0,
             is_stopping: false,
+            has_store_changed: false,
             #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
             lent_tallies: compat::LentTallies::default(),
         };
@@ -323,13 +328,14 @@ impl Gateway {
         if self.input_bytes as u64 > self.policy.memory_max {
             self.end_for(now, id, Cause::OutOfMemory);
         }
+        self.check_stalled_input(now, id);
     }
 
     /// The peer closed its socket, or it failed.
     pub fn peer_closed(&mut self, now: Now, id: ConnectionId) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         let has_work_to_finish = endpoint.protocol.outlives_peer();
-        if !has_work_to_finish {
+        if !has_work_to_finish || self.broker.are_replies_stalled() {
             self.end_for(now, id, Cause::PeerClosed);
         }
     }
@@ -358,6 +364,7 @@ impl Gateway {
     pub fn persisted(&mut self, now: Now, persisted: Persisted) {
         self.refresh_rates(now);
         self.insight.store.persisted(now, persisted);
+        self.end_withheld_connections(now);
         self.broker.persisted(now, persisted);
         self.drain(now);
         self.resume_replied(now);
@@ -371,6 +378,7 @@ impl Gateway {
         self.insight.store.condition = condition;
         self.insight.maintenance.wake();
         self.broker.set_writes_failing(is_failing);
+        self.has_store_changed |= is_failing;
         self.tell_blocked();
     }
 
@@ -403,13 +411,15 @@ impl Gateway {
     pub fn handle_timeout(&mut self, now: Now) {
         self.refresh_rates(now);
         self.broker.handle_timeout(now);
+        self.follow_outage(now);
         while let Some((checked_at, id)) = self.deadlines.pop_due(now.mono) {
+            let is_stalled = self.connections.get(id).is_some_and(|endpoint| self.is_stalled(endpoint));
             let Some(endpoint) = self.connections.get_mut(id) else { continue };
             if endpoint.check_at != checked_at {
                 continue;
             }
             endpoint.check_at = NO_DEADLINE;
-            let held_back = endpoint.is_held_back();
+            let held_back = endpoint.is_held_back() && !is_stalled;
             let end = endpoint.protocol.handle_timeout(now.mono, held_back);
             if let Some(end) = end {
                 self.end(now, id, end);
@@ -467,7 +477,8 @@ impl Gateway {
     #[must_use]
     pub fn wants_read(&self, id: ConnectionId) -> bool {
         let reads = |endpoint: &Endpoint| {
-            endpoint.pause == Pause::None && !endpoint.blocked && !endpoint.protocol.owes_too_much()
+            let is_ready = endpoint.pause == Pause::None && !endpoint.protocol.owes_too_much();
+            !endpoint.blocked && (is_ready || self.is_stalled(endpoint))
         };
         self.connections.get(id).is_some_and(reads)
     }
@@ -477,9 +488,9 @@ impl Gateway {
     #[doc(hidden)]
     #[must_use]
     pub fn has_paused_input(&self, id: ConnectionId) -> bool {
-        self.connections
-            .get(id)
-            .is_some_and(|endpoint| endpoint.pause != Pause::None && !endpoint.input.is_empty())
+        self.connections.get(id).is_some_and(|endpoint| {
+            endpoint.pause != Pause::None && !endpoint.input.is_empty() && !self.is_stalled(endpoint)
+        })
     }
 
     /// The next batch for the store, when it is idle and something is due.
@@ -502,6 +513,7 @@ impl Gateway {
             self.deadlines.next(),
             self.reply_deadlines.first().map(|(at, _)| *at),
             self.turns.deadline(),
+            self.outage_deadline(),
             self.unpacking.deadline(&self.broker),
             self.system_topics_deadline(),
             self.streams.deadline(&self.broker),
@@ -571,6 +583,7 @@ impl Gateway {
             input.shrink_to(limits::READ_BYTES_MAX);
         }
         endpoint.input = input;
+        self.check_stalled_input(now, id);
     }
 
     /// Passes all of the broker's events on to connections and services.
@@ -678,6 +691,7 @@ impl Gateway {
         endpoint.pause = Pause::Ended;
         self.insight.note_end(now, &self.broker, endpoint, &end);
         self.end_endpoint(now, id, &end);
+        self.broker.forget_replies(id);
         self.services.rules.presence.leave(now, &mut self.broker, id, reason);
         self.outputs.push_back(GatewayOutput::Close { connection: id, end });
     }

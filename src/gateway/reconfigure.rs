@@ -41,6 +41,7 @@ pub fn apply_settings(
     gateway.broker.set_commit_window(config.group_commit.window);
     gateway.broker.set_acknowledge_from_memory(config.outage.acknowledge_from_memory);
     if !gateway.is_healthy() {
+        gateway.has_store_changed = true;
         gateway.tell_blocked();
     }
     gateway.broker.set_drops_unknown_ages(now, config.ages.drops_unknown);

@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use gatewayd_base::ids::BatchNumber;
-use gatewayd_broker::{Broker, FlashFaults, Gate, Service};
+use gatewayd_broker::{Broker, FlashFaults, Gate, HoldsGates, Service};
 
 use crate::GatewayOutput;
 
@@ -47,9 +46,24 @@ impl Tickets {
         ticket
     }
 
-    /// Reports the tickets whose gates have opened.
-    pub fn release(&mut self, persisted: BatchNumber, outputs: &mut VecDeque<GatewayOutput>) {
-        let due = self.waiting.extract_if(.., |(_, gate)| gate.is_due(persisted));
-        outputs.extend(due.map(|(ticket, _)| GatewayOutput::Kept { ticket }));
+    /// Forgets the oldest tickets until `count` are left. Their requests time out, if they have not done so yet.
+    pub fn keep_newest(&mut self, count: usize) {
+        self.waiting.drain(..self.waiting.len().saturating_sub(count));
+    }
+
+    /// Reports the tickets whose gates have opened, unless an outage may have dropped their messages.
+    pub fn release(&mut self, broker: &Broker, outputs: &mut VecDeque<GatewayOutput>) {
+        let acknowledged = broker.acknowledged_batch();
+        for (ticket, gate) in self.waiting.extract_if(.., |(_, gate)| gate.is_due(acknowledged)) {
+            if !broker.is_withheld(Service::Direct, &gate) {
+                outputs.push_back(GatewayOutput::Kept { ticket });
+            }
+        }
+    }
+}
+
+impl HoldsGates for Tickets {
+    fn free_settled_messages(&mut self) {
+        self.waiting.iter_mut().for_each(|(_, gate)| gate.free_settled_messages());
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::limits::{PENDING_RECORDS_MAX, STEP_WORK};
 use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::FlashFaults;
 
 use super::Gateway;
 use super::connections::Pause;
@@ -102,7 +103,7 @@ impl Gateway {
         else {
             return false;
         };
-        if self.broker.pending_records() > end.records {
+        if self.broker.pending_records() > end.records && !self.broker.are_writes_failing() {
             endpoint.pause = Pause::Congested;
             self.congested.push(id);
             self.broker.demand_batch();

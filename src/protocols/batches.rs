@@ -252,7 +252,9 @@ pub(crate) fn publish(
     let mut last_batch = None;
     for message in messages {
         let message = Message { received_at: now.wall, received_trusted: now.wall_trusted, ..message };
-        let source = Source::allowed(interface, peer.identity()).losing_refusals(is_refusal_a_loss);
+        let source = Source::allowed(interface, peer.identity())
+            .losing_refusals(is_refusal_a_loss)
+            .answered_on(peer.id);
         let one = broker.publish_from(now, source, message, envelope).routed;
         peer.count_published();
         last_batch = last_batch.max(one.gate.batch());

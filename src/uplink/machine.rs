@@ -263,6 +263,9 @@ impl Machine {
         if connection.link_timeout().is_some_and(|at| at <= context.now.mono) {
             connection.link.handle_timeout(context.now, &mut connection.wire)?;
         }
+        if self.receiver.must_reconnect(context.broker) {
+            return Err(Failure::broken("incoming messages found no room while the flash failed"));
+        }
         self.receiver.answer(context, connection);
         let is_leaving = connection.leave_at.is_some_and(|at| at <= context.now.mono);
         let may_send =

@@ -15,8 +15,8 @@ use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::{
-    Broker, Envelope, FlashFaults, Gate, LossReason, Published, Routed, Sent, Service, ServiceSubscriptions,
-    Source,
+    Broker, Envelope, FlashFaults, Gate, HoldsGates, LossReason, Published, Routed, Sent, Service,
+    ServiceSubscriptions, Source,
 };
 use gatewayd_config::uplink::{Downlink, NEVER_EXPIRES, Uplink};
 
@@ -220,9 +220,20 @@ impl Receiver {
         self.owed.push_back((token, Handled { result: "echo", verdict: Verdict::Accept, gate: Gate::Open }));
     }
 
+    /// True when an answer is due for a message that an outage of the flash may have dropped. The connection must end
+    /// instead, so that the remote broker sends the message again.
+    pub fn must_reconnect(&self, broker: &Broker) -> bool {
+        let gates = self.owed.iter().map(|(_, handled)| &handled.gate);
+        let mut due = gates.take_while(|gate| gate.is_due(broker.acknowledged_batch()));
+        due.any(|gate| broker.is_withheld(Service::Uplink, gate))
+    }
+
     /// Sends the answers that are due, in order.
     pub fn answer(&mut self, context: &mut UplinkContext<'_>, connection: &mut Connection) {
         self.publish_waiting(context, STEP_WORK);
+        if context.broker.are_replies_stalled() {
+            self.owed.iter_mut().for_each(|(_, handled)| handled.gate.free_settled_messages());
+        }
         let acknowledged = context.broker.acknowledged_batch();
         while let Some((token, handled)) =
             self.owed.pop_front_if(|(_, handled)| handled.gate.is_due(acknowledged))
@@ -276,7 +287,10 @@ impl Receiver {
         mut command: Command,
     ) -> Result<Handled, Rejection> {
         let fingerprint = fingerprint(&command);
-        if let Some((_, gate)) = self.published.iter().find(|(known, _)| *known == fingerprint) {
+        let is_kept = |gate| !context.broker.is_withheld(Service::Uplink, gate);
+        if let Some((_, gate)) =
+            self.published.iter().find(|(known, gate)| *known == fingerprint && is_kept(gate))
+        {
             if gate.batch() == Some(context.broker.open_batch()) {
                 context.broker.hurry_batch(context.now);
             }

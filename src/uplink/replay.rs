@@ -7,7 +7,7 @@ use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Wall;
 use gatewayd_base::topic::{TopicFilter, filters_overlap, matches_text};
-use gatewayd_broker::{Broker, SpoolIndex, SpoolLane, SpoolLosses};
+use gatewayd_broker::{Broker, FlashFaults, SpoolIndex, SpoolLane, SpoolLosses};
 use gatewayd_codec::batch::PATH_HEADER;
 use gatewayd_codec::mqtt::PropertyList;
 use gatewayd_config::SiteConfig;
@@ -94,7 +94,7 @@ pub fn next_page(uplinks: &Uplinks, broker: &Broker) -> Option<PageRequest> {
     uplinks.entries.iter().find_map(|(name, Entry { config, spool, machine })| {
         let saved = &machine.saved;
         let is_idle = saved.replay.is_none() && saved.backfill.is_none();
-        if is_idle || !config.enabled || broker.is_congested() || !runs_low(broker, *spool) {
+        if is_idle || !config.enabled || broker.must_transfers_wait() || !runs_low(broker, *spool) {
             return None;
         }
 

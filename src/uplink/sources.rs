@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use gatewayd_base::message::Assurance;
-use gatewayd_broker::{Credit, Delivery, QueueIndex, Service, Settlement, Subscriber};
+use gatewayd_broker::{Credit, Delivery, FlashFaults, QueueIndex, Service, Settlement, Subscriber};
 use gatewayd_config::uplink::Source;
 
 use super::UplinkContext;
@@ -135,6 +135,6 @@ pub(super) fn has_room_for(context: &UplinkContext<'_>, bytes: u64) -> bool {
     /// The most bytes that the serial number adds to a message's charge.
     const SERIAL_BYTES: u64 = 64;
     let UplinkContext { broker, spool, .. } = context;
-    !broker.is_congested()
+    !broker.must_transfers_wait()
         && (broker.spool_has_room(*spool, bytes + SERIAL_BYTES) || broker.spool_account(*spool).waiting == 0)
 }

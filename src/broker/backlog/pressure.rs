@@ -111,6 +111,9 @@ impl BacklogContext<'_> {
             total = total - weight + left;
             heaviest.extend((left > 0).then_some((left, index)));
             refused += usize::from(is_copy_of(&entry, newest));
+            if entry.is_durable(queue.durable) {
+                context.ledger.withhold_acknowledgement(&entry.held);
+            }
             queue.lose(context, &entry, bound.reason());
             queue.set_front_timer(context);
         }

@@ -12,6 +12,7 @@ use crate::context::QueueContext;
 use crate::context::event::{Delivery, Published, Routed};
 use crate::insight::trace::TraceStep;
 use crate::ledger::gate::Gate;
+use crate::ledger::publisher::Publisher;
 use crate::ledger::rows::WindowChange;
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::Queue;
@@ -175,7 +176,12 @@ impl Broker {
         if !source.may_publish(&message.address, &message.body) {
             return Published::DENIED;
         }
-        let source = Source { rights: None, ..source };
+        let mut source = Source { rights: None, ..source };
+        if let Client::Connection(connection) = waiter
+            && self.queue(session).is_some_and(|queue| queue.durable)
+        {
+            source.publisher = Some(Publisher::Exchange { connection, session, identifier });
+        }
         let publish =
             |broker: &mut Self, envelope| broker.publish_from(now, source, message, envelope).routed;
         Published {
@@ -216,6 +222,18 @@ impl Broker {
         let gate =
             if is_injected(Mutation::CompleteBeforeKept) { Gate::Open } else { self.window_gate(session) };
         (gate, known)
+    }
+
+    /// Frees the identifiers of the messages that an outage has dropped, so that their repeats are routed.
+    pub(crate) fn free_withheld_identifiers(&mut self, now: Now) {
+        while let Some((session, identifier)) = self.ledger.withheld.exchanges.pop_first() {
+            if self.awaits_release(session, identifier) {
+                self.session_context(now).release_identifier(session, identifier);
+                // The client may have repeated the message on a later connection.
+                let owner = self.queue(session).and_then(Queue::owner);
+                self.ledger.withheld.connections.extend(owner);
+            }
+        }
     }
 
     fn window_gate(&self, session: QueueIndex) -> Gate {

@@ -337,6 +337,6 @@ impl BacklogWaits for Broker {
 
     #[inline]
     fn is_making_room(&self) -> bool {
-        self.gauges().is_window_filling()
+        self.gauges().is_window_filling() && !self.ledger.is_failing()
     }
 }

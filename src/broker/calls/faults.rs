@@ -1,10 +1,14 @@
 //! The calls by which the gateway keeps the broker going on a failing flash.
 
-use gatewayd_base::ids::{BatchNumber, ChunkNumber};
+use std::collections::BTreeSet;
+
+use gatewayd_base::ids::{BatchNumber, ChunkNumber, ConnectionId};
 use gatewayd_base::time::Now;
 
 use crate::Broker;
+use crate::ledger::gate::Gate;
 use crate::queue::Queue;
+use crate::terms::client::Service;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::QueueIndex;
 
@@ -18,6 +22,36 @@ pub trait FlashFaults {
 
     /// As [`Broker::is_congested`], for publishers that need no acknowledgement: they wait only for a store that works.
     fn is_congested_but_working(&self) -> bool;
+
+    /// True from a failed write until one succeeds.
+    fn are_writes_failing(&self) -> bool;
+
+    /// True while writes fail, and replies wait for them.
+    fn are_replies_stalled(&self) -> bool;
+
+    /// As [`Broker::is_congested`], for copying messages that are safe where they are, as from a queue into a spool.
+    /// That also waits while writes fail, once too many such copies are in memory.
+    fn must_transfers_wait(&self) -> bool;
+
+    /// The connections that are owed an acknowledgement for a message that an outage has dropped. They must end before
+    /// the broker hears of the next batch on flash.
+    fn take_withheld_connections(&mut self, now: Now) -> BTreeSet<ConnectionId>;
+
+    /// True when a service must not acknowledge the message behind this gate, because an outage may have dropped it.
+    fn is_withheld(&self, service: Service, gate: &Gate) -> bool;
+
+    /// True when it is time for [`crate::HoldsGates::free_settled_messages`], and then for [`Self::note_gates_freed`].
+    fn do_gates_hold_memory(&self) -> bool;
+
+    /// Also forgets the withheld acknowledgements of connections that have ended.
+    fn note_gates_freed(&mut self, is_open: &dyn Fn(ConnectionId) -> bool);
+
+    /// A connection has ended, and needs no news of batches any more.
+    fn forget_replies(&mut self, connection: ConnectionId);
+
+    /// The copies that are only in memory, in the queues for which no acknowledgement waits now: spools with an
+    /// interval, collections that have one, or all. `None` if there are no such queues.
+    fn copies_at_risk(&self, has_interval: &dyn Fn(&str) -> bool) -> Option<u64>;
 
     /// Sets whether replies leave while writes fail.
     fn set_acknowledge_from_memory(&mut self, may_acknowledge: bool);
@@ -70,6 +104,76 @@ impl FlashFaults for Broker {
     #[inline]
     fn is_congested_but_working(&self) -> bool {
         self.is_congested() && !self.has_outage()
+    }
+
+    #[inline]
+    fn are_writes_failing(&self) -> bool {
+        self.ledger.is_failing()
+    }
+
+    #[inline]
+    fn are_replies_stalled(&self) -> bool {
+        self.ledger.are_replies_stalled()
+    }
+
+    fn must_transfers_wait(&self) -> bool {
+        if self.are_replies_stalled() {
+            return self.ledger.has_many_transfers() || self.gauges().is_window_filling();
+        }
+        self.is_congested()
+    }
+
+    fn take_withheld_connections(&mut self, now: Now) -> BTreeSet<ConnectionId> {
+        self.free_withheld_identifiers(now);
+        std::mem::take(&mut self.ledger.withheld.connections)
+    }
+
+    fn is_withheld(&self, service: Service, gate: &Gate) -> bool {
+        let is_elided = gate.is_due(BatchNumber(0));
+        !is_elided && gate.batch().is_some_and(|batch| self.ledger.withheld.covers(service, batch))
+    }
+
+    #[inline]
+    fn do_gates_hold_memory(&self) -> bool {
+        self.ledger.gated_bytes > 0
+    }
+
+    fn note_gates_freed(&mut self, is_open: &dyn Fn(ConnectionId) -> bool) {
+        self.ledger.gated_bytes = 0;
+        self.ledger.withheld.connections.retain(|connection| is_open(*connection));
+    }
+
+    fn forget_replies(&mut self, connection: ConnectionId) {
+        // Otherwise the next batch empties the list.
+        if self.ledger.is_failing() {
+            self.agenda.pending_replies.retain(|(_, client)| client.connection() != Some(connection));
+        }
+    }
+
+    fn copies_at_risk(&self, has_interval: &dyn Fn(&str) -> bool) -> Option<u64> {
+        let mut indexes = Vec::new();
+        if self.acknowledges_from_memory() {
+            indexes.extend(self.queues.durable.values().copied());
+        } else {
+            indexes.extend(self.collections().filter(|(_, name)| has_interval(name)).map(|(index, _)| index));
+            for spool in self.queues.iter().filter_map(Queue::spool) {
+                if spool.plan.as_ref().is_some_and(|plan| plan.flush_interval.is_some()) {
+                    indexes.extend(spool.bounded_queues());
+                }
+            }
+            if indexes.is_empty() {
+                return None;
+            }
+        }
+
+        let mut copies = 0;
+        for queue in indexes.into_iter().filter_map(|index| self.queues.get(index)) {
+            for entry in queue.entries() {
+                copies +=
+                    u64::from(!entry.is_durable(queue.durable) || !self.ledger.is_on_flash(&entry.held));
+            }
+        }
+        Some(copies)
     }
 
     fn set_acknowledge_from_memory(&mut self, may_acknowledge: bool) {

@@ -9,6 +9,7 @@ use gatewayd_store::stored_bytes;
 
 use super::deferrals::Deferred;
 use crate::ledger::held::Held;
+use crate::ledger::publisher::Publisher;
 use crate::ledger::rows::message_bytes;
 use crate::terms::access::PassedOver;
 use crate::terms::client::Client;
@@ -136,12 +137,31 @@ pub(crate) struct Origin {
     /// Its row there; 0 when it had none.
     pub key: RowKey,
     /// The mark of the same name that the message had there, and keeps.
-    pub is_never_acknowledged: bool,
+    is_never_acknowledged: bool,
+    /// Neither it nor an earlier copy has had a row, so its publisher may still wait.
+    is_new: bool,
+    publisher: Option<Publisher>,
 }
 
 impl Origin {
     pub fn of(held: &Held, queue: &str, kind: QueueKind) -> Self {
         let is_never_acknowledged = held.is_never_acknowledged();
-        Self { queue: queue.into(), kind, key: held.key(), is_never_acknowledged }
+        let is_new = held.key() == RowKey(0) && !held.is_transfer();
+        Self {
+            queue: queue.into(),
+            kind,
+            key: held.key(),
+            is_never_acknowledged,
+            is_new,
+            publisher: held.publisher.get(),
+        }
+    }
+
+    /// Passes on to the message's new copy what its publisher expects.
+    pub fn mark(&self, copy: &Held) {
+        copy.note_never_acknowledged(self.is_never_acknowledged);
+        if self.is_new {
+            copy.set_awaited_by(self.publisher);
+        }
     }
 }

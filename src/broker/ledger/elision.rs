@@ -3,7 +3,7 @@
 //! Normally the next batch leaves such messages out. While the flash stalls, a sweep frees them, so that fast
 //! consumers and their publishers can go on.
 
-use super::outage::Awaited;
+use super::outage::Transfers;
 use super::{Ledger, rows_of, stored_bytes_of};
 use crate::ledger::held::{HELD_BYTES, Held, Stage};
 
@@ -15,7 +15,7 @@ const SWEEP_BYTES: usize = 512 * 1024;
 impl Ledger {
     /// Memory of settled messages that the next sweep or batch frees.
     pub const fn elided_memory_bytes(&self) -> u64 {
-        self.settled_pending_bytes as u64 + self.settled_pending as u64 * HELD_BYTES
+        self.settled_pending_bytes as u64 + self.settled_pending as u64 * HELD_BYTES + self.gated_bytes
     }
 
     /// True when the open batch has only settled messages, so that closing it writes nothing.
@@ -32,7 +32,7 @@ impl Ledger {
         self.pending_bytes = self.pending_bytes.saturating_sub(charge);
         self.pending_rows = self.pending_rows.saturating_sub(rows_of(charge));
         self.pending_stored_bytes = self.pending_stored_bytes.saturating_sub(stored_bytes_of(held));
-        self.awaited.remove(held);
+        self.transfers.remove(held);
         let many = self.settled_pending > SWEEP_MIN && self.settled_pending > self.pending.len() / 2;
         if many || self.settled_pending_bytes > SWEEP_BYTES {
             self.sweep();
@@ -47,15 +47,15 @@ impl Ledger {
         self.pending_bytes += charge;
         self.pending_stored_bytes += stored_bytes_of(held);
         self.pending_rows += rows_of(charge);
-        self.awaited.add(held);
+        self.transfers.add(held);
     }
 
     /// Counts the pending messages and their bytes anew.
     pub(super) fn count_pending(&mut self) {
         let needed = self.pending.iter().filter(|held| !held.is_settled());
         self.pending_stored_bytes = needed.clone().map(|held| stored_bytes_of(held)).sum();
-        self.awaited = Awaited::default();
-        needed.clone().for_each(|held| self.awaited.add(held));
+        self.transfers = Transfers::default();
+        needed.clone().for_each(|held| self.transfers.add(held));
         let charges = needed.map(|held| held.charge());
         self.pending_bytes = charges.clone().sum();
         self.pending_rows = charges.map(rows_of).sum();
@@ -70,8 +70,12 @@ impl Ledger {
             return;
         }
         let before = self.pending.len();
+        let is_failing = self.is_failing();
         self.pending.retain(|held| {
             if held.is_settled() {
+                if is_failing && held.publisher.get().is_some() {
+                    self.gated_bytes += held.charge() as u64 + HELD_BYTES;
+                }
                 held.takers.take();
                 held.stage.set(Stage::Memory);
             }

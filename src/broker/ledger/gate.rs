@@ -38,3 +38,19 @@ impl Gate {
         }
     }
 }
+
+/// Holds gates, which hold messages. While writes fail, a gate may outlast its message by days.
+pub trait HoldsGates {
+    /// Lets go of the messages that no queue has any more. No gate opens earlier or later for that.
+    fn free_settled_messages(&mut self);
+}
+
+impl HoldsGates for Gate {
+    fn free_settled_messages(&mut self) {
+        match self {
+            Self::Message(_, held) if held.is_acknowledged() => *self = Self::Open,
+            Self::Message(batch, held) if held.is_settled() => *self = Self::Batch(*batch),
+            _ => {}
+        }
+    }
+}

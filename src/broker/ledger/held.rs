@@ -13,6 +13,7 @@ use gatewayd_base::short_list::ShortList;
 use gatewayd_store::batch::RowSpan;
 
 use super::excerpt::{Excerpt, Omitted};
+use super::publisher::Publisher;
 use super::summary::Chunk;
 use crate::terms::client::Client;
 use crate::terms::queue::QueueIndex;
@@ -67,6 +68,8 @@ pub(crate) enum Acknowledgement {
     Optional,
     /// The publisher stops while none comes.
     Awaited,
+    /// It is awaited, and may leave as soon as the last durable taker has acknowledged the message.
+    Elidable,
 }
 
 /// A set of takers shared by the messages of one batch, stored once.
@@ -113,8 +116,7 @@ pub struct Held {
     pub(crate) acknowledgement: Cell<Acknowledgement>,
     /// It is acknowledged even if a queue refuses it, as in MQTT 3, or it is a will.
     pub(crate) is_refusal_a_loss: Cell<bool>,
-    /// The publisher, when its acknowledgement waits for this message.
-    pub(crate) waiter: Cell<Option<Client>>,
+    pub(crate) publisher: Cell<Option<Publisher>>,
     /// The chunk that its row lies in.
     chunk: Option<Rc<Chunk>>,
     converted: OnceCell<Box<Converted>>,
@@ -224,7 +226,7 @@ impl Held {
             set: Cell::default(),
             dropped: Cell::new(false),
             is_refusal_a_loss: Cell::new(false),
-            waiter: Cell::new(None),
+            publisher: Cell::new(None),
             converted: OnceCell::new(),
             chunk,
         })
@@ -302,7 +304,28 @@ impl Held {
     }
 
     pub(crate) fn is_awaited(&self) -> bool {
-        self.acknowledgement.get() == Acknowledgement::Awaited
+        matches!(self.acknowledgement.get(), Acknowledgement::Awaited | Acknowledgement::Elidable)
+    }
+
+    /// The publisher, when its gate holds this message.
+    pub(crate) fn waiter(&self) -> Option<Client> {
+        if self.acknowledgement.get() != Acknowledgement::Elidable {
+            return None;
+        }
+        self.publisher.get().map(Publisher::client)
+    }
+
+    /// True for a copy that no publisher would send again, such as the dead letter of a stored message.
+    pub(crate) fn is_transfer(&self) -> bool {
+        self.is_awaited() && self.publisher.get().is_none()
+    }
+
+    /// Says who waits for this copy of a new message, if anybody does. It is no transfer then.
+    pub(crate) fn set_awaited_by(&self, publisher: Option<Publisher>) {
+        self.publisher.set(publisher);
+        if publisher.is_none() && self.is_awaited() {
+            self.acknowledgement.set(Acknowledgement::Optional);
+        }
     }
 
     pub(crate) fn is_never_acknowledged(&self) -> bool {

@@ -15,6 +15,7 @@ pub(crate) mod group_commit;
 pub(crate) mod held;
 mod key_set;
 mod outage;
+pub(crate) mod publisher;
 pub(crate) mod ration;
 mod rewrite;
 pub(crate) mod rows;
@@ -43,7 +44,8 @@ use gate::Gate;
 use group_commit::GroupCommit;
 use held::{Held, Stage, Taker, TakerSet};
 use key_set::KeySet;
-use outage::{Awaited, Outage};
+use outage::{Outage, Transfers};
+use publisher::Withheld;
 use ration::Ration;
 use rows::{RecordKey, WindowChange};
 use view::LedgerView;
@@ -136,7 +138,10 @@ pub(crate) struct Ledger {
     settled_pending_bytes: usize,
     pending_bytes: usize,
     pending_rows: usize,
-    awaited: Awaited,
+    transfers: Transfers,
+    pub withheld: Withheld,
+    /// The memory of the messages that have left the open batch while writes fail, and that gates may still hold.
+    pub gated_bytes: u64,
     pub copies: Copies,
     outage: Outage,
     /// What the pending messages will take of the quota, which may be twice their bytes.
@@ -216,7 +221,9 @@ impl Ledger {
             settled_pending_bytes: 0,
             pending_bytes: 0,
             pending_rows: 0,
-            awaited: Awaited::default(),
+            transfers: Transfers::default(),
+            withheld: Withheld::default(),
+            gated_bytes: 0,
             copies: Copies::default(),
             outage: Outage::default(),
             pending_stored_bytes: 0,
@@ -282,7 +289,7 @@ impl Ledger {
             self.pending_bytes += charge;
             self.pending_stored_bytes += stored_bytes_of(held);
             self.pending_rows += rows_of(charge);
-            self.awaited.add(held);
+            self.transfers.add(held);
             self.pending.push(Rc::clone(held));
         } else if held.stage.get() == Stage::Pending && held.is_settled() {
             self.needs_flash_again(held);
@@ -344,7 +351,7 @@ impl Ledger {
     /// A taker leaves without having acknowledged: the publisher's reply waits for the batch that says so.
     pub fn dropped(&mut self, held: &Rc<Held>) {
         held.dropped.set(true);
-        if held.waiter.get().is_some() {
+        if held.waiter().is_some() {
             self.urgent = true;
         }
     }
@@ -639,7 +646,7 @@ impl Ledger {
         } else if held.stage.get() == Stage::Pending {
             self.needs_no_flash(held);
         }
-        held.waiter.get().is_some()
+        held.waiter().is_some()
     }
 
     /// Takes a dead message off the taker set at `key`, which dies with its last one.

@@ -1,14 +1,16 @@
 //! An outage of the row log: from a failed write until all that has waited is on flash.
 //!
 //! Normally a congested ledger holds publishers back, and drops the messages of those that cannot be held. That
-//! is right for a moment, but an outage may last for days. So a message whose publisher expects no acknowledgement is
-//! then routed as if it could be written. It stays in the open batch until its queues have delivered it, or until
-//! their bounds drop it with a receipt.
+//! is right for a moment, but an outage may last for days. So while writes fail, every message is routed as if it could be
+//! written, and only its acknowledgement waits. It stays in the open batch until its queues have delivered it, or until
+//! a bound drops it with a receipt.
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
 
 use super::held::{Held, Stage};
+use super::publisher::{Publisher, Withheld};
+use super::rows::RecordKey;
 use super::view::LedgerView;
 use super::{CHECKPOINT_COMMITS, Ledger, PENDING_ROWS_MAX, rows_of};
 
@@ -36,23 +38,23 @@ pub(super) struct Outage {
     changes_left: usize,
 }
 
-/// The pending messages whose publishers wait for an acknowledgement, and so can be held back.
+/// The pending messages that are [transfers](Held::is_transfer). They are not dropped for room, so their sources must wait.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Awaited {
+pub(super) struct Transfers {
     bytes: usize,
     rows: usize,
 }
 
-impl Awaited {
+impl Transfers {
     pub fn add(&mut self, held: &Held) {
-        if held.is_awaited() {
+        if held.is_transfer() {
             self.bytes += held.charge();
             self.rows += rows_of(held.charge());
         }
     }
 
     pub fn remove(&mut self, held: &Held) {
-        if held.is_awaited() {
+        if held.is_transfer() {
             self.bytes = self.bytes.saturating_sub(held.charge());
             self.rows = self.rows.saturating_sub(rows_of(held.charge()));
         }
@@ -64,13 +66,37 @@ impl Ledger {
         !matches!(self.outage.phase, Phase::None)
     }
 
-    /// True when publishers that wait for acknowledgements must be held back.
-    pub const fn holds_publishers_back(&self) -> bool {
-        if self.has_outage() {
-            self.awaited.bytes >= limits::UNPERSISTED_BYTES_MAX || self.awaited.rows >= PENDING_ROWS_MAX
-        } else {
-            self.is_congested()
+    pub const fn has_many_transfers(&self) -> bool {
+        self.transfers.bytes >= limits::UNPERSISTED_BYTES_MAX || self.transfers.rows >= PENDING_ROWS_MAX
+    }
+
+    /// [`Held::set_awaited_by`] for a copy that a queue has taken already.
+    pub fn set_awaited_by(&mut self, copy: &Held, publisher: Option<Publisher>) {
+        if !copy.is_settled() {
+            self.transfers.remove(copy);
         }
+        copy.set_awaited_by(publisher);
+    }
+
+    /// A copy that was meant for flash is lost for lack of room. During an outage, its publisher must send it again.
+    pub fn withhold_acknowledgement(&mut self, held: &Held) {
+        if self.has_outage()
+            && !self.outage.may_acknowledge
+            && held.is_awaited()
+            && !self.is_on_flash(held)
+            && let Some(publisher) = held.publisher.get()
+        {
+            self.withheld.add(publisher, self.open);
+        }
+    }
+
+    pub fn is_on_flash(&self, held: &Held) -> bool {
+        held.is_cold() || held.stage.get() == Stage::Written && held.key().batch() <= self.persisted
+    }
+
+    /// True while writes fail, and replies wait for them.
+    pub const fn are_replies_stalled(&self) -> bool {
+        self.is_failing() && !self.outage.may_acknowledge
     }
 
     /// True when a message must be dropped if its publisher cannot be held back.
@@ -88,10 +114,10 @@ impl Ledger {
     }
 
     /// Whether a message may be dropped to make room in the window. While writes fail no row is deleted, so only one
-    /// without a row helps. Its publisher must not be one that could be held back instead.
+    /// without a row helps. A transfer stays, because its original was acknowledged as on flash.
     pub fn may_drop_for_room(&self, held: &Held) -> bool {
         !self.is_failing()
-            || held.stage.get() == Stage::Pending && (!held.is_awaited() || self.outage.may_acknowledge)
+            || held.stage.get() == Stage::Pending && (!held.is_transfer() || self.outage.may_acknowledge)
     }
 
     /// The newest batch whose replies may leave.
@@ -100,8 +126,11 @@ impl Ledger {
         if self.acknowledges_from_memory() { self.open } else { self.persisted.max(self.outage.acknowledged) }
     }
 
-    pub const fn set_acknowledge_from_memory(&mut self, may_acknowledge: bool) {
+    pub fn set_acknowledge_from_memory(&mut self, may_acknowledge: bool) {
         self.outage.may_acknowledge = may_acknowledge;
+        if may_acknowledge {
+            self.withheld = Withheld::default();
+        }
     }
 
     /// Takes the news that a write has failed, or that the files are open again.
@@ -126,6 +155,11 @@ impl Ledger {
         }
         let is_behind = self.spread || self.is_congested();
         self.outage.phase = if is_behind { Phase::CatchingUp } else { Phase::None };
+    }
+
+    /// Whether a batch has been closed with this record in it.
+    pub fn has_record(&self, key: RecordKey) -> bool {
+        self.records.contains_key(&key)
     }
 
     /// Keeps the open batch from growing with changes that later ones have undone.

@@ -58,7 +58,7 @@ impl Queue {
             self.settle_cold(context, held);
         }
         let is_awaited = context.ledger.settle(context.now.mono, self.index, held);
-        if is_awaited && let Some(client) = held.waiter.get() {
+        if is_awaited && let Some(client) = held.waiter() {
             context.events.push_back(Event::GatesMayBeDue { client });
         }
     }

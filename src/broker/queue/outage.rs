@@ -133,6 +133,9 @@ impl Queue {
         }
         let lose = |entry: Entry| {
             self.discharge(&entry);
+            if entry.is_durable(self.durable) {
+                context.ledger.withhold_acknowledgement(&entry.held);
+            }
             self.lose(context, &entry, LossReason::QueueBound);
             entry.order
         };

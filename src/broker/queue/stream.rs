@@ -189,6 +189,9 @@ impl Queue {
             context.agenda.growing_streams.insert(self.index);
         }
         let entry = Entry::new(Held::new(message, context.memory), Assurance::AtLeastOnce);
+        if !published.is_transfer() {
+            entry.held.set_awaited_by(published.publisher.get());
+        }
         context.ledger.add_taker(&entry.held, self.id, entry.taker_flags());
         context.ledger.request_commit(context.now.mono, Urgency::Lazy(UNAWAITED_WRITE));
         context.counters.queued += 1;

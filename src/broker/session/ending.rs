@@ -23,7 +23,10 @@ impl SessionContext<'_> {
         let name = queue.name.clone();
         if queue.durable {
             let batch = self.context.ledger.touch(self.context.now.mono, queue.record_key(), urgency);
-            self.sessions.ended.insert(name.clone(), batch);
+            // A session that came and went while writes fail cannot come back, and such names would add up.
+            if !self.context.ledger.is_failing() || self.context.ledger.has_record(queue.record_key()) {
+                self.sessions.ended.insert(name.clone(), batch);
+            }
         }
 
         // Another member may have what is in flight, unless a QoS 2 exchange has begun. [MQTT-4.8.2-5]

@@ -1,8 +1,11 @@
 //! The source of a published message, and the table that counts messages by the way they came and went.
 
 use gatewayd_auth::{Identity, Rights};
+use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::interface::{ByInterface, Interface};
 use gatewayd_base::time::{Mono, Wall};
+
+use crate::ledger::publisher::Publisher;
 
 /// When a message was sent, as far as its way in tells.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,6 +62,8 @@ pub struct Source<'a> {
     pub(crate) is_refusal_a_loss: bool,
     /// Whether the publisher has asked for no answer, not even to a persistent message.
     pub(crate) is_unconfirmed: bool,
+    /// Who gets the acknowledgement, where the envelope does not say that.
+    pub(crate) publisher: Option<Publisher>,
     pub(crate) sent: Sent,
 }
 
@@ -72,6 +77,7 @@ impl<'a> Source<'a> {
             rights: Some(rights),
             is_refusal_a_loss: false,
             is_unconfirmed: false,
+            publisher: None,
             sent: Sent::Now,
         }
     }
@@ -86,6 +92,7 @@ impl<'a> Source<'a> {
             rights: None,
             is_refusal_a_loss: false,
             is_unconfirmed: false,
+            publisher: None,
             sent: Sent::Now,
         }
     }
@@ -102,10 +109,16 @@ impl<'a> Source<'a> {
         Self { is_refusal_a_loss, ..self }
     }
 
-    /// With `true`, nobody waits for the message to reach flash, so it holds no publisher back during an outage.
+    /// With `true`, nobody waits for the message to reach flash.
     #[must_use]
     pub const fn unconfirmed(self, is_unconfirmed: bool) -> Self {
         Self { is_unconfirmed, ..self }
+    }
+
+    /// Names the connection that gets the answer, which may be one for many messages.
+    #[must_use]
+    pub const fn answered_on(self, connection: ConnectionId) -> Self {
+        Self { publisher: Some(Publisher::Connection(connection)), ..self }
     }
 
     /// For a message that was not sent just now.

@@ -11,8 +11,7 @@ use std::time::Duration;
 use super::notify;
 use crate::core::Core;
 use crate::stores::collections;
-use gatewayd_broker::FlashFaults;
-use gatewayd_gateway::{StoreCondition, fill};
+use gatewayd_gateway::{Acknowledgements, StoreCondition, fill};
 
 /// The system's trust in the wall clock is asked for this often.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
@@ -51,9 +50,7 @@ fn status_line(core: &Core) -> String {
     let gateway = core.gateway();
     let figures = gateway.view().figures(now);
     if let StoreCondition::Failing(why) = &figures.store.condition {
-        let acknowledgements =
-            if gateway.broker().acknowledges_from_memory() { "come from memory" } else { "wait" };
-        return format!("the flash fails, acknowledgements {acknowledgements}: {why}");
+        return format!("the flash fails, {}: {why}", Acknowledgements::of(&gateway.view()));
     }
     if collections::is_stalled(core) {
         return "the collections are stalled, readings wait".to_owned();

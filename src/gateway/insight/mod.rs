@@ -2,6 +2,7 @@
 //!
 //! [`Insight`] holds what is recorded for these alone. They are made from a [`View`], which can change nothing.
 
+pub(crate) mod acknowledgements;
 mod activity;
 pub(crate) mod client_errors;
 mod denials;

@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{
-    FlashFaults, LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT,
-};
+use gatewayd_broker::{LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT};
 use gatewayd_documents::Problem;
 use gatewayd_uplink::{Diagnosis, diagnoses};
 
 use super::View;
+use super::acknowledgements::Acknowledgements;
 use super::figures::fill;
 use super::incidents::{loss_advice, missed_by, uplink_of};
 use super::status::{percent, sort_by_fill};
@@ -52,7 +51,7 @@ impl View<'_> {
         let insight = self.insight;
         let mut problems = Vec::new();
         if let StoreCondition::Failing(why) = &insight.store.condition {
-            problems.push(flash_fails(why, self.broker.acknowledges_from_memory()));
+            problems.push(flash_fails(why, Acknowledgements::of(self)));
         }
         problems.extend(insight.maintenance.problems(now));
         let of_services = self.services.problems(now, self.broker).into_iter();
@@ -282,12 +281,8 @@ pub(super) const fn remedy(reason: LossReason) -> &'static str {
 }
 
 /// The problem of a flash that takes no writes, with what that means for publishers.
-fn flash_fails(why: &str, acknowledges_from_memory: bool) -> Problem {
-    let (acknowledgements, consequence) = if acknowledges_from_memory {
-        ("come from memory", "A restart loses the messages that were neither stored nor delivered")
-    } else {
-        ("wait", "Until then publishers with QoS 1 stall, unless storage.acknowledge_from_memory is set")
-    };
-    let what = format!("the flash fails, acknowledgements {acknowledgements}: {why}");
+fn flash_fails(why: &str, acknowledgements: Acknowledgements) -> Problem {
+    let what = format!("the flash fails, {acknowledgements}: {why}");
+    let consequence = acknowledgements.consequence();
     ProblemKind::FlashFails.of_gateway(what, &format!("{CHECK_DISK}. {consequence}"))
 }

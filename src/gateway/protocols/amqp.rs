@@ -30,9 +30,8 @@ impl Gateway {
     /// Handles the whole frames at the front of `bytes`; returns how many bytes they took. Replies of the
     /// whole run leave at its end, so that the answers to many publishes are one.
     pub(super) fn handle_frames(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) -> usize {
-        let is_flash_failing = self.is_blocked();
         if let Some(endpoint) = self.connections.live(id) {
-            endpoint.protocol.decide(bytes, is_flash_failing, &self.reserves);
+            endpoint.protocol.decide(bytes, &self.reserves);
         }
         let mut taken = 0;
         let turn = self.begin_turn();

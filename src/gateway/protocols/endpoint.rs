@@ -8,7 +8,7 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::Mono;
 use gatewayd_base::units::show_duration;
-use gatewayd_broker::QueueIndex;
+use gatewayd_broker::{HoldsGates, QueueIndex};
 use gatewayd_codec::amqp091::ProtocolHeader;
 use gatewayd_codec::mqtt::ProtocolVersion;
 use gatewayd_config::ListenerProtocol;
@@ -66,12 +66,7 @@ impl ProtocolEndpoint {
     }
 
     /// Becomes the endpoint that the first bytes ask for, once there are enough of them.
-    pub(super) fn decide(
-        &mut self,
-        first_bytes: &[u8],
-        is_flash_failing: bool,
-        pool: &Rc<amqp::ReservePool>,
-    ) {
+    pub(super) fn decide(&mut self, first_bytes: &[u8], pool: &Rc<amqp::ReservePool>) {
         if let Self::Undecided(peer, product) = self
             && let Some(header) = ProtocolHeader::decode(first_bytes)
         {
@@ -79,9 +74,7 @@ impl ProtocolEndpoint {
             let mut peer =
                 Peer::new(peer.id, peer.last_received, peer.allow_anonymous, peer.take_certified_user());
             peer.set_connect_timeout(connect_timeout);
-            let mut connection = Amqp::new(header, peer, *product, pool);
-            connection.set_blocked(is_flash_failing);
-            *self = Self::Amqp(connection);
+            *self = Self::Amqp(Amqp::new(header, peer, *product, pool));
         }
     }
 
@@ -198,8 +191,8 @@ impl ProtocolEndpoint {
     pub fn owes_too_much(&self) -> bool {
         match self {
             Self::Mqtt(connection) => connection.owes_too_much(),
-            // A Redis connection is paused instead.
-            Self::Undecided(..) | Self::Redis(_) => false,
+            Self::Undecided(..) => false,
+            Self::Redis(connection) => connection.owes_too_much(),
             Self::Amqp(connection) => connection.owes_too_much(),
         }
     }
@@ -273,6 +266,18 @@ impl ProtocolEndpoint {
             Self::Amqp(Amqp::V10(_)) => "AMQP 1.0",
             Self::Undecided(..) => "AMQP",
             Self::Redis(connection) => connection.version_name(),
+        }
+    }
+}
+
+impl HoldsGates for ProtocolEndpoint {
+    fn free_settled_messages(&mut self) {
+        match self {
+            Self::Mqtt(connection) => connection.free_settled_messages(),
+            Self::Undecided(..) => {}
+            Self::Amqp(Amqp::V091(connection)) => connection.free_settled_messages(),
+            Self::Amqp(Amqp::V10(connection)) => connection.free_settled_messages(),
+            Self::Redis(connection) => connection.free_settled_messages(),
         }
     }
 }

@@ -117,8 +117,9 @@ impl Gateway {
     pub(super) fn release_redis_replies(&mut self, now: Now, id: ConnectionId) {
         let Some(endpoint) = self.connections.live(id) else { return };
         let Some(connection) = endpoint.protocol.as_redis_mut().sure(SPEAKS_REDIS) else { return };
+        let owed_too_much = connection.owes_too_much();
         let end = connection.release_replies(&self.broker);
-        if endpoint.pause == Pause::Replying {
+        if endpoint.pause == Pause::Replying || endpoint.pause == Pause::None && owed_too_much {
             endpoint.pause = Pause::None;
             self.yield_turn(id);
         }

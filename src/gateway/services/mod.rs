@@ -18,9 +18,7 @@ pub(crate) mod uplinks;
 pub(crate) mod workers;
 
 use gatewayd_base::time::{Mono, Now, earliest};
-use gatewayd_broker::{
-    self as broker, Broker, Delivery, FlashFaults, Gate, ServiceMessage, SubscribingService,
-};
+use gatewayd_broker::{self as broker, Broker, Delivery, Gate, ServiceMessage, SubscribingService};
 use gatewayd_documents::Problem;
 use gatewayd_drivers::Drivers;
 use gatewayd_modbus::Buses;
@@ -167,7 +165,7 @@ impl Gateway {
     #[inline(never)]
     pub(crate) fn serve(&mut self, now: Now, client: broker::Service, event: ServiceEvent) {
         if client == broker::Service::Direct {
-            return self.tickets.release(self.broker.acknowledged_batch(), &mut self.outputs);
+            return self.tickets.release(&self.broker, &mut self.outputs);
         }
         let (services, context) = &mut self.lend_to_services(now);
         services.handle_event(context, client, event);

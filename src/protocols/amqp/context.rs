@@ -61,7 +61,8 @@ impl Context<'_> {
         is_answered: bool,
     ) -> Routed {
         peer.count_published();
-        let source = Source::allowed(Interface::Amqp, peer.identity()).unconfirmed(!is_answered);
+        let source =
+            Source::allowed(Interface::Amqp, peer.identity()).unconfirmed(!is_answered).answered_on(peer.id);
         self.broker.publish_from(self.now, source, message, envelope).routed
     }
 

@@ -17,7 +17,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{BacklogWaits, Broker, Delivery, FlashFaults};
+use gatewayd_broker::{BacklogWaits, Broker, Delivery, FlashFaults, HoldsGates};
 
 use super::channel::Channel;
 use super::codec::method::{basic, channel, connection, queue, tx};
@@ -88,6 +88,12 @@ const FRAME_BYTES_BEFORE_LOGIN: usize = 16 * 1024;
 impl ClientErrors for Connection {
     fn client_errors(&mut self) -> &mut Vec<ClientError> {
         &mut self.transport.errors
+    }
+}
+
+impl HoldsGates for Connection {
+    fn free_settled_messages(&mut self) {
+        self.transport.free_settled_messages();
     }
 }
 

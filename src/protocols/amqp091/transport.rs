@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
-use gatewayd_broker::{Broker, FlashFaults, Gate, Outlet};
+use gatewayd_broker::{Broker, FlashFaults, Gate, HoldsGates, Outlet};
 
 use super::codec::method::basic;
 use super::codec::{Arguments, encode_method};
@@ -55,6 +55,12 @@ pub(super) struct Transport {
     /// A reply that waits for the flash. Nothing that comes after its request is handled before it has left.
     held_reply: Option<(Gate, Vec<u8>)>,
     next_serial: u64,
+}
+
+impl HoldsGates for Transport {
+    fn free_settled_messages(&mut self) {
+        self.confirms.iter_mut().for_each(|confirm| confirm.gate.free_settled_messages());
+    }
 }
 
 impl Transport {

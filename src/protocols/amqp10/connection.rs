@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, Delivery};
+use gatewayd_broker::{Broker, Delivery, HoldsGates};
 
 use super::codec::{self, Close, Decoded, Frame, FrameType, HEARTBEAT, Performative, condition};
 use super::container::Container;
@@ -79,7 +79,6 @@ pub struct Connection {
     pub(super) peer_idle_time_out_ms: u32,
     sessions: Vec<Session>,
     last_sent: Mono,
-    is_flash_failing: bool,
     overdraft_bytes: usize,
     /// Why the gateway is closing.
     end: Option<End>,
@@ -88,6 +87,12 @@ pub struct Connection {
 impl ClientErrors for Connection {
     fn client_errors(&mut self) -> &mut Vec<ClientError> {
         &mut self.transport.errors
+    }
+}
+
+impl HoldsGates for Connection {
+    fn free_settled_messages(&mut self) {
+        self.sessions.iter_mut().for_each(Session::free_settled_messages);
     }
 }
 
@@ -102,7 +107,6 @@ impl Connection {
             transport: Transport::new(peer, product, manage),
             peer_idle_time_out_ms: 0,
             sessions: Vec::new(),
-            is_flash_failing: false,
             overdraft_bytes: 0,
             end: None,
         }
@@ -277,11 +281,7 @@ impl Connection {
         if self.state != State::Open {
             return;
         }
-        self.transport.intake = match (context.broker.is_congested(), self.is_flash_failing) {
-            (false, _) => Intake::Open,
-            (true, false) => Intake::Throttled,
-            (true, true) => Intake::Shut,
-        };
+        self.transport.intake = if context.broker.is_congested() { Intake::Throttled } else { Intake::Open };
         for session in &mut self.sessions {
             session.advance(&mut self.transport, context);
         }
@@ -356,10 +356,8 @@ impl Connection {
         self.transport.requests.note_sent(now.mono + pause);
     }
 
-    /// The flash fails, or works again.
-    pub const fn set_blocked(&mut self, blocked: bool) {
-        self.is_flash_failing = blocked;
-    }
+    /// The flash fails, or works again. That changes nothing here: publishers go on until their credit is used up.
+    pub const fn set_blocked(&mut self, _blocked: bool) {}
 
     /// Closes the connection for a fault of the client.
     pub(super) fn fail(&mut self, context: &mut Context<'_>, fault: &Fault) -> Next {

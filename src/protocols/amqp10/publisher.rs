@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
-use gatewayd_broker::{Broker, FlashFaults, Gate};
+use gatewayd_broker::{Broker, FlashFaults, Gate, HoldsGates};
 
 use super::codec::{Disposition, Flow, Role, Sections, Transfer, Value, condition};
 use super::fault::Fault;
@@ -91,6 +91,12 @@ pub(super) struct Publisher {
     owes_flow: bool,
     partial: Option<Box<Partial>>,
     owed: VecDeque<Owed>,
+}
+
+impl HoldsGates for Publisher {
+    fn free_settled_messages(&mut self) {
+        self.owed.iter_mut().for_each(|owed| owed.gate.free_settled_messages());
+    }
 }
 
 impl Publisher {

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use gatewayd_base::invariant::Sure;
-use gatewayd_broker::Delivery;
 use gatewayd_broker::mutation::{Mutation, is_injected};
+use gatewayd_broker::{Delivery, HoldsGates};
 
 use super::attach::{Attachment, Link, LinkKind};
 use super::codec::{
@@ -35,6 +35,16 @@ pub(super) struct Session {
     is_busy: bool,
     /// The gateway has sent its `end`; frames are dropped until the client answers.
     has_ended: bool,
+}
+
+impl HoldsGates for Session {
+    fn free_settled_messages(&mut self) {
+        for link in self.links.values_mut() {
+            if let LinkKind::Publisher(publisher) = &mut link.kind {
+                publisher.free_settled_messages();
+            }
+        }
+    }
 }
 
 impl Session {

@@ -22,8 +22,6 @@ pub(super) enum Intake {
     Open,
     /// The flash must catch up: link credit is not renewed.
     Throttled,
-    /// The flash fails as well: session windows are closed.
-    Shut,
 }
 
 /// The sending side of a connection, which all of its sessions use.

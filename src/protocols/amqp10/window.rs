@@ -5,7 +5,7 @@
 
 use super::codec::{Begin, Flow, condition, window_left};
 use super::fault::Fault;
-use super::transport::{HANDLE_MAX, Intake, Transport};
+use super::transport::{HANDLE_MAX, Transport};
 
 /// Frames that a client may send; renewed at half.
 const INCOMING_WINDOW: u32 = 2048;
@@ -18,10 +18,8 @@ pub(super) struct Window {
     /// The gateway answers on the channel that the client chose.
     pub channel: u16,
     next_incoming_id: u32,
-    /// The remainder of the last window that was not zero. It still counts after the window is shut, since
-    /// frames may be under way.
+    /// The remainder of the last window.
     incoming: u32,
-    is_shut: bool,
     next_outgoing_id: u32,
     remote_incoming: u32,
 }
@@ -41,7 +39,6 @@ impl Window {
             channel,
             next_incoming_id: begin.next_outgoing_id,
             incoming: INCOMING_WINDOW,
-            is_shut: false,
             next_outgoing_id: 0,
             remote_incoming: begin.incoming_window,
         }
@@ -76,23 +73,19 @@ impl Window {
         self.next_outgoing_id = self.next_outgoing_id.wrapping_add(1);
     }
 
-    /// Renews, shuts or reopens the incoming window when that is due.
+    /// Renews the incoming window when that is due.
     pub fn advance(&mut self, transport: &mut Transport) {
-        let shuts = transport.intake == Intake::Shut;
-        if shuts != self.is_shut || !shuts && self.incoming <= INCOMING_WINDOW / 2 {
+        if self.incoming <= INCOMING_WINDOW / 2 {
             self.send_flow(transport, &Flow::default());
         }
     }
 
     /// Sends the session's state together with the link fields of `link`.
     pub fn send_flow(&mut self, transport: &mut Transport, link: &Flow<'_>) {
-        self.is_shut = transport.intake == Intake::Shut;
-        if !self.is_shut {
-            self.incoming = INCOMING_WINDOW;
-        }
+        self.incoming = INCOMING_WINDOW;
         let flow = Flow {
             next_incoming_id: Some(self.next_incoming_id),
-            incoming_window: if self.is_shut { 0 } else { self.incoming },
+            incoming_window: self.incoming,
             next_outgoing_id: self.next_outgoing_id,
             outgoing_window: OUTGOING_WINDOW,
             ..*link

@@ -18,7 +18,7 @@ use gatewayd_auth::{Acl, Denials, Identity, Users};
 use gatewayd_base::ids::QueueId;
 use gatewayd_base::message::Assurance;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, FlashFaults, Gate, QueueIndex, WillNumber};
+use gatewayd_broker::{Broker, FlashFaults, Gate, HoldsGates, QueueIndex, WillNumber};
 
 use super::codec::{
     ConnectReturnCode, ControlPacket, Disconnect, Fault, PropertyId, PropertyList, ProtocolError,
@@ -189,6 +189,12 @@ pub struct Connection {
 /// Time for a password to be checked. A thousand clients that reconnect at once wait for each other's checks,
 /// and one that timed out would only be checked again.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl HoldsGates for Connection {
+    fn free_settled_messages(&mut self) {
+        self.owed.free_settled_messages();
+    }
+}
 
 impl Connection {
     /// A connection that was just accepted.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
-use gatewayd_broker::Gate;
 use gatewayd_broker::mutation;
+use gatewayd_broker::{Gate, HoldsGates};
 
 use super::codec::{
     self, Acknowledgement, ConnAck5, ConnectReturnCode, PacketIdentifier, PacketType, Properties, PropertyId,
@@ -160,6 +160,12 @@ pub(super) struct OwedReplies {
     /// The fingerprints of the owed PUBACKs by their identifiers. It is only made when the client sends a repeat.
     #[expect(clippy::box_collection, reason = "it costs an idle connection one word")]
     index: Option<Box<BTreeMap<u16, u64>>>,
+}
+
+impl HoldsGates for OwedReplies {
+    fn free_settled_messages(&mut self) {
+        self.replies.iter_mut().for_each(|(gate, _)| gate.free_settled_messages());
+    }
 }
 
 impl OwedReplies {

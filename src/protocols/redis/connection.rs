@@ -7,7 +7,7 @@ use gatewayd_base::greeting::Greeting;
 use gatewayd_base::limits;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, FlashFaults};
+use gatewayd_broker::{Broker, FlashFaults, HoldsGates};
 
 use super::codec::{self, Arguments, Bounds, Command, Decoded, ProtocolError, Version};
 use super::commands::{Verb, is_word};
@@ -104,6 +104,12 @@ pub struct Connection {
     pub(super) execution: Option<Box<Execution>>,
     /// The client has closed its side, and may still read the replies that it is owed.
     is_half_closed: bool,
+}
+
+impl HoldsGates for Connection {
+    fn free_settled_messages(&mut self) {
+        self.owed.free_settled_messages();
+    }
 }
 
 impl Connection {
@@ -355,6 +361,12 @@ impl Connection {
     pub fn outlives_peer(&mut self) -> bool {
         let was_half_closed = std::mem::replace(&mut self.is_half_closed, true);
         !was_half_closed && !self.owed.is_empty()
+    }
+
+    /// True when commands wait because too many replies wait for the flash.
+    #[must_use]
+    pub fn owes_too_much(&self) -> bool {
+        self.owed.is_full()
     }
 
     /// Tells the client why its incomplete command is not taken, unless it would take that for an earlier reply.

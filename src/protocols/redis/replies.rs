@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
 use gatewayd_base::output::OutputBuffer;
-use gatewayd_broker::Gate;
+use gatewayd_broker::{Gate, HoldsGates};
 
 /// Encoded replies behind their gates.
 #[derive(Debug, Default)]
@@ -14,6 +14,12 @@ pub(super) struct OwedReplies {
     /// Each gate, with the number of bytes between it and the next.
     gates: VecDeque<(Gate, usize)>,
     bytes: Vec<u8>,
+}
+
+impl HoldsGates for OwedReplies {
+    fn free_settled_messages(&mut self) {
+        self.gates.iter_mut().for_each(|(gate, _)| gate.free_settled_messages());
+    }
 }
 
 impl OwedReplies {

@@ -23,7 +23,7 @@ use gatewayd_base::message::Message;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, earliest};
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{QueueIndex, Settlement, SpoolAlarmQueue};
+use gatewayd_broker::{FlashFaults, QueueIndex, Settlement, SpoolAlarmQueue};
 use gatewayd_config::UplinkSettings;
 use gatewayd_config::uplink::{Body, BridgeTopic, Uplink};
 
@@ -524,7 +524,7 @@ impl Sender {
 
     fn has_room(&self, context: &UplinkContext<'_>, window_max: usize) -> bool {
         // Setting messages aside writes them again, which must not outrun the flash.
-        let waits_for_flash = self.objections.is_full() && context.broker.is_congested();
+        let waits_for_flash = self.objections.is_full() && context.broker.must_transfers_wait();
         !self.window.is_full(window_max) && !waits_for_flash
     }
 

@@ -120,7 +120,7 @@ fn a_read_only_disk_still_gives_deliveries_and_a_copy() {
     world.stop();
     world.disk.set_read_only(true);
     publish(&mut world, MESSAGES..2 * MESSAGES);
-    assert!(world.gateway.broker().is_congested() && !world.gateway.is_healthy());
+    assert!(!world.gateway.broker().is_congested() && !world.gateway.is_healthy());
     assert!(consume(&mut world, u64::MAX, 5).starts_with(&Vec::from_iter(0..MESSAGES)));
 
     let begun = world.workers.store_mut().with_copy(|store| {

@@ -213,18 +213,18 @@ fn accepted_waits_for_flash_and_holds_up_no_other_link() {
 }
 
 #[test]
-fn a_failing_flash_shuts_the_window_while_consuming_goes_on() {
+fn publishing_and_consuming_go_on_while_the_flash_fails() {
     let mut bench = Bench::sending();
     bench.gateway.store_condition(StoreCondition::Failing("full".into()));
-    assert_eq!((0..100).find_map(|_| bench.publish(0, 1, &[0; 100_000]).pop()).unwrap(), "window 0");
+    assert_eq!((0..100).find_map(|_| bench.publish(0, 1, &[0; 100_000]).pop()), None);
     assert_eq!(
         bench.say(&[attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 1)].concat()),
         ["attach", "transfer"]
     );
     bench.publish(0, 6, &[0; 100_000]);
-    assert!(!bench.gateway.wants_read(bench.id), "a client that sends on is not read");
+    assert!(bench.gateway.wants_read(bench.id));
     bench.gateway.store_condition(StoreCondition::Working);
-    assert!(bench.persist().contains(&"window 2048".into()) && bench.gateway.wants_read(bench.id));
+    assert!((0..20).any(|_| bench.persist().contains(&"Accepted 0..105".into())));
 }
 
 #[test]

@@ -142,7 +142,7 @@ pub fn payload(number: usize, value: u64, padding_bytes: usize) -> String {
 }
 
 /// The number in a text that holds a [`payload`], quoted or not.
-fn number_in(text: &str) -> usize {
+pub fn number_in(text: &str) -> usize {
     let number = text.split_once("\"n=").and_then(|(_, rest)| rest.split_once(';'));
     number.unwrap_or_else(|| panic!("no device has sent {text:.200}")).0.parse().unwrap()
 }

@@ -5,8 +5,10 @@
 //! SEED=17 cargo test --test site failing_card::alarms -- --nocapture     one, with its steps
 //! ```
 
+mod crowd;
 mod ledger;
 mod player;
+mod services;
 mod story;
 
 use std::time::Duration;

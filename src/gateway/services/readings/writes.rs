@@ -87,7 +87,8 @@ impl Gateway {
         if body.len() > self.lines_bytes_max() {
             return Err(PublishRefused::TooLarge);
         }
-        if self.broker.is_congested() {
+        // An import can wait, and must not push out live readings.
+        if self.broker.is_congested() || self.broker.are_replies_stalled() {
             return Err(PublishRefused::Congested);
         }
         let topic = format!("{}{collection}", import::TOPICS);
@@ -122,7 +123,7 @@ impl Gateway {
         let (messages, bytes, _) = self.broker.unsettled_readings(index);
         let fits = messages < bounds.messages_max && bytes + size as u64 + OVERHEAD_BYTES <= bounds.bytes_max;
         // When no flush can come, older readings make room, as they do for any other publisher.
-        let awaits_flush = !self.broker.acknowledges_from_memory();
+        let awaits_flush = !self.broker.are_writes_failing();
         if awaits_flush && (!fits || bytes > WAITING_BYTES_MAX) {
             let readings = &mut self.services.readings;
             readings.wanted |= readings.flushing.is_none();
