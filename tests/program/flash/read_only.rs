@@ -1,12 +1,16 @@
 //! The real daemon on a file system that turns read-only, with a second gateway as its remote broker and its pager.
 
 use std::fs;
+use std::io::Write;
+use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
-use gatewayd_test_support::effort;
+use gatewayd_codec::amqp091::method::queue;
+use gatewayd_codec::amqp091::{FieldTable, encode_heartbeat, encode_method};
+use gatewayd_test_support::{effort, frames};
 use serde_json::Value;
 
-use crate::daemon::{Daemon, program, wait_until};
+use crate::daemon::{Daemon, PATIENCE, program, wait_until};
 use crate::support::http::get;
 use crate::support::mqtt::Client;
 use crate::trickles::ahead::Ahead;
@@ -157,4 +161,48 @@ fn a_gateway_that_starts_on_a_read_only_card_forwards_and_pages() {
     assert_eq!(cloud.receive(), r#"{"value":3}"#);
     site.page_an_hour_later();
     site.resume_storing(3);
+}
+
+#[test]
+fn a_connection_that_waits_for_a_reply_ends_when_its_client_has_gone() {
+    let site = Site::start("read-only-gone", "");
+    let declare = queue::Declare {
+        queue: "orders",
+        passive: false,
+        durable: true,
+        exclusive: false,
+        auto_delete: false,
+        no_wait: false,
+        arguments: FieldTable::EMPTY,
+    };
+    let mut input = frames::opening();
+    encode_method(&mut input, 1, &declare).unwrap();
+    encode_heartbeat(&mut input);
+
+    // The first client is paused before the gateway knows of the failure, and the second after that.
+    for _ in 0..2 {
+        let mut client = TcpStream::connect(site.near.daemon.amqp()).unwrap();
+        client.set_read_timeout(Some(PATIENCE)).unwrap();
+        client.write_all(&input).unwrap();
+        client.shutdown(Shutdown::Write).unwrap();
+        std::io::copy(&mut client, &mut std::io::sink()).expect("the gateway closes the connection");
+        wait_until("the store fails", || !site.is_ready());
+    }
+}
+
+#[test]
+fn the_problem_and_the_log_say_that_an_interval_acknowledges_from_memory() {
+    let mut near = Ahead::new("read-only-interval", "[ingest.readings]\ndurability = '1s'");
+    near.preload("flash/read_only.c");
+    near.start(program());
+    fs::write(near.daemon.folder().join("read-only"), "").unwrap();
+    let mut device = Client::new(&near.daemon);
+    device.publish("sensors/a", "1");
+    wait_until("the store fails", || get(&near.daemon, "/readyz").status != 200);
+
+    (0..6).for_each(|_| device.publish("sensors/a", "2"));
+    let status = get(&near.daemon, "/api/v1/status").body;
+    assert!(status.contains("with an interval, and a restart now loses 7 messages"), "{status}");
+    near.pass(Duration::from_secs(60));
+    near.daemon.wait_for_log("acknowledgements come from memory");
 }
