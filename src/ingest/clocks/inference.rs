@@ -11,13 +11,17 @@
 //!   a clock for v   │ clock can show
 //!   a minute   WrongClock
 //! ```
+//!
+//! From the first `Buffer` on, [`Bursts`] applies the same test to whole bursts, and overrules this belief.
 
 use gatewayd_base::message::record::{Reader, put_integer};
 
+use super::bursts::Bursts;
+
 /// The messages of a fast upload follow each other within this time.
-const UPLOAD_GAP_MS: i64 = 2000;
+pub(super) const UPLOAD_GAP_MS: i64 = 2000;
 /// A clock without seconds moves in steps of this size, so a smaller difference proves nothing.
-const MINUTE_MS: i64 = 60_000;
+pub(super) const MINUTE_MS: i64 = 60_000;
 /// No device buffers readings for longer, while a clock that loses its date, or gets it, leaps by years.
 const LEAP_MS: u64 = 365 * 86_400_000;
 
@@ -33,21 +37,21 @@ impl Stamp {
         self.arrival_ms.saturating_sub(self.time_ms)
     }
 
-    const fn passed_ms(self, earlier: Self) -> i64 {
+    pub const fn passed_ms(self, earlier: Self) -> i64 {
         self.arrival_ms.saturating_sub(earlier.arrival_ms)
     }
 
-    const fn moved_ms(self, earlier: Self) -> i64 {
+    pub const fn moved_ms(self, earlier: Self) -> i64 {
         self.time_ms.saturating_sub(earlier.time_ms)
     }
 
     /// Whether a clock that runs, or one that stands still, would give both timestamps.
-    const fn is_of_same_clock(self, earlier: Self) -> bool {
+    pub const fn is_of_same_clock(self, earlier: Self) -> bool {
         let (moved_ms, passed_ms) = (self.moved_ms(earlier), self.passed_ms(earlier));
         moved_ms == 0 || moved_ms.saturating_sub(passed_ms).saturating_abs() <= tolerance_ms(passed_ms)
     }
 
-    const fn outruns(self, earlier: Self) -> bool {
+    pub const fn outruns(self, earlier: Self) -> bool {
         outruns(self.moved_ms(earlier).saturating_abs(), self.passed_ms(earlier))
     }
 }
@@ -57,7 +61,7 @@ const fn tolerance_ms(passed_ms: i64) -> i64 {
     1000 + passed_ms / 10
 }
 
-const fn outruns(moved_ms: i64, passed_ms: i64) -> bool {
+pub(super) const fn outruns(moved_ms: i64, passed_ms: i64) -> bool {
     moved_ms.saturating_sub(passed_ms) > tolerance_ms(passed_ms)
 }
 
@@ -73,6 +77,8 @@ pub(super) enum Verdict {
     Buffer,
     /// All get their arrival times.
     WrongClock,
+    /// Likewise, but those of this message may be much older than that.
+    Burst,
     /// All wait so long for the next message. Without one they get their arrival times.
     Wait { wait_ms: i64 },
     /// The waiting ones get their arrival times. This message may begin an upload, so it waits.
@@ -83,7 +89,7 @@ impl Verdict {
     /// For how long the message waits, if it does.
     pub const fn wait_ms(self) -> Option<i64> {
         match self {
-            Self::Buffer | Self::WrongClock => None,
+            Self::Buffer | Self::WrongClock | Self::Burst => None,
             Self::Wait { wait_ms } => Some(wait_ms),
             Self::BeginAgain => Some(UPLOAD_GAP_MS),
         }
@@ -91,6 +97,47 @@ impl Verdict {
 }
 
 /// What the old timestamps of a series have shown.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Evidence {
+    pub belief: Belief,
+    pub bursts: Option<Bursts>,
+}
+
+impl Evidence {
+    /// Takes a message, from which a [`Belief`] has come to this result.
+    pub fn after(
+        before: Option<Self>,
+        stamp: Stamp,
+        (belief, verdict): (Belief, Verdict),
+    ) -> (Self, Verdict) {
+        let bursts = before.and_then(|before| before.bursts?.next(stamp));
+        if bursts.is_some_and(Bursts::is_in_pace) {
+            // Single readings that have kept pace are of the present again, until an older one begins the next burst.
+            let (belief, verdict) = match belief {
+                Belief::WrongClock { behind_ms }
+                    if stamp.behind_ms() > behind_ms.saturating_add(MINUTE_MS) =>
+                {
+                    (Belief::begin_again(stamp).0, Verdict::Burst)
+                }
+                Belief::WrongClock { .. } => (belief, verdict),
+                _ => (belief, Verdict::Burst),
+            };
+            return (Self { belief, bursts }, verdict);
+        }
+
+        let bursts = match belief {
+            Belief::Buffer { .. } if bursts.is_none() => {
+                let first = before.and_then(|before| before.belief.first_stamp(stamp));
+                Some(Bursts::begin(first.unwrap_or(stamp), stamp))
+            }
+            Belief::WrongClock { .. } => None,
+            _ => bursts,
+        };
+        (Self { belief, bursts }, verdict)
+    }
+}
+
+/// What they have shown from message to message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Belief {
     Undecided(Run),
@@ -141,6 +188,16 @@ impl Belief {
             is_doubtful: true,
         };
         (Self::Undecided(run), Verdict::BeginAgain)
+    }
+
+    /// Where an undecided run has begun that leads to `last`, forwards or backwards.
+    const fn first_stamp(self, last: Stamp) -> Option<Stamp> {
+        let Self::Undecided(run) = self else { return None };
+        if last.passed_ms(run.last) >= MINUTE_MS {
+            return None;
+        }
+        let time_ms = if last.time_ms < run.newest_ms { run.newest_ms } else { run.oldest_ms };
+        Some(Stamp { time_ms, arrival_ms: run.first_arrival_ms })
     }
 
     /// The belief after a further old timestamp.

@@ -9,10 +9,11 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `inference` | what the movement of the timestamps says |
+//! | `inference`, `bursts` | what the movement of the timestamps says |
 //! | `series`, `watchlist` | the series that are watched, their waiting readings, and their notes in `series.redb` |
 //! | `problems` | the series that are reported |
 
+mod bursts;
 mod inference;
 mod problems;
 mod series;
@@ -28,7 +29,7 @@ use gatewayd_series::{
     last_timestamp_ms,
 };
 
-use self::inference::{Belief, Stamp, Verdict, is_leap};
+use self::inference::{Belief, Evidence, Stamp, Verdict, is_leap};
 use self::problems::ClockFaults;
 pub use self::problems::{ClockFault, wrong_clocks};
 use self::series::{State, Waiting};
@@ -40,6 +41,8 @@ use super::route::{PayloadFormat, RouteSettings};
 
 /// A series that has sent nothing for so long is forgotten.
 const REMEMBERED_MS: i64 = 86_400_000;
+/// Its bursts are remembered for longer, since a logger may send them daily, weekly or monthly.
+const BURSTS_REMEMBERED_MS: i64 = 32 * REMEMBERED_MS;
 /// The time of a series' last message is renewed this often, so that a wrong clock does not change a note in each flush.
 const HEARD_STEP_MS: i64 = 3_600_000;
 
@@ -67,7 +70,8 @@ pub(super) struct DeviceClocks {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fate {
     KeepsTimestamp,
-    GetsArrivalTime,
+    /// With this mark.
+    GetsArrivalTime(Freshness),
     Waits,
 }
 
@@ -146,9 +150,13 @@ impl DeviceClocks {
                     continue;
                 }
                 remarks.note(BEYOND_RETENTION, &reading.payload, || remark(fate));
-                if fate != Fate::Waits {
-                    let fallback = (fate == Fate::GetsArrivalTime).then(|| taken.arrival_timestamp());
-                    settle(reading, fallback, message.release.faults);
+                match fate {
+                    Fate::KeepsTimestamp => settle(reading, None, message.release.faults),
+                    Fate::GetsArrivalTime(freshness) => {
+                        reading.freshness = freshness;
+                        settle(reading, Some(taken.arrival_timestamp()), message.release.faults);
+                    }
+                    Fate::Waits => {}
                 }
             }
         }
@@ -182,10 +190,10 @@ impl Message<'_, '_> {
             return self.wait(origin, readings, state);
         };
 
-        let (belief, verdict) = self.infer(first, state.map(|state| state.belief), &stamps);
+        let (evidence, verdict) = self.infer(first, state, &stamps);
         let was_wrong_clock = match verdict {
             Verdict::Wait { .. } => None,
-            Verdict::WrongClock | Verdict::BeginAgain => Some(true),
+            Verdict::WrongClock | Verdict::Burst | Verdict::BeginAgain => Some(true),
             // A clock that has just been set leaves the readings before it wrong.
             Verdict::Buffer => {
                 let last_ms =
@@ -203,8 +211,8 @@ impl Message<'_, '_> {
 
         let received_at = self.taken.received_at;
         let is_recent = |heard_ms: &i64| heard_ms.abs_diff(received_at) < HEARD_STEP_MS.cast_unsigned();
-        let state = belief.filter(|_| self.release.list.can_watch(origin)).map(|belief| State {
-            belief,
+        let state = evidence.filter(|_| self.release.list.can_watch(origin)).map(|evidence| State {
+            evidence,
             deadline_ms: verdict.wait_ms().map(|wait_ms| received_at.saturating_add(wait_ms)),
             heard_ms: state.map(|state| state.heard_ms).filter(is_recent).unwrap_or(received_at),
         });
@@ -212,18 +220,22 @@ impl Message<'_, '_> {
             (Some(state), Verdict::Wait { .. } | Verdict::BeginAgain) => self.wait(origin, readings, state),
             _ => {
                 self.release.list.set(origin, state, Vec::new());
-                if verdict == Verdict::Buffer { Fate::KeepsTimestamp } else { Fate::GetsArrivalTime }
+                match verdict {
+                    Verdict::Buffer => Fate::KeepsTimestamp,
+                    Verdict::Burst => Fate::GetsArrivalTime(Freshness::Burst),
+                    _ => Fate::GetsArrivalTime(Freshness::Live),
+                }
             }
         }
     }
 
-    /// What the route declares, or else what the timestamps show. The belief is `None` if the series needs no watching.
+    /// What the route declares, or else what the timestamps show. The evidence is `None` if the series needs no watching.
     fn infer(
         &mut self,
         first: &Reading,
-        belief: Option<Belief>,
+        state: Option<State>,
         stamps: &Stamps,
-    ) -> (Option<Belief>, Verdict) {
+    ) -> (Option<Evidence>, Verdict) {
         // With `replace` the time is the key of a point, such as the window of a summary.
         if self.route.replace || self.route.old_timestamps == OldTimestamps::Buffer {
             return (None, Verdict::Buffer);
@@ -239,13 +251,29 @@ impl Message<'_, '_> {
         // each has the time of its last change.
         let stamp = Stamp { time_ms: stamps.newest_ms, arrival_ms: self.arrival_ms };
         let is_upload = stamps.oldest_ms < stamps.newest_ms && self.route.format != PayloadFormat::SparkplugB;
-        let (belief, verdict) = match belief {
-            Some(known @ Belief::WrongClock { .. }) if is_upload => (known, Verdict::Buffer),
-            _ if is_upload => (Belief::buffer(stamp), Verdict::Buffer),
-            Some(belief) => belief.next(stamp),
-            None => Belief::begin(stamp, last_timestamp_ms(self.release.outlet.store, first)),
+        let before = state.map(|state| state.evidence);
+        if is_upload {
+            let belief = match before.map(|before| before.belief) {
+                Some(known @ Belief::WrongClock { .. }) => known,
+                _ => Belief::buffer(stamp),
+            };
+            return (
+                Some(Evidence { belief, bursts: before.and_then(|before| before.bursts) }),
+                Verdict::Buffer,
+            );
+        }
+
+        // Of a series that has been quiet for long, only the bursts still count.
+        let is_outdated = |state: State| {
+            state.evidence.bursts.is_some()
+                && self.taken.received_at.saturating_sub(state.heard_ms) > REMEMBERED_MS
         };
-        (Some(belief), verdict)
+        let by_message = match state {
+            Some(state) if !is_outdated(state) => state.evidence.belief.next(stamp),
+            _ => Belief::begin(stamp, last_timestamp_ms(self.release.outlet.store, first)),
+        };
+        let (evidence, verdict) = Evidence::after(before, stamp, by_message);
+        (Some(evidence), verdict)
     }
 
     /// Lets the readings wait. Without room for them, the clock counts as wrong.
@@ -267,7 +295,7 @@ impl Message<'_, '_> {
 
         self.release.series(origin, true);
         self.release.list.set(origin, Some(State { deadline_ms: None, ..state }), Vec::new());
-        Fate::GetsArrivalTime
+        Fate::GetsArrivalTime(Freshness::Live)
     }
 }
 
@@ -330,7 +358,7 @@ const fn device_ms(reading: &Reading) -> Option<i64> {
 fn remark(fate: Fate) -> String {
     let result = match fate {
         Fate::KeepsTimestamp => "the reading has expired",
-        Fate::GetsArrivalTime => "the arrival time is used",
+        Fate::GetsArrivalTime(_) => "the arrival time is used",
         Fate::Waits => "the arrival time is used, unless the next messages show a buffer",
     };
     format!("the time is older than the retention of the collection, so {result}")
@@ -397,7 +425,7 @@ pub fn forget_before(collector: &mut Collector, collection: &str, sequence: u64)
     }
 }
 
-/// Forgets the series that have sent nothing for a day.
+/// Forgets the series that have sent nothing for long.
 pub fn forget_quiet(collector: &mut Collector, now_ms: i64) {
     collector.merged_sites.forget_quiet(now_ms);
     collector.clocks.faults.forget_quiet(now_ms);

@@ -11,7 +11,8 @@ use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer, put_optional, read_optional};
 use gatewayd_series::{EstimatedBy, ExactTime, Origin, Reading, Timestamp};
 
-use super::inference::Belief;
+use super::bursts::Bursts;
+use super::inference::{Belief, Evidence};
 
 /// The memory of a waiting reading beside its texts.
 const WAITING_OVERHEAD_BYTES: usize = 192;
@@ -19,7 +20,7 @@ const WAITING_OVERHEAD_BYTES: usize = 192;
 /// The state of a series after a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct State {
-    pub belief: Belief,
+    pub evidence: Evidence,
     /// When its waiting readings get their arrival times, unless a further message comes.
     pub deadline_ms: Option<i64>,
     /// Its last message, to the hour.
@@ -105,9 +106,12 @@ impl WatchedSeries {
     /// The content of its note after the message `through`. The outer `None` says that the stored note still holds.
     pub fn note(&self, through: u64) -> Option<Option<Vec<u8>>> {
         let (_, state) = self.changes.iter().rfind(|(sequence, _)| *sequence <= through)?;
-        Some(state.map(|State { belief, deadline_ms, heard_ms }| {
+        Some(state.map(|State { evidence, deadline_ms, heard_ms }| {
             let mut out = Vec::new();
-            belief.put(&mut out);
+            if let Some(bursts) = evidence.bursts {
+                bursts.put(&mut out);
+            }
+            evidence.belief.put(&mut out);
             put_optional(&mut out, deadline_ms.map(i64::cast_unsigned));
             put_integer(&mut out, heard_ms.cast_unsigned());
 
@@ -121,8 +125,9 @@ impl WatchedSeries {
     /// Reads what [`WatchedSeries::note`] wrote.
     pub fn read(content: &[u8], collection: &Arc<str>, origin: &Origin) -> Option<Self> {
         let reader = &mut Reader::new(content);
+        let bursts = if Bursts::is_in(content) { Some(Bursts::read(reader)?) } else { None };
         let state = State {
-            belief: Belief::read(reader)?,
+            evidence: Evidence { belief: Belief::read(reader)?, bursts },
             deadline_ms: read_optional(reader)?.map(u64::cast_signed),
             heard_ms: reader.integer()?.cast_signed(),
         };

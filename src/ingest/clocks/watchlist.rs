@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use gatewayd_series::{FlushTo, NoteChange, Origin};
 
-use super::REMEMBERED_MS;
 use super::series::{State, Waiting, WatchedSeries, note_name, read_note_name};
+use super::{BURSTS_REMEMBERED_MS, REMEMBERED_MS};
 
 /// The memory for the series of one collection: about 16 000 with short topics. Further ones count as wrong clocks.
 const SERIES_BYTES_MAX: usize = 8 << 20;
@@ -91,11 +91,13 @@ impl Watchlist {
         self.series.insert(origin, series);
     }
 
-    /// Forgets the series that have sent nothing for a day.
+    /// Forgets the series that have sent nothing for long.
     pub fn forget_quiet(&mut self, now_ms: i64) {
         for series in self.series.values_mut() {
-            let is_quiet = |state: State| now_ms.saturating_sub(state.heard_ms) > REMEMBERED_MS;
-            if series.state.is_some_and(|state| state.deadline_ms.is_none() && is_quiet(state)) {
+            let Some(state) = series.state else { continue };
+            let remembered_ms =
+                if state.evidence.bursts.is_some() { BURSTS_REMEMBERED_MS } else { REMEMBERED_MS };
+            if state.deadline_ms.is_none() && now_ms.saturating_sub(state.heard_ms) > remembered_ms {
                 series.set(self.last_sequence, None);
             }
         }

@@ -82,3 +82,32 @@ fn a_write_to_the_influxdb_api_needs_no_time_server() {
     site.pass(2);
     assert_eq!(site.tanks[0].writes, [0], "{:?}", site.results);
 }
+
+#[test]
+fn a_burst_from_a_wrong_clock_commands_nothing_and_its_single_readings_do() {
+    const BEHIND_MS: u64 = 6 * 365 * 86_400_000;
+    let plan = Plan { every_s: 36_000, ..Plan::of(Protocol::Mqtt) };
+    let config = plan.config().replace("users = [", "users = ['rule.other', ");
+    for rule in [
+        "topics = ['sensors/well']\nfields.value = '0'\npublish = 'cmd/set/pump/1'",
+        "topics = ['sensors/well']\nfields.level = 'cm / 10'\npublish = 'sensors/tank/1'",
+        "inputs.a = { topic = 'sensors/well', field = 'cm' }\nfields.value = 'a * 0'\npublish = 'cmd/set/pump/1'",
+    ] {
+        let mut site = Site::new(plan, &format!("{config}[rule.other]\n{rule}"));
+        let send = |site: &mut Site, samples: u64| {
+            site.world.pass(std::time::Duration::from_secs(595));
+            for age_ms in (0..samples).rev().map(|sample| sample * 120_000) {
+                let time_ms = site.world.now.wall.0 - BEHIND_MS - age_ms;
+                site.publish("sensors/well", &json!({ "cm": 900, "ts": time_ms }));
+            }
+            site.pass(5);
+        };
+
+        (0..5).for_each(|_| send(&mut site, 5));
+        assert!(site.tanks[0].writes.is_empty(), "{rule}: {:?}", site.results);
+        assert!(site.problems().contains("in a burst"), "{rule}: {:?}", site.results);
+
+        (0..3).for_each(|_| send(&mut site, 1));
+        assert_eq!(site.tanks[0].writes.first(), Some(&0), "{rule}: {:?}", site.results);
+    }
+}

@@ -8,6 +8,7 @@
 
 #![expect(clippy::print_stderr, reason = "a traced story shows its messages")]
 
+mod bursts;
 mod cases;
 mod story;
 

@@ -50,7 +50,7 @@ pub struct Visit {
     pub messages: Vec<Message>,
 }
 
-fn pick<T: Copy>(random: &mut Random, all: &[T]) -> T {
+pub fn pick<T: Copy>(random: &mut Random, all: &[T]) -> T {
     all[usize::try_from(random.below(all.len() as u64)).unwrap()]
 }
 
