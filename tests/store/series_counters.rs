@@ -446,3 +446,57 @@ fn a_counter_that_never_falls_counts_its_last_value_less_its_first_over_any_spli
         }
     });
 }
+
+/// The increase of a register's values that are sent with a scale, in units of the register.
+fn scaled_increase(values: &[i64], scale: f64) -> f64 {
+    let mut store = open(&SimDisk::new(1), None);
+    for (second, value) in (0..).zip(values) {
+        store.add(reading(NOW + second * 1000, "meter", *value as f64 * scale));
+    }
+    (ask(&store, &aggregates("increase")).0[0].parse::<f64>().unwrap() / scale).round()
+}
+
+/// Adds 3 to 40 steps of 1 to 3.
+fn count_on(random: &mut Random, values: &mut Vec<i64>) {
+    for _ in 0..3 + random.below(38) {
+        values.push(values[values.len() - 1] + 1 + random.below(3).cast_signed());
+    }
+}
+
+#[test]
+fn a_scaled_error_code_counts_nothing_even_at_an_end() {
+    Seeds::new(0..effort(24, 120)).run(|seed| {
+        let random = &mut Random::new(seed);
+        let scale = 10_f64.powi(2 - i32::try_from(random.below(7)).unwrap());
+        let mut values = vec![100_000 + random.below(9_000_000).cast_signed()];
+        count_on(random, &mut values);
+        let last = values[values.len() - 1];
+        let truth = (last - values[0]) as f64;
+
+        for code in [-1, -9999, i16::MIN.into()] {
+            assert_eq!(scaled_increase(&[&[code], &values[..]].concat(), scale), truth, "{code}, {scale}");
+        }
+        let top = if random.below(2) == 0 { i64::from(u32::MAX) } else { i32::MAX.into() };
+        values.extend((0..=random.below(20)).map(|_| top));
+        assert_eq!(scaled_increase(&values, scale), truth, "at night, {scale}");
+        values.push(last + 2);
+        assert_eq!(scaled_increase(&values, scale), truth + 2.0, "in the morning, {scale}");
+    });
+}
+
+#[test]
+fn a_net_meter_counts_its_jump_across_zero() {
+    Seeds::new(0..effort(40, 200)).run(|seed| {
+        let random = &mut Random::new(seed);
+        let scale = 10_f64.powi(-1 - i32::try_from(random.below(3)).unwrap());
+        let mut values = vec![-130 - random.below(3000).cast_signed()];
+        count_on(random, &mut values);
+        values.push(random.below(9000).cast_signed());
+        count_on(random, &mut values);
+        assert_eq!(
+            scaled_increase(&values, scale),
+            (values[values.len() - 1] - values[0]) as f64,
+            "{values:?}"
+        );
+    });
+}

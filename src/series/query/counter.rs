@@ -7,7 +7,7 @@
 //! | is contradicted by later values | [`outlook::spike`], [`Counter::spike_before_fall`] |
 //! | wins back an earlier fall | [`outlook::after_fall`], and `falls` beyond its reach |
 //! | leaves leading zeros | [`Counter::leaves_leading_zeros`] |
-//! | leads to an error code, or away from one | [`Counter::is_error_code`], [`Counter::jump`] |
+//! | leads to an error code, or away from one | [`Counter::is_error_code`], [`Counter::is_at_negative_code`] |
 //! | is excluded by the user | [`Meter`] |
 //!
 //! Only these cases compare sizes, with the counter's own steps as the measure (`pace`). Decision 70 has the reasons.
@@ -39,6 +39,10 @@ const REGISTERS: [(f64, f64); 4] =
     [(0.0, 65_536.0), (0.0, 4_294_967_296.0), (-32_768.0, 65_536.0), (-2_147_483_648.0, 4_294_967_296.0)];
 /// Within this part of its range below the top, even a register that has stood still is taken to count up to it.
 const REGISTER_TOP: f64 = 1.0 / 256.0;
+/// The powers of ten between the units of a register and of its readings, from pico to tera.
+const SCALE_EXPONENTS: Range<i32> = -12..13;
+/// A relative error that is more than scaling adds, and less than the last digit of a 32-bit register.
+const ROUNDING_ERROR: f64 = 1e-12;
 
 /// One value of a counter.
 #[derive(Clone, Copy, Debug)]
@@ -124,6 +128,8 @@ pub(super) struct Counter {
     level: Sample,
     /// When the level has last changed.
     moved_ms: i64,
+    /// The rise by which the counter has counted up to its level, or else 0.
+    rise_to_level: f64,
     /// The last reading, whether it was believed or not.
     last: Sample,
     /// Its level has been above zero.
@@ -145,6 +151,7 @@ impl Counter {
             has_whole_history: false,
             level: first,
             moved_ms: first.time_ms,
+            rise_to_level: 0.0,
             last: first,
             has_left_zero: first.value > 0.0,
             rises: RecentRises::default(),
@@ -306,11 +313,11 @@ impl Counter {
             self.open_falls.win_back(self.level, sample, settled, self.total)
         };
 
-        // A negative value is an error code, unless a declared rate says that a net meter can make this step.
-        let leaves_negative = from < 0.0 && sample.value >= 0.0;
+        // A declared rate may say that it is no error code, but a net meter that can make this step.
+        let leaves_code = sample.value >= 0.0 && self.is_at_negative_code(rise, pace);
         let has_rate = self.meter.rate_max.is_some();
         let is_within_rate = has_rate && self.meter.allows(rise, sample.time_ms.abs_diff(self.level.time_ms));
-        if (leaves_negative && !is_within_rate) || self.leaves_leading_zeros(sample, pace, later) {
+        if (leaves_code && !is_within_rate) || self.leaves_leading_zeros(sample, pace, later) {
             self.move_to(sample);
             return Step::irregular(0.0);
         }
@@ -318,7 +325,7 @@ impl Counter {
         // The rest counts. A meter that returns to a sum has had all the time of its absence for it.
         self.level.time_ms = since_ms;
         let wins_back = gained < rise;
-        let is_settled_by_rate = if leaves_negative { self.is_within_one_period(rise) } else { has_rate };
+        let is_settled_by_rate = if leaves_code { self.is_within_one_period(rise) } else { has_rate };
         let is_unusual = !is_settled_by_rate
             && pace.is_known()
             && gained > NEGLIGIBLE * pace.within(sample.time_ms.abs_diff(since_ms));
@@ -335,6 +342,15 @@ impl Counter {
         }
         self.rises.note_unusual(gained);
         Step { remark: Some(Remark::Jump { from, wins_back }), ..step }
+    }
+
+    /// Whether the level before a jump is an error code, rather than the negative value of a net meter.
+    fn is_at_negative_code(&self, rise: f64, pace: Pace) -> bool {
+        let level = self.level.value;
+        let are_whole = level.fract() == 0.0 && self.rise_to_level.fract() == 0.0;
+        // A scaled code such as -999.9 is not reached by counting, and a meter's total follows it.
+        let may_be_scaled = self.rise_to_level == 0.0 && (!pace.is_known() || pace.is_total(rise));
+        level < 0.0 && (are_whole || may_be_scaled)
     }
 
     /// Whether the counter's zeros so far only meant that the device had no value, and it now shows its total.
@@ -382,6 +398,15 @@ impl Counter {
         if !is_from_zero && !pace.is_jump(fall.depth()) {
             return self.slip(sample, fall, later);
         }
+
+        // A mean over the moment of a reset is contradicted by the count that then begins below it.
+        if is_from_zero
+            && fall.low > 0.0
+            && later.value(0) == Some(0.0)
+            && later.value(1).is_none_or(|next| next < fall.low)
+        {
+            return self.begin_detour(sample, 0, fall.high);
+        }
         let is_restart = is_from_zero && course == Course::CountsOn;
         self.open_falls.add(fall, sample.time_ms, self.total, is_restart);
         self.take(sample, if is_from_zero { fall.low.max(0.0) } else { 0.0 }).irregular_if(!is_restart)
@@ -420,6 +445,7 @@ impl Counter {
         let step = self.take(sample, rise);
         if step.remark.is_none() {
             self.rises.add(rise, duration_ms);
+            self.rise_to_level = rise;
         }
         step
     }
@@ -434,6 +460,7 @@ impl Counter {
     fn move_to(&mut self, sample: Sample) {
         self.level = sample;
         self.moved_ms = sample.time_ms;
+        self.rise_to_level = 0.0;
         self.has_left_zero |= sample.value > 0.0;
     }
 }
@@ -442,9 +469,15 @@ fn is_near(value: f64, target: f64) -> bool {
     MAGNITUDE * (value - target).abs() <= target.abs()
 }
 
-/// The number of values of the register whose highest value this is.
+/// The range of the register whose highest value this is. One of 32 bits may be scaled by any power of ten, while the
+/// five digits of a smaller one are too likely to be a true value.
 fn range_with_top(value: f64) -> Option<f64> {
-    REGISTERS.into_iter().find(|(lowest, range)| lowest + range - 1.0 == value).map(|(_, range)| range)
+    REGISTERS.into_iter().find_map(|(lowest, range)| {
+        let scale = value / (lowest + range - 1.0);
+        let mut exponents = if range > 65_536.0 { SCALE_EXPONENTS } else { 0..1 };
+        let is_top = exponents.any(|exponent| (scale / 10_f64.powi(exponent) - 1.0).abs() < ROUNDING_ERROR);
+        is_top.then_some(scale * range)
+    })
 }
 
 /// The increase if a register has overflowed, which it has if a step reaches its top.

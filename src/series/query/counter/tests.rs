@@ -475,10 +475,35 @@ fn a_long_pause_does_not_let_a_declared_rate_book_a_total_silently() {
 }
 
 #[test]
-fn a_jump_from_a_negative_value_counts_if_a_declared_rate_allows_it() {
+fn a_net_meter_counts_across_zero_unless_a_declared_rate_forbids_it() {
     let net = [-3.0, -2.9, -2.8, -2.7, -2.6, -2.5, 2.5, 2.6, 2.7];
     assert_eq!(outcome(&net, with_rate("22/h")), (5.7, vec![]));
-    for meter in [Meter::default(), with_rate("2/h")] {
-        assert_eq!(outcome(&net, meter), (0.7, vec![Remark::Irregular]));
+    assert_eq!(outcome(&net, Meter::default()), (5.7, vec![]));
+    assert_eq!(outcome(&net, with_rate("2/h")), (0.7, vec![Remark::Irregular]));
+}
+
+#[test]
+fn a_value_on_the_way_down_to_a_reset_counts_nothing() {
+    let day = run(0, 200, 31);
+    assert_eq!(increase(&[&day[..], &[800.0, 0.0]].concat().repeat(3)), 18_000.0);
+    assert_eq!(increase(&[&day[..], &[400.0, 600.0]].concat()), 6600.0);
+    assert_eq!(increase(&[&day[..], &[400.0, 0.0, 600.0]].concat()), 6600.0, "a drop-out");
+}
+
+#[test]
+fn error_codes_are_told_from_true_values() {
+    let cases: [(&[f64], f64); 9] = [
+        (&[5001.0, 5020.0, 4_294_967.295], 19.0),
+        (&[5001.0, 5020.0, 214_748_364.7], 19.0),
+        (&[5001.0, 5020.0, 4_294_967.294], 4_289_966.294),
+        (&[10.5, 65.535], 55.035),
+        (&[-2.7, -2.6, -2.5, 2.5, 2.6], 5.3),
+        (&[-2.2, -2.1, -2.0, 2.5, 2.6], 4.8),
+        (&[-2.5, 2.5, 2.6], 5.1),
+        (&[-3.0, -2.0, -1.0, 52_000.0, 52_003.0], 5.0),
+        (&[-999.9, 52_000.0, 52_003.0], 3.0),
+    ];
+    for (values, expected) in cases {
+        assert_eq!(outcome(values, Meter::default()).0, expected, "{values:?}");
     }
 }
