@@ -13,7 +13,7 @@ use gatewayd_ingest::route::{RouteSettings, Zone};
 use gatewayd_series::Aggregate;
 use gatewayd_series::captions::RateMax;
 
-use super::rules::{Computing, OnCall, Rule};
+use super::rules::{Computing, OnCall, Rule, RuleOptions};
 use super::uplink::{BatchForm, Forwarding, Transport, Uplink, UplinkOptions};
 use super::{Bind, ClientCert, FieldNames, Listener, ListenerProtocol, SiteConfig, UsernameFromCert};
 
@@ -63,8 +63,7 @@ pub struct RuleSettings {
     pub on_call: OnCall,
     /// The `fields` of a summary rule.
     pub aggregates: BTreeMap<String, Aggregate>,
-    /// It republishes imported and replayed readings too.
-    pub include_history: bool,
+    pub options: RuleOptions,
     /// The largest rates of its counters, by the key of the field.
     pub rate_max: BTreeMap<String, RateMax>,
     pub computing: Computing,
@@ -108,6 +107,23 @@ impl SiteConfig {
         })
     }
 
+    /// Replaces the uplink or bridge that has the name of `base`. Of its later keys, those that say how it connects
+    /// and sends come from `other`, and the rest stay.
+    pub fn replace_link(&mut self, base: Uplink, other: &Self) {
+        let name = &base.name;
+        if base.protocol.is_mqtt() {
+            self.bridge_batching.of_mut(name).clone_from(other.bridge_batching.of(name));
+            self.bridge_tls_names.of_mut(name).clone_from(other.bridge_tls_names.of(name));
+        } else {
+            self.uplink_batching.of_mut(name).clone_from(other.uplink_batching.of(name));
+            self.uplink_tls_names.of_mut(name).clone_from(other.uplink_tls_names.of(name));
+            self.webhooks.of_mut(name).clone_from(other.webhooks.of(name));
+        }
+        if let Some(uplink) = self.all_uplinks_mut().find(|uplink| uplink.name == base.name) {
+            *uplink = base;
+        }
+    }
+
     /// The rules with their names, in the order of these.
     pub fn rule_settings(&self) -> impl Iterator<Item = (&str, RuleSettings)> {
         self.rules.iter().map(|(name, rule)| {
@@ -115,7 +131,7 @@ impl SiteConfig {
                 base: rule.clone(),
                 aggregates: aggregates_of(rule),
                 on_call: self.on_call.of(name).clone(),
-                include_history: self.republishing.of(name).include_history,
+                options: self.republishing.of(name).clone(),
                 rate_max: self.counting.of(name).rate_max.clone(),
                 computing: self.computing.of(name).clone(),
             };
@@ -151,6 +167,30 @@ pub(super) fn aggregates_of(rule: &Rule) -> BTreeMap<String, Aggregate> {
 }
 
 impl UplinkSettings {
+    /// True when a connection outlasts the change to `other`, as it does if the keys only shape what is sent.
+    #[must_use]
+    pub fn connects_like(&self, other: &Self) -> bool {
+        // All keys are named, so that the compiler asks about a new one.
+        let Self {
+            base,
+            transport,
+            tls_name,
+            forwarding,
+            time_zone: _,
+            retry_delay: _,
+            field_names: _,
+            batch_form: _,
+            report: _,
+            escalate_after: _,
+            serves_setpoints: _,
+            options: UplinkOptions { backfill: _, alarms_first: _ },
+        } = self;
+        *base == other.base
+            && transport.has_same_connection(&other.transport)
+            && *tls_name == other.tls_name
+            && *forwarding == other.forwarding
+    }
+
     /// True when `other` has the same transport, and fills in and retries its requests alike.
     #[must_use]
     pub fn sends_like(&self, other: &Self) -> bool {
@@ -187,7 +227,7 @@ impl From<Rule> for RuleSettings {
             aggregates: aggregates_of(&base),
             base,
             on_call: OnCall::default(),
-            include_history: false,
+            options: RuleOptions::default(),
             rate_max: BTreeMap::new(),
             computing: Computing::default(),
         }

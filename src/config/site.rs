@@ -1,8 +1,8 @@
 //! The whole configuration of a site: the sections of [`Config`], and the keys that are newer than it.
 //!
-//! [`Config`] and its tables are frozen with the library, so they gain no field. A feature that needs further keys
-//! declares a table of its own and gives it a row here. Such a table is a new section, or shares its section with a
-//! table of [`Config`]; in the file and in the manuals the two are one. docs/decisions/0040-later-keys.md says why.
+//! [`Config`] and its tables are frozen with the library, so they gain no field. A further key goes into
+//! the open table of its section, such as `RuleOptions`, which has a row here. In the file and in the manuals, all
+//! tables of a section are one. docs/decisions/0040-later-keys.md says why.
 //! `settings` joins the tables of a shared section for the daemon.
 
 use std::collections::BTreeMap;
@@ -73,6 +73,15 @@ macro_rules! later_sections {
                 })+
                 names
             }
+
+            /// Copies all keys of the section of this name, whichever tables declare them.
+            pub fn take_section(&mut self, other: &Self, section: &str) {
+                debug_assert!(super::schemas().iter().any(|schema| schema.name == section), "{section}");
+                self.base.take_section(other, section);
+                $(if section == $name {
+                    self.$field.clone_from(&other.$field);
+                })+
+            }
         }
     };
 }
@@ -102,8 +111,8 @@ later_sections! {
     webhooks as "uplink": ByName<Webhook>;
     /// What an alarm does for those who are on call.
     on_call as "rule": ByName<OnCall>;
-    /// Which readings a filter or deadband rule republishes.
-    republishing as "rule": ByName<rules::Republishing>;
+    /// All further keys of each rule. The name of this field is released.
+    republishing as "rule": ByName<rules::RuleOptions>;
     /// What a summary rule declares about its counters.
     counting as "rule": ByName<rules::Counting>;
     /// The inputs of a rule that computes a reading from several devices.

@@ -213,6 +213,13 @@ macro_rules! sections {
                 names.dedup();
                 names
             }
+
+            /// Copies the section of this name.
+            pub(super) fn take_section(&mut self, other: &Self, section: &str) {
+                $(if section == $name {
+                    self.$field.clone_from(&other.$field);
+                })+
+            }
         }
     };
 }

@@ -177,7 +177,7 @@ impl Plan {
 
     /// Whether it leaves out imported and replayed readings. An alarm rule always does, and a summary never.
     pub fn skips_history(&self) -> bool {
-        self.kind != RuleKind::Summary && !self.settings.include_history
+        self.kind != RuleKind::Summary && !self.settings.options.include_history
     }
 
     pub fn takes_topic(&self, topic: &str) -> bool {

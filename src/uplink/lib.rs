@@ -445,11 +445,7 @@ impl Entry {
         let config = wanted.unwrap_or_else(|| unconfigured(&self.config.name));
         let (machine, context) = &mut self.machine_and_context(context, shared);
 
-        // The connection outlasts a change of the keys that only shape what is sent.
-        let changes_link = !config.transport.has_same_connection(&context.config.transport);
-        let changes_later_keys =
-            config.tls_name != context.config.tls_name || config.forwarding != context.config.forwarding;
-        if config.base != context.config.base || changes_link || changes_later_keys {
+        if !config.connects_like(context.config) {
             machine.resend = Resend::default();
             machine.missed_recipients = None;
             machine.connector.last_ready = None;

@@ -110,8 +110,8 @@ table! {
 }
 
 table! {
-    /// The later keys of a `[rule.NAME]` that republishes readings.
-    pub struct Republishing {
+    /// The open table of `[rule.NAME]`, which takes all further keys.
+    pub struct RuleOptions {
         /// A filter or deadband rule also publishes imported and replayed readings. No deadband applies to them.
         include_history: bool = false, Flag;
     }

@@ -3,11 +3,13 @@
 //! The interim configuration starts as the running one, and takes over only what a revert undoes without loss. So a
 //! section that this file does not know waits. Looser limits wait too, since the revert would tighten them.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use gatewayd_config::rules::Rule;
+use gatewayd_base::sort::CollectTree;
+use gatewayd_config::rules::{Rule, RuleOptions};
 use gatewayd_config::uplink::{Uplink, Url};
-use gatewayd_config::{Auth, SiteConfig, UplinkSettings};
+use gatewayd_config::{Auth, RuleSettings, SiteConfig, UplinkSettings};
 
 use crate::Gateway;
 
@@ -47,15 +49,12 @@ impl Plan {
         // Labels wait, because they may name a remote queue or an alarm's topic. So does whatever may expand them.
         let has_same_labels = running.gateway.labels == candidate.gateway.labels;
         if has_same_labels {
-            interim.buses.clone_from(&candidate.buses);
-            interim.polls.clone_from(&candidate.polls);
-            interim.profiles.clone_from(&candidate.profiles);
-            interim.drivers.clone_from(&candidate.drivers);
+            for section in ["bus", "poll", "profile", "driver"] {
+                interim.take_section(candidate, section);
+            }
         }
         if has_same_labels && keeps_state_of_rules(running, candidate) {
-            interim.rules.clone_from(&candidate.rules);
-            interim.on_call.clone_from(&candidate.on_call);
-            interim.computing.clone_from(&candidate.computing);
+            interim.take_section(candidate, "rule");
         }
 
         let uplinks_of = |config: &SiteConfig| config.uplink_settings(&gateway.policy.id).collect::<Vec<_>>();
@@ -104,29 +103,45 @@ impl Plan {
 
 /// Takes over how clients connect and log in.
 fn take_client_settings(interim: &mut SiteConfig, candidate: &SiteConfig) {
-    interim.listeners.clone_from(&candidate.listeners);
-    interim.later_listeners.clone_from(&candidate.later_listeners);
+    interim.take_section(candidate, "listener");
+    interim.take_section(candidate, "log");
     interim.tls.extend(candidate.tls.clone());
     interim.auth = Auth { acl_file: interim.auth.acl_file.clone(), ..candidate.auth.clone() };
     interim.limits.connections_max = candidate.limits.connections_max;
     interim.limits.inflight_max = candidate.limits.inflight_max;
     interim.limits.keep_alive_max = candidate.limits.keep_alive_max;
-    interim.log = candidate.log;
 }
 
 /// True when the candidate only adds rules or changes their thresholds. Rules are tried all or none, since a mixture
 /// of two valid sets may have a cycle.
 fn keeps_state_of_rules(running: &SiteConfig, candidate: &SiteConfig) -> bool {
-    let is_kept = |(name, old): (&String, &Rule)| {
-        let Some(new) = candidate.rules.get(name) else { return false };
-        let Rule { raise, clear, hold, deadband, repeat, .. } = new.clone();
-        new.kind() == old.kind()
-            && running.computing.of(name) == candidate.computing.of(name)
-            && *new == Rule { raise, clear, hold, deadband, repeat, ..old.clone() }
-    };
+    let new_rules: BTreeMap<_, _> = candidate.rule_settings().collect_tree();
     running.routes == candidate.routes
         && running.collections.keys().eq(candidate.collections.keys())
-        && running.rules.iter().all(is_kept)
+        && running
+            .rule_settings()
+            .all(|(name, old)| new_rules.get(name).is_some_and(|new| keeps_state(&old, new)))
+}
+
+/// True when only thresholds and notifications differ. A revert takes back neither the summaries that another rate has
+/// revised, nor history that was published or skipped.
+fn keeps_state(old: &RuleSettings, new: &RuleSettings) -> bool {
+    // All later keys are named, so that the compiler asks about a new one.
+    let RuleSettings {
+        base,
+        on_call: _,
+        aggregates,
+        rate_max,
+        computing,
+        options: RuleOptions { include_history },
+    } = new;
+    let Rule { raise, clear, hold, deadband, repeat, .. } = base.clone();
+    base.kind() == old.kind()
+        && *base == Rule { raise, clear, hold, deadband, repeat, ..old.base.clone() }
+        && *aggregates == old.aggregates
+        && *rate_max == old.rate_max
+        && *computing == old.computing
+        && *include_history == old.options.include_history
 }
 
 fn has_other_certificates(
@@ -178,19 +193,9 @@ fn with_link_of(old: Uplink, new: &Uplink) -> Uplink {
 
 /// Takes over how an uplink connects and sends.
 fn take_link_settings(interim: &mut SiteConfig, candidate: &SiteConfig, name: &str) {
-    let new = candidate.all_uplinks().find(|uplink| uplink.name == name);
-    let Some((uplink, new)) = interim.all_uplinks_mut().find(|uplink| uplink.name == name).zip(new) else {
-        return;
-    };
-    *uplink = with_link_of(std::mem::take(uplink), new);
-
-    if new.protocol.is_mqtt() {
-        interim.bridge_batching.of_mut(name).clone_from(candidate.bridge_batching.of(name));
-        interim.bridge_tls_names.of_mut(name).clone_from(candidate.bridge_tls_names.of(name));
-    } else {
-        interim.uplink_batching.of_mut(name).clone_from(candidate.uplink_batching.of(name));
-        interim.uplink_tls_names.of_mut(name).clone_from(candidate.uplink_tls_names.of(name));
-        interim.webhooks.of_mut(name).clone_from(candidate.webhooks.of(name));
+    let old = interim.all_uplinks().find(|uplink| uplink.name == name).cloned();
+    if let Some((old, new)) = old.zip(candidate.all_uplinks().find(|uplink| uplink.name == name)) {
+        interim.replace_link(with_link_of(old, new), candidate);
     }
 }
 

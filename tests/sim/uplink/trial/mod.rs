@@ -2,6 +2,7 @@
 //! confirmed ones may cost data.
 
 mod etc;
+mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
