@@ -99,9 +99,17 @@ fn a_refused_password_is_tried_a_few_times_an_hour_and_at_once_on_request() {
 
 #[test]
 fn a_quota_pauses_the_uplink_and_parks_nothing() {
+    check_pauses("554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException\r\n");
+}
+
+#[test]
+fn an_exceeded_rate_pauses_the_uplink_and_parks_nothing() {
+    check_pauses("550 5.7.1 Sending rate exceeded\r\n");
+}
+
+fn check_pauses(refusal: &'static str) {
     let mut site = Site::online(MAIL, "");
-    site.cloud.content_refusal =
-        "554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException\r\n";
+    site.cloud.content_refusal = refusal;
     site.publish(10..22);
 
     // The server takes three mails in any 20 seconds.
