@@ -361,9 +361,26 @@ impl<'t> Table<'t> {
         {
             return Some(format!("it has {} values for {columns} columns", record.cells.len()));
         }
-        let advice = if self.separator == ',' { "; a number with a decimal comma needs quotes" } else { "" };
-        (record.width() > columns)
-            .then(|| format!("it has {} values for {columns} columns{advice}", record.width()))
+        if record.width() <= columns {
+            return None;
+        }
+
+        let advice = if self.has_row_name(record) {
+            "; if the first column has no name, as with R's row names, add one to the header"
+        } else if self.separator == ',' {
+            "; a number with a decimal comma needs quotes"
+        } else {
+            ""
+        };
+        Some(format!("it has {} values for {columns} columns{advice}", record.width()))
+    }
+
+    /// Whether a row of a file has one cell more than the header, and begins with a row number.
+    fn has_row_name(&self, record: &Record<'_>) -> bool {
+        let number = record.cells.first().and_then(|first| first.parse::<usize>().ok());
+        // The rows of a subset keep their numbers, which R puts in quotes.
+        let is_name = number.is_some_and(|number| number < record.line || record.text.starts_with('"'));
+        self.source == Source::File && record.width() == self.names.len() + 1 && is_name
     }
 
     fn object(&self, record: &Record<'_>, faults: &mut Faults) -> String {

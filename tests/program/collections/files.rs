@@ -118,6 +118,18 @@ fn the_hour_that_comes_twice_is_placed_by_the_order_of_the_rows() {
 }
 
 #[test]
+fn row_names_without_a_header_cell_are_not_blamed_on_a_decimal_comma() {
+    let mistake = |file: &str| imported(file, &options()).unwrap().1.mistakes.remove(0);
+    let of_r = "\"date\",\"t\"\n\"1\",\"2026-12-20 10:00:00\",21.5\n\"2\",\"2026-12-20 11:00:00\",22\n";
+    for file in [of_r, &of_r.replace(',', ";"), &of_r.replace('"', "")] {
+        let mistake = mistake(file);
+        assert!(mistake.contains("first column has no name") && !mistake.contains("comma"), "{mistake}");
+    }
+    assert_eq!(shown(&format!("row,{of_r}")).len(), 2, "the advice works");
+    assert!(mistake("date,t\n\"2026-12-20 10:00:00\",21,5\n").contains("decimal comma"));
+}
+
+#[test]
 fn what_would_be_lost_is_counted_and_named() {
     let file = "time,v\n2020-01-01,1\n2026-12-01,2\n2026-12-02\nsoon,4\n2062-12-01,5\n";
     let (_, tally) =
