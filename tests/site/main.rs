@@ -49,6 +49,7 @@ mod polls;
 mod protocols;
 mod publishers;
 mod sabotage;
+mod sensor_memory;
 mod settings;
 mod shrink;
 mod site;
