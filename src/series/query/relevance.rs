@@ -16,7 +16,7 @@ use crate::query::snapshot::Member;
 use crate::query::walk::{Context, Walk};
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::skeletons::{KnownSkeletons, SkeletonSet};
-use crate::terms::document::split;
+use crate::terms::document::split_for_chunk;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 
@@ -141,7 +141,7 @@ pub(super) fn prove<'m>(
         let mut set = Arc::default();
         if let Some(payload) = member.recent_payload() {
             let mut skeleton = Vec::new();
-            split(payload, &mut skeleton, &mut Vec::new());
+            split_for_chunk(payload, &mut skeleton, &mut Vec::new());
             SkeletonSet::insert(&mut set, &skeleton);
         }
         KnownSkeletons { set, since_ms: i64::MAX, offset_end, readings: 0, corrections }
