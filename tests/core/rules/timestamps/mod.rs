@@ -69,12 +69,17 @@ impl Player {
             let sent = Sent { message: *message, arrival_ms: self.site.now_ms() };
             let value = if message.is_warm { 12 } else { 4 };
             let payload = json!({"ts": sent.stamp_ms(), "value": value, "n": self.sent.len()});
+            self.site.world.lines();
             self.site.publish("month/a", &payload.to_string());
+            let is_acknowledged =
+                self.site.world.lines_of("device").iter().any(|line| line.contains("PUBACK"));
             if is_traced() {
                 eprintln!("{} at {}: {message:?}", self.sent.len(), sent.arrival_ms);
             }
             self.sent.push(sent);
             match message.mishap.filter(|_| has_mishaps) {
+                // The message waits for a shared sync, and this device would not repeat it.
+                Some(Mishap::PowerCut) if !is_acknowledged => {}
                 Some(Mishap::PowerCut) => self.site.world.cut_power(),
                 Some(Mishap::Restart) => self.site.world.stop(),
                 None => {}
