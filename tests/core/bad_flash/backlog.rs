@@ -144,7 +144,8 @@ fn a_read_only_disk_still_gives_deliveries_and_a_copy() {
         .unwrap();
     world.disk.set_read_only(false);
     consume(&mut world, u64::MAX, 70);
-    assert_eq!(problems(&world), [""; 0]);
+    // The window had no room for all of the unacknowledged messages.
+    assert_eq!(problems(&world), ["loss"]);
     world.cut_power();
     assert_eq!((world.recovery.queued, world.damage), (0, Vec::new()));
 }

@@ -1,5 +1,5 @@
-//! A flash that fails or is full: what must be kept is held, everything else goes on, publishers are held
-//! back before memory is, and all is released after recovery in place.
+//! A flash that fails or is full: what must be kept is held, everything else goes on, and all is
+//! released after recovery in place.
 
 use std::time::Duration;
 
@@ -88,7 +88,21 @@ fn a_failure_in_the_middle_of_traffic_loses_nothing() {
     });
 }
 
-/// At 8 MiB of unpersisted rows publishers of what must be kept are read no more. Nothing else stops, nobody
+/// What fits the window is acknowledged after the recovery, on the same connection.
+#[test]
+fn publishers_are_read_while_writes_fail() {
+    let mut world = world();
+    world.fail(Fault::Full);
+    for id in 1..=100 {
+        world.send("pub", &format!("PUBLISH topic=kept qos=1 id={id} payload=x*100000"));
+    }
+    world.send("pub", "PINGREQ");
+    assert_eq!(world.lines(), ["< pub PINGRESP"]);
+    world.heal();
+    assert_eq!(world.lines_of("pub"), Vec::from_iter((1..=100).map(|id| format!("PUBACK id={id}"))));
+}
+
+/// At 8 MiB behind a slow write, publishers of what must be kept are read no more. Nothing else stops, nobody
 /// is disconnected for silence that the gateway caused, and all of it is acknowledged after recovery.
 #[test]
 fn publishers_are_held_back_at_eight_mebibytes() {
@@ -96,7 +110,7 @@ fn publishers_are_held_back_at_eight_mebibytes() {
     world.send("alive", "CONNECT client=alive keep_alive=60");
     world.send("alive", "PUBLISH topic=kept qos=1 id=1 payload=first");
     world.lines();
-    world.fail(Fault::Full);
+    world.hold();
     for id in 1..=300 {
         world.send("pub", &format!("PUBLISH topic=kept qos=1 id={id} payload=x*100000"));
     }
@@ -130,7 +144,7 @@ fn publishers_are_held_back_at_eight_mebibytes() {
         < quick closed disconnect
         "#,
     );
-    world.heal();
+    world.release();
     let lines = world.lines();
     assert_eq!(lines.iter().filter(|line| line.starts_with("< pub PUBACK")).count(), 300);
     assert_eq!(lines.iter().filter(|line| line.starts_with("< alive PUBACK")).count(), 1);

@@ -1,4 +1,4 @@
-//! While the flash fails, only publishers that wait for an answer are held back.
+//! While the flash fails, no publisher is held back.
 
 use gatewayd_codec::amqp091::method::confirm;
 use gatewayd_gateway::StoreCondition;
@@ -6,7 +6,7 @@ use gatewayd_gateway::StoreCondition;
 use super::{Bench, declare};
 
 #[test]
-fn persistent_messages_without_confirms_hold_nobody_back() {
+fn persistent_messages_hold_nobody_back() {
     for has_confirms in [false, true] {
         let mut bench = Bench::new();
         let [publisher, other] = [(); 2].map(|()| bench.open());
@@ -20,10 +20,8 @@ fn persistent_messages_without_confirms_hold_nobody_back() {
         // That is more than may wait for a flash that works.
         let body = vec![0; 100_000];
         (0..100).for_each(|_| bench.publish(publisher, "q", &body, true));
-        assert_eq!(bench.gateway.wants_read(publisher), !has_confirms);
-        if !has_confirms {
-            bench.publish(other, "q", b"transient", false);
-            assert_eq!(bench.ready(other, "q"), Some(101));
-        }
+        assert!(bench.gateway.wants_read(publisher));
+        bench.publish(other, "q", b"transient", false);
+        assert_eq!(bench.ready(other, "q"), Some(101));
     }
 }
