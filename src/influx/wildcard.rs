@@ -4,18 +4,18 @@ use gatewayd_series::{Query, Scan, report_omitted_field};
 
 use super::Error;
 use super::catalogue::{self, Series};
-use super::plan::{Schema, is_aggregate};
-use super::syntax::{Cast, Expression, Names, Select};
+use super::plan::{Plan, Schema, is_aggregate};
+use super::syntax::{Cast, Expression, Names};
 
 /// Gives notice if the readings that a statement with the column `*` lists have a field that it does not show.
 pub(super) fn report_omissions(
-    select: &Select,
+    plan: &Plan<'_>,
     schema: &Schema,
     scan: &mut Scan<'_>,
     series: &[&Series<'_>],
     query: &Query,
 ) -> Result<(), Error> {
-    let columns = || select.columns.iter().map(|(column, _)| column);
+    let columns = || plan.select.columns.iter().map(|(column, _)| column);
     let lists_all = columns()
         .any(|column| matches!(column, Expression::Key(Names::All, cast) if *cast != Some(Cast::Tag)));
     // A selector such as `last(v), *` must not read the whole history for this.
@@ -29,5 +29,5 @@ pub(super) fn report_omissions(
                 .any(|column| matches!(column, Expression::Key(Names::One(named), _) if named == name))
     };
     let (members, query) = catalogue::narrowed(series, query);
-    Ok(report_omitted_field(scan, &members, &query, select.rows.end(), &is_column)?)
+    Ok(report_omitted_field(scan, &members, &query, plan.span(&query), plan.select.rows.end(), &is_column)?)
 }

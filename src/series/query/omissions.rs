@@ -4,6 +4,7 @@
 //! answer. It decodes the values of a skeleton only until it has seen one payload of it.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use crate::encoding::slots::Slots;
 use crate::query::notices::Notice;
@@ -14,6 +15,7 @@ use crate::query::{Query, QueryError, Scan};
 use crate::terms::document::WHOLE;
 use crate::terms::fields::{FieldType, LongArrays, each_listed_field};
 use crate::terms::origin::Origin;
+use crate::terms::time::ExactTime;
 
 /// The memory of the skeletons that are remembered, and of each beside its text.
 const SKELETONS_BYTES_MAX: usize = 128 << 10;
@@ -21,8 +23,8 @@ const SKELETON_OVERHEAD_BYTES: usize = 64;
 /// The characters of a field's name that a notice shows.
 const NAME_CHARS_MAX: usize = 40;
 
-/// Gives notice of the first field that is no column, among the first `readings_max` readings of each series in the
-/// query's span and order.
+/// Gives notice of the first field that is no column, among the first `readings_max` readings of each series within
+/// `span`, in the query's order.
 ///
 /// # Errors
 /// See [`QueryError`].
@@ -30,10 +32,12 @@ pub fn report_omitted_field(
     scan: &mut Scan<'_>,
     members: &[&Member],
     query: &Query,
+    span: Range<ExactTime>,
     readings_max: usize,
     is_column: &dyn Fn(&str) -> bool,
 ) -> Result<(), QueryError> {
-    let mut search = Search { query, readings_max, is_column, covered: BTreeSet::new(), covered_bytes: 0 };
+    let mut search =
+        Search { query, span, readings_max, is_column, covered: BTreeSet::new(), covered_bytes: 0 };
     for member in members {
         if let Some((name, time_ms)) = search.find_in(&mut scan.0, member)? {
             let name: String = name.chars().take(NAME_CHARS_MAX).collect();
@@ -47,6 +51,7 @@ pub fn report_omitted_field(
 
 struct Search<'q> {
     query: &'q Query,
+    span: Range<ExactTime>,
     readings_max: usize,
     is_column: &'q dyn Fn(&str) -> bool,
     /// Skeletons all of whose fields are columns.
@@ -62,7 +67,7 @@ impl Search<'_> {
         member: &Member,
     ) -> Result<Option<(String, i64)>, QueryError> {
         let order = if self.query.newest_first { Order::Newest } else { Order::Oldest };
-        let mut walk = Walk::new(member, order, order.keys(self.query.span()));
+        let mut walk = Walk::new(member, order, order.keys(self.span.clone()));
         let mut readings_left = self.readings_max;
         let mut payload = Vec::new();
         while readings_left > 0 {
