@@ -14,7 +14,7 @@ use super::running_query::{Attempt, Client, Job, Outcome, Stage, spawn};
 use super::series_thread::{PIECES_MAX, Piece};
 use crate::spawn::spawn_local;
 
-/// How long a query may wait for its turn and work on one piece of its answer, or wait for its caller to take
+/// How long a query may wait for its turn, work on one piece of its answer, or wait for its caller to take
 /// one, unless it names a limit. An export that keeps flowing has no limit.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
 const ATTEMPTS_MAX: usize = 4;
@@ -59,12 +59,11 @@ impl QueryTicket {
         job: Job,
     ) -> Result<mpsc::Receiver<Piece>, PieceError> {
         let limit = limit.unwrap_or(TIME_LIMIT);
-        let asked_at = Instant::now();
+        let deadline = Instant::now() + limit;
         let (pieces, outgoing) = mpsc::channel(PIECES_MAX);
-        let client =
-            Client { pieces, hang_up: Arc::clone(&self.hang_up), limit, asked_at: asked_at.into_std() };
+        let client = Client { pieces, hang_up: Arc::clone(&self.hang_up), limit };
 
-        let permit = timeout_at(asked_at + limit, acquire(&self.line.attempts)).await;
+        let permit = timeout_at(deadline, acquire(&self.line.attempts)).await;
         let permit = permit.map_err(|_| waited_too_long(limit))?;
         let (report, outcome) = oneshot::channel();
         spawn(client.clone(), Stage::Attempt(Attempt::new(self.clone(), permit, report)), job)?;
@@ -72,7 +71,7 @@ impl QueryTicket {
         match outcome.await {
             Ok(Outcome::Answered(answer)) => send_whole(client, answer?),
             Ok(Outcome::Deferred(job)) => {
-                let permits = timeout_at(asked_at + limit, self.wait_for_turn()).await;
+                let permits = timeout_at(deadline, self.wait_for_turn()).await;
                 spawn(client, Stage::Large(permits.map_err(|_| waited_too_long(limit))?), job)?;
             }
             // The query has found a free turn, and goes on.

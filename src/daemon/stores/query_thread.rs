@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
 
 use super::errors::PieceError;
 use super::query_line::QueryTicket;
@@ -116,8 +115,7 @@ impl SeriesThread {
 
         // The job sends no pieces. The receiver only shows that somebody waits.
         let (pieces, _waiting) = mpsc::channel(1);
-        let asked_at = Instant::now().into_std();
-        let client = Client { pieces, hang_up: Arc::default(), limit: JOB_TIME_LIMIT, asked_at };
+        let client = Client { pieces, hang_up: Arc::default(), limit: JOB_TIME_LIMIT };
         spawn(client, Stage::Exempt(owner), job)?;
         answer.await.unwrap_or(Err(QueryError::Gone))
     }

@@ -32,8 +32,8 @@ const NICENESS: i32 = 10;
 /// The work of an attempt. A scan checks about once for each chunk, so the same queries are small on any machine.
 const ATTEMPT_CHECKS_MAX: u32 = 1024;
 const ATTEMPT_OUTPUT_BYTES_MAX: usize = 256 << 10;
-/// How long a query keeps its turn once its answer has begun. An export goes at its client's pace, and has no
-/// time limit while it flows, so the line cannot wait for its end.
+/// How long a query keeps its turn once its answer has begun. An export has no time limit while it flows, so the
+/// line cannot wait for its end.
 const TURN_WITH_OUTPUT_MAX: Duration = Duration::from_secs(1);
 
 static CLIENT_MEMORY: QueryMemory = QueryMemory::new();
@@ -49,7 +49,6 @@ pub(super) struct Client {
     pub pieces: mpsc::Sender<Piece>,
     pub hang_up: Arc<Notify>,
     pub limit: Duration,
-    pub asked_at: Instant,
 }
 
 impl Client {
@@ -140,7 +139,7 @@ impl Running {
     fn new(client: Client, stage: Stage) -> Self {
         let is_own = matches!(stage, Stage::Exempt(JobOwner::Gateway));
         Self {
-            since: Cell::new(client.asked_at),
+            since: Cell::new(Instant::now()),
             client,
             stage: RefCell::new(stage),
             first_piece_at: Cell::default(),
@@ -205,9 +204,13 @@ impl Running {
     }
 
     fn end_overlong_turn(&self, now: Instant) {
-        if let Stage::Large(permits) = &mut *self.stage.borrow_mut()
-            && self.first_piece_at.get().is_some_and(|at| now - at > TURN_WITH_OUTPUT_MAX)
-        {
+        if self.first_piece_at.get().is_some_and(|at| now - at > TURN_WITH_OUTPUT_MAX) {
+            self.end_turn();
+        }
+    }
+
+    fn end_turn(&self) {
+        if let Stage::Large(permits) = &mut *self.stage.borrow_mut() {
             permits.turn = None;
         }
     }
@@ -252,6 +255,7 @@ impl Running {
         let now = Instant::now();
         self.since.set(now);
         self.first_piece_at.set(self.first_piece_at.get().or(Some(now)));
+        self.end_overlong_turn(now);
         true
     }
 
@@ -261,7 +265,6 @@ impl Running {
         let mut room = pin!(self.client.pieces.reserve_many(count));
         let began = Instant::now();
         while !self.is_stalled.get() {
-            self.end_overlong_turn(Instant::now());
             if let Poll::Ready(permits) = room.as_mut().poll(&mut Context::from_waker(&waker)) {
                 return permits.ok();
             }
@@ -275,6 +278,9 @@ impl Running {
     }
 
     fn wait_for_caller(&self) {
+        // From here on the client sets the pace, and the line must not wait for a client.
+        self.end_turn();
+
         let began = Instant::now();
         thread::park_timeout(CALLER_PAUSE);
         if self.memory.holds_others_up() {
