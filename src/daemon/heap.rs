@@ -1,4 +1,4 @@
-//! Returns the heap's free pages to the system, in the static programs (decision 59).
+//! Returns the heap's free pages to the system (decision 59).
 //!
 //! mimalloc keeps a free page for a moment, and purges it only within a later call. A gateway that falls quiet
 //! would keep its peak, so the rounds purge as well. A lone round causes no further wake-up.
@@ -12,7 +12,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the pages that the calling thread has freed, and those that no thread owns.
 pub(super) fn purge() {
-    #[cfg(target_env = "musl")]
     mimalloc::collect(true);
 }
 

@@ -115,9 +115,7 @@ impl Rounds {
                 self.do_due_work().await;
                 continue;
             }
-            if cfg!(target_env = "musl") {
-                purges.after_round(core.now().mono);
-            }
+            purges.after_round(core.now().mono);
             let next = earliest(&[
                 next,
                 purges.deadline(),
