@@ -240,8 +240,13 @@ fn queries_that_are_not_read_end_at_their_time_limit() {
     assert_eq!(write(&daemon, "d", &lines).status, 204);
     let aggregates = ["last(s)"; 32].join(",");
     let target = format!("/api/v1/collections/d/query?every=1ms&agg={aggregates}&timeout=5s");
-    let sockets: Vec<_> = (0..8).map(|_| stalled(&daemon, &target)).collect();
-    sockets.iter().for_each(|socket| assert_eq!(socket.peek(&mut [0]).unwrap(), 1));
+    // One after another, so that none spends its time limit in the line.
+    let mut sockets = Vec::new();
+    for _ in 0..8 {
+        let socket = stalled(&daemon, &target);
+        assert_eq!(socket.peek(&mut [0]).unwrap(), 1);
+        sockets.push(socket);
+    }
     wait_until("all are ended", || !runs_a_query(&daemon));
     wait_until("their places are free", || {
         get(&daemon, "/api/v1/collections/d/query?agg=count").status == 200
