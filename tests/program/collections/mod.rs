@@ -3,6 +3,7 @@
 
 #![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
 
+mod admission;
 mod aggregates;
 mod bad_input;
 mod binary;

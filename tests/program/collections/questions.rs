@@ -194,18 +194,22 @@ fn the_verb_deletes_by_tags() {
 }
 
 fn peak_mib(daemon: &Daemon) -> u64 {
+    status_mib(daemon, "VmHWM:")
+}
+
+fn status_mib(daemon: &Daemon, label: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", daemon.pid())).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix(label)).unwrap();
     line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() >> 10
 }
 
-fn runs_a_query(daemon: &Daemon) -> bool {
+pub(super) fn runs_a_query(daemon: &Daemon) -> bool {
     let mut threads = std::fs::read_dir(format!("/proc/{}/task", daemon.pid())).unwrap().flatten();
     threads.any(|thread| std::fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"query\n"))
 }
 
 /// Asks, and reads nothing.
-fn stalled(daemon: &Daemon, target: &str) -> TcpStream {
+pub(super) fn stalled(daemon: &Daemon, target: &str) -> TcpStream {
     let mut socket = TcpStream::connect(daemon.http()).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     write!(socket, "GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
@@ -222,6 +226,7 @@ fn large_queries_take_turns_and_one_that_is_not_read_makes_way() {
         T0 + 24_000_000
     );
     let before_mib = peak_mib(&daemon);
+    let heap_before_mib = status_mib(&daemon, "RssAnon:");
     let target = format!("/query?db=d&q={}", encoded(&text));
     let sockets: Vec<_> = (0..8).map(|_| stalled(&daemon, &target)).collect();
     daemon.wait_for_log("did not read the answer in time");
@@ -231,6 +236,7 @@ fn large_queries_take_turns_and_one_that_is_not_read_makes_way() {
     let grown_mib = peak_mib(&daemon) - before_mib;
     println!("the peak grew by {grown_mib} MiB");
     assert!(grown_mib < 96, "{grown_mib} MiB");
+    wait_until("the memory is given back", || status_mib(&daemon, "RssAnon:") < heap_before_mib + 8);
 }
 
 #[test]
@@ -319,8 +325,11 @@ fn the_value_of_a_replaced_sensor_ends_when_its_successor_reports() {
 fn a_wildcard_gives_notice_of_the_fields_that_it_leaves_out() {
     let daemon = Daemon::started("questions-omitted", "");
     let later: String = (1..3000).map(|n| format!("m v={n} {}\n", T0 + n)).collect();
-    let wide: Vec<_> = (0..1001).map(|n| format!("wide,part={} f{n}=1 {}", n / 100, T0 + n)).collect();
-    assert_eq!(write(&daemon, "d", &format!("m v=0,once=1 {T0}\n{later}{}", wide.join("\n"))).status, 204);
+    let wide: Vec<_> = (0..1001).map(|n| format!("f{n:04}=1")).collect();
+    assert_eq!(
+        write(&daemon, "d", &format!("m v=0,once=1 {T0}\n{later}wide {}", wide.join(","))).status,
+        204
+    );
     for length in [16, 17] {
         let payload = json!({"cells": vec![1; length], "error": null}).to_string();
         assert_eq!(publish(&daemon, &format!("topic=sensors/{length}"), &payload).status, 200);
