@@ -11,7 +11,7 @@
 //! exceptions: count, [column of positions, texts]
 //! ```
 
-use std::cell::OnceCell;
+use std::sync::OnceLock;
 
 use gatewayd_base::message::record::{Reader, put_integer};
 
@@ -59,7 +59,7 @@ pub(crate) struct Numbers {
     exceptions: Vec<i64>,
     exception_texts: Texts,
     /// The result of [`Numbers::all`], which each batch of a chunk asks for.
-    all: OnceCell<Option<Vec<f64>>>,
+    all: OnceLock<Option<Vec<f64>>>,
 }
 
 /// Mantissa and decimals of a number's text, if it is written as a plain decimal.
@@ -129,7 +129,7 @@ impl Numbers {
     /// The column of these mantissas, each with its number of decimals.
     pub fn of_mantissas(mantissas: Vec<i64>, decimals: Vec<u8>) -> Self {
         let values = Self::scale(mantissas, decimals);
-        Self { values, exceptions: Vec::new(), exception_texts: Texts::of(&[]), all: OnceCell::new() }
+        Self { values, exceptions: Vec::new(), exception_texts: Texts::of(&[]), all: OnceLock::new() }
     }
 
     /// True when the mantissas are too large to be scaled to the same number of decimals.
@@ -163,7 +163,7 @@ impl Numbers {
             values: Self::scale(mantissas, decimals),
             exceptions,
             exception_texts: Texts::of(&exception_texts),
-            all: OnceCell::new(),
+            all: OnceLock::new(),
         }
     }
 
@@ -211,7 +211,7 @@ impl Numbers {
             values: Values::Floats(pointed, values),
             exceptions,
             exception_texts: Texts::of(&exception_texts),
-            all: OnceCell::new(),
+            all: OnceLock::new(),
         }
     }
 
@@ -347,7 +347,7 @@ impl Numbers {
             Values::Scaled(decimals, integers::read(reader, count)?)
         };
         let (exceptions, exception_texts) = read_exceptions(reader, count, text_bytes_left)?;
-        Some(Self { values, exceptions, exception_texts, all: OnceCell::new() })
+        Some(Self { values, exceptions, exception_texts, all: OnceLock::new() })
     }
 
     /// Steps over what [`Numbers::read`] would read.
