@@ -13,7 +13,7 @@ documents! {
 
     /// A time span in which old readings were removed, or in which a counter was irregular or jumped.
     pub struct ReadingsNotice {
-        /// One of `retention`, `bytes_max`, `archive`, `approximate`, `not_archived`, `hidden`, `uncalibrated`, `alarm_history`, `site_alarms`, `no_value`, `interrupted`, `other_type`, `irregular_counter` and `counter_jump`. Later versions may add others.
+        /// One of `retention`, `bytes_max`, `archive`, `approximate`, `not_archived`, `hidden`, `uncalibrated`, `alarm_history`, `site_alarms`, `no_value`, `interrupted`, `other_type`, `omitted_fields`, `irregular_counter` and `counter_jump`. Later versions may add others.
         pub kind: String,
         /// The topic of the series; null if it may be any series of the answer.
         pub topic: Option<String>,
@@ -26,7 +26,7 @@ documents! {
         /// For `counter_jump`, the largest jump of the span. Left out if the notice names no series.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub jump: Option<CounterJump>,
-        /// For `no_value`, why results are null, and for `other_type`, which types differ, as part of a sentence.
+        /// For `no_value`, why results are null, for `other_type`, which types differ, and for `omitted_fields`, a field that is left out, as part of a sentence.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub reason: Option<String>,
     }
