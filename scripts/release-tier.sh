@@ -32,6 +32,7 @@ run_part() {
         wear) step cargo_test --test program --test sim -- --ignored ;;
         mistakes) step tests/mistakes ;;
         simulations)
+            step cargo_test --profile sim --test core
             step cargo_test --profile sim --test sim -- "${long_tests[@]/#/--skip=}"
             SEEDS=$sim_seeds step cargo_test --profile sim --test sim -- "${long_tests[@]}"
             PAGE_FLIPS=200 step cargo_test --test store redb_pages
@@ -89,7 +90,8 @@ describe_part() {
             variables='PYTEST_ADDOPTS|SEED|UPDATE_GOLDEN|(SITE|CRASH)_.*'
             ;;
         simulations)
-            sources+=(tests/{sim,site,store,support}) pages=(docs/guides/notify.md docs/guides/run-a-pumping-station.md)
+            sources+=(tests/{core,sim,site,store,support})
+            pages=(docs/guides/notify.md docs/guides/run-a-pumping-station.md docs/reference/health.md docs/sizing.md)
             variables='SEEDS?|UPDATE_GOLDEN|(SITE|UPLINK|CARGO_PROFILE_SIM)_.*'
             ;;
         fuzz) sources+=(tests/{fuzz,protocol,support}) variables='CARGO_PROFILE_FUZZ_.*' ;;
