@@ -22,7 +22,12 @@ impl Logger {
             random,
             &[(5, 2 * MINUTE_MS), (4, 15 * MINUTE_MS), (2, HOUR_MS), (15, 30 * SECOND_MS), (3, 9 * HOUR_MS)],
         );
-        Self { count, step_ms, gap_ms: pick(random, &[0, 100, 1900, 5000]), is_oldest_first: !random.one_in(4) }
+        Self {
+            count,
+            step_ms,
+            gap_ms: pick(random, &[0, 100, 1900, 5000]),
+            is_oldest_first: !random.one_in(4),
+        }
     }
 
     /// Sends a burst whose newest reading has this age, and lets the rest of the period pass. Returns for each reading

@@ -9,7 +9,10 @@ use super::{AMQP, Site, parse};
 
 /// For each kind of rule: the keys that it needs, and further ones.
 const KINDS: [(&str, &[&str]); 6] = [
-    ("publish = 'out/a'", &["collection = 'other'", "topics = ['+/a']", "where = 'kwh > 0'", "include_history = true"]),
+    (
+        "publish = 'out/a'",
+        &["collection = 'other'", "topics = ['+/a']", "where = 'kwh > 0'", "include_history = true"],
+    ),
     ("publish = 'out/a'\ndeadband.kwh = 1", &["repeat = '1h'", "deadband.v = 2", "include_history = true"]),
     (
         "every = '1d'\nfields.used = 'increase(kwh)'",
@@ -20,7 +23,10 @@ const KINDS: [(&str, &[&str]); 6] = [
         &["clear = 'kwh < 6'", "for = '1m'", "clear_for = '1m'", "text = 'high'", "time_zone = 'Asia/Tokyo'"],
     ),
     ("silent = '1h'", &["expect = ['sensors/a']", "remind = '1h'", "severity = 'warning'"]),
-    ("publish = 'out/a'\ninputs.a.topic = 'sensors/a'\nfields.b = 'a * 2'", &["settle = '5s'", "units.b = 'W'"]),
+    (
+        "publish = 'out/a'\ninputs.a.topic = 'sensors/a'\nfields.b = 'a * 2'",
+        &["settle = '5s'", "units.b = 'W'"],
+    ),
 ];
 
 /// The values of all keys of all rules, as the settings print them.
@@ -45,7 +51,8 @@ fn a_trial_runs_no_mixture_of_two_rules_and_says_which_it_runs() {
     for (needed, further) in KINDS {
         let mut texts = vec![String::new(), format!("[rule.a]\n{needed}")];
         texts.extend(further.iter().map(|key| format!("[rule.a]\n{needed}\n{key}")));
-        let configs = Vec::from_iter(texts.iter().map(|text| (text, parse(&format!("{ROUTES}\n{text}")).unwrap())));
+        let configs =
+            Vec::from_iter(texts.iter().map(|text| (text, parse(&format!("{ROUTES}\n{text}")).unwrap())));
 
         for (old_text, running) in &configs {
             for (new_text, candidate) in &configs {
