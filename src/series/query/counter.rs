@@ -130,6 +130,8 @@ pub(super) struct Counter {
     moved_ms: i64,
     /// The rise by which the counter has counted up to its level, or else 0.
     rise_to_level: f64,
+    /// Its last negative value has followed a different negative one, as on a net meter.
+    moves_below_zero: bool,
     /// The last reading, whether it was believed or not.
     last: Sample,
     /// Its level has been above zero.
@@ -152,6 +154,7 @@ impl Counter {
             level: first,
             moved_ms: first.time_ms,
             rise_to_level: 0.0,
+            moves_below_zero: false,
             last: first,
             has_left_zero: first.value > 0.0,
             rises: RecentRises::default(),
@@ -183,6 +186,9 @@ impl Counter {
         }
         if sample.value == last.value {
             return Step::default().irregular_if(self.detour.is_some());
+        }
+        if sample.value < 0.0 {
+            self.moves_below_zero = last.value < 0.0;
         }
 
         let later = &mut OfSameMeter { later, until_ms: self.change_ms.start };
@@ -350,7 +356,7 @@ impl Counter {
         let are_whole = level.fract() == 0.0 && self.rise_to_level.fract() == 0.0;
         // A scaled code such as -999.9 is not reached by counting, and a meter's total follows it.
         let may_be_scaled = self.rise_to_level == 0.0 && (!pace.is_known() || pace.is_total(rise));
-        level < 0.0 && (are_whole || may_be_scaled)
+        level < 0.0 && (!self.moves_below_zero || are_whole || may_be_scaled)
     }
 
     /// Whether the counter's zeros so far only meant that the device had no value, and it now shows its total.
