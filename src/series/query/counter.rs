@@ -404,15 +404,6 @@ impl Counter {
         if !is_from_zero && !pace.is_jump(fall.depth()) {
             return self.slip(sample, fall, later);
         }
-
-        // A mean over the moment of a reset is contradicted by the count that then begins below it.
-        if is_from_zero
-            && fall.low > 0.0
-            && later.value(0) == Some(0.0)
-            && later.value(1).is_none_or(|next| next < fall.low)
-        {
-            return self.begin_detour(sample, 0, fall.high);
-        }
         let is_restart = is_from_zero && course == Course::CountsOn;
         self.open_falls.add(fall, sample.time_ms, self.total, is_restart);
         self.take(sample, if is_from_zero { fall.low.max(0.0) } else { 0.0 }).irregular_if(!is_restart)

@@ -483,11 +483,10 @@ fn a_net_meter_counts_across_zero_unless_a_declared_rate_forbids_it() {
 }
 
 #[test]
-fn a_value_on_the_way_down_to_a_reset_counts_nothing() {
-    let day = run(0, 200, 31);
-    assert_eq!(increase(&[&day[..], &[800.0, 0.0]].concat().repeat(3)), 18_000.0);
-    assert_eq!(increase(&[&day[..], &[400.0, 600.0]].concat()), 6600.0);
-    assert_eq!(increase(&[&day[..], &[400.0, 0.0, 600.0]].concat()), 6600.0, "a drop-out");
+fn a_period_with_a_single_value_counts() {
+    let day = run(0, 1, 21);
+    assert_eq!(increase(&[&day[..], &[1.0; 24], &[0.0; 9]].concat()), 21.0);
+    assert_eq!(increase(&[&day[..], &[2.0; 24], &[0.0, 0.0, 1.0, 2.0, 3.0]].concat()), 25.0);
 }
 
 #[test]
