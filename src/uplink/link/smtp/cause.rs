@@ -18,7 +18,7 @@ pub(crate) const ADVICE: Advice = Advice {
 };
 
 /// No standard code says that an account has sent too much, and most servers say it only in words.
-const LIMIT_PHRASES: [&str; 17] = [
+const LIMIT_PHRASES: [&str; 24] = [
     "sending quota",
     "submissionquota",
     "message quota",
@@ -28,7 +28,14 @@ const LIMIT_PHRASES: [&str; 17] = [
     "daily limit",
     "rate limit",
     "too many emails",
-    "too fast",
+    "sending too fast",
+    "rate-limit",
+    "sending rate",
+    "message rate",
+    "submission rate",
+    "unusual rate",
+    "rate exceeded",
+    "hourly limit",
     "ratelimit",
     "throttl",
     "too many messages",
@@ -104,9 +111,6 @@ impl Cause {
         let status = reply.enhanced_code();
         let is_about_size = matches!(status, "5.3.4" | "5.2.3") || text.contains("size");
         let names_quota = text.contains("quota") && !is_about_size;
-        // As a whole word, since "corporate" and "generated" have it too. "Spam rate" is about the content.
-        let names_rate = text.split(|sign: char| !sign.is_ascii_alphabetic()).any(|word| word == "rate")
-            && !text.contains("spam rate");
         let is_about_mailbox = match state {
             State::Recipient(_) => true,
             State::Data | State::Content => reply.code == 552 || text.contains("mailbox"),
@@ -114,7 +118,7 @@ impl Cause {
         };
 
         match state {
-            _ if (names_rate || has_any(&LIMIT_PHRASES)) && !is_about_size => Self::SendingLimit,
+            _ if has_any(&LIMIT_PHRASES) && !is_about_size => Self::SendingLimit,
             _ if names_quota && is_about_mailbox => Self::MailboxFull,
             _ if names_quota => Self::SendingLimit,
             _ if !reply.is_permanent_failure() => Self::Busy,
@@ -233,6 +237,9 @@ mod tests {
             (State::Content, "550 5.7.1 You are sending too fast", Cause::SendingLimit),
             (State::Content, "550 5.7.1 Against corporate policy", Cause::ContentRefused),
             (State::Content, "550 5.7.1 Spam rate 9.5 is too high", Cause::ContentRefused),
+            (State::Content, "550 5.7.1 Subject 'Flow rate low' rejected", Cause::ContentRefused),
+            (State::Content, "550 5.7.1 Subject 'Rising too fast' rejected", Cause::ContentRefused),
+            (State::Content, "550 5.7.1 Hourly limit exceeded", Cause::SendingLimit),
             (State::Data, "550 5.4.5 enough for today", Cause::SendingLimit),
             (State::Content, "554 5.2.0 SubmissionQuotaExceededException", Cause::SendingLimit),
             (State::Content, "554 5.2.0 Quota exceeded", Cause::SendingLimit),
