@@ -365,13 +365,18 @@ impl<'t> Table<'t> {
             return None;
         }
 
-        let advice = if self.has_row_name(record) {
-            "; if the first column has no name, as with R's row names, add one to the header"
-        } else if self.separator == ',' {
-            "; a number with a decimal comma needs quotes"
-        } else {
-            ""
-        };
+        // A column of IDs looks like row names, so a row may need both hints.
+        let has_row_name = self.has_row_name(record);
+        let may_be_split =
+            record.cells.windows(2).any(|pair| pair.iter().all(|cell| cell.parse::<i64>().is_ok()));
+        let mut advice = String::new();
+        if self.separator == ',' && (may_be_split || !has_row_name) {
+            advice.push_str("; a number with a decimal comma needs quotes");
+        }
+        if has_row_name {
+            advice
+                .push_str("; if the first column has no name, as with R's row names, add one to the header");
+        }
         Some(format!("it has {} values for {columns} columns{advice}", record.width()))
     }
 

@@ -126,6 +126,7 @@ fn row_names_without_a_header_cell_are_not_blamed_on_a_decimal_comma() {
         assert!(mistake.contains("first column has no name") && !mistake.contains("comma"), "{mistake}");
     }
     assert_eq!(shown(&format!("row,{of_r}")).len(), 2, "the advice works");
+    assert!(mistake("id,date,t\n1,2026-12-20 10:00:00,21,5\n").contains("decimal comma"));
     assert!(mistake("date,t\n\"2026-12-20 10:00:00\",21,5\n").contains("decimal comma"));
 }
 
