@@ -350,3 +350,17 @@ fn windows_over_many_series_decode_each_chunk_about_once() {
         assert_eq!(ask(&store, &query).1.chunks, chunks);
     }
 }
+
+#[test]
+fn a_deletion_brings_older_fields_into_the_samples() {
+    let mut store = mixed_store(1, 5000);
+    store.add(measured(0, -5001, r#"{"state":"on"}"#));
+    flush(&mut store, None);
+    let statement = "SELECT mean(state) FROM readings WHERE time > now() - 13h";
+    assert!(!Reader::new(&store, u64::MAX).influx(statement).contains("needs numbers"));
+
+    store.delete("readings", &|_| true, START - 4990 * MINUTE..START).unwrap();
+    store.add(measured(0, 0, r#"{"temp":1}"#));
+    let answer = Reader::new(&store, u64::MAX).influx("SELECT mean(state) FROM readings");
+    assert!(answer.contains("needs numbers"), "{answer}");
+}

@@ -135,17 +135,24 @@ pub(super) fn prove<'m>(
 
     // Most series that have a field have it in their last reading.
     let corrections = context.file.corrections_before;
+    let deletions = context.file.deletions_before;
     let offset_end = extent.offset_bound();
     let stored = context.file.skeletons.get(member.id).filter(|known| known.corrections == corrections);
-    let known = stored.unwrap_or_else(|| {
+    let mut known = stored.unwrap_or_else(|| {
         let mut set = Arc::default();
         if let Some(payload) = member.recent_payload() {
             let mut skeleton = Vec::new();
             split_for_chunk(payload, &mut skeleton, &mut Vec::new());
             SkeletonSet::insert(&mut set, &skeleton);
         }
-        KnownSkeletons { set, since_ms: i64::MAX, offset_end, readings: 0, corrections }
+        KnownSkeletons { set, since_ms: i64::MAX, offset_end, readings: 0, deletions, corrections }
     });
+    // The counted readings may be gone, and samples then reach further back.
+    if known.deletions != deletions {
+        known.deletions = deletions;
+        known.readings = 0;
+    }
+
     let mut learner = Learner { member, origin, claim, known };
     let reads_more_than_query =
         depth.may_end_early || depth.until_ms < learner.known.since_ms.min(extent.last);

@@ -48,6 +48,8 @@ pub(crate) struct FileState {
     corrections: Arc<AtomicU32>,
     pub corrections_before: u32,
     pub skeletons: Arc<SkeletonIndex>,
+    /// Its count of deletions when the snapshot was taken.
+    pub deletions_before: u32,
     /// Those who are told of the gaps that reads meet.
     pub watchers: Vec<Gaps>,
     /// Of the query's collection.
@@ -263,6 +265,7 @@ impl SeriesStore {
         let file = self.file()?;
         Some(FileState {
             skeletons: file.skeletons(),
+            deletions_before: file.skeletons().deletions(),
             file,
             transaction: self.last_transaction(),
             corrections,

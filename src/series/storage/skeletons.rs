@@ -61,6 +61,8 @@ pub(crate) struct KnownSkeletons {
     pub offset_end: u64,
     /// The readings that were seen on the way back to `since_ms`.
     pub readings: usize,
+    /// The index's count of deletions when they were seen.
+    pub deletions: u32,
     /// The store's count of corrections of times. A further one may move unseen readings past `since_ms`.
     pub corrections: u32,
 }
@@ -75,6 +77,7 @@ struct Entries {
     /// The different sets, each with the number of its series.
     sets: BTreeMap<Arc<SkeletonSet>, usize>,
     sets_bytes: usize,
+    deletions: u32,
 }
 
 impl SkeletonIndex {
@@ -91,6 +94,16 @@ impl SkeletonIndex {
 
     pub fn remove(&self, id: SeriesId) {
         self.lock().remove(id);
+    }
+
+    pub fn deletions(&self) -> u32 {
+        self.lock().deletions
+    }
+
+    /// Outdates every [`KnownSkeletons::readings`], also those that running queries are yet to store.
+    pub fn note_deletion(&self) {
+        let mut entries = self.lock();
+        entries.deletions = entries.deletions.wrapping_add(1);
     }
 
     fn lock(&self) -> MutexGuard<'_, Entries> {
@@ -134,7 +147,7 @@ mod tests {
         for name in names {
             SkeletonSet::insert(&mut set, format!("{{\"f{name}\":\u{1}}}").as_bytes());
         }
-        KnownSkeletons { set, since_ms: 0, offset_end: 0, readings: 0, corrections: 0 }
+        KnownSkeletons { set, since_ms: 0, offset_end: 0, readings: 0, deletions: 0, corrections: 0 }
     }
 
     #[test]

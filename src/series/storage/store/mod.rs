@@ -439,6 +439,7 @@ impl SeriesStore {
         span: &Range<ExactTime>,
     ) -> Result<u64, StoreError> {
         self.migrate()?;
+        self.file.skeletons().note_deletion();
         let deleted = self.transact(|change, rows| change.delete(rows, collection, wanted, span))?;
         self.drop_empty();
         self.registry.remove_collection_if_empty(collection);
