@@ -364,3 +364,25 @@ fn a_deletion_brings_older_fields_into_the_samples() {
     let answer = Reader::new(&store, u64::MAX).influx("SELECT mean(state) FROM readings");
     assert!(answer.contains("needs numbers"), "{answer}");
 }
+
+#[test]
+fn a_short_span_does_not_read_all_that_came_since_the_last_query() {
+    let (mut store, mut random) = (mixed_store(1, 2000), Random::new(2));
+    ask(&store, &aggregates("avg(fault)"));
+    for minute in 0..20_000 {
+        let payload = if minute == 15_000 {
+            r#"{"fault":77}"#.to_owned()
+        } else {
+            usual_payload(&mut random, 0, minute)
+        };
+        store.add(measured(0, minute, &payload));
+        if minute % 5000 == 4999 {
+            flush(&mut store, None);
+        }
+    }
+
+    let chunks: u64 = store.series().map(|(_, series)| series.extent.chunks).sum();
+    let recent = Query { since: Some(START + 19_990 * MINUTE), ..aggregates("avg(fault)") };
+    assert!(ask(&store, &recent).1.chunks < chunks / 3);
+    assert!(ask(&store, &aggregates("avg(fault)")).0[0].ends_with("77"));
+}

@@ -187,17 +187,25 @@ impl<'m> Learner<'m, '_> {
         let new_offsets = self.known.offset_end.min(packed_end).cast_signed()..i64::MAX;
         let mut walk =
             Walk::new(self.member, Order::Offset, Order::Offset.keys(ExactTime::span(new_offsets)));
+        let is_extra =
+            |time_ms: i64| depth.may_end_early || !(depth.since_ms..=depth.until_ms).contains(&time_ms);
+        let mut extra_readings = 0;
         while walk.position() < END {
-            if self.step(context, &mut walk)?.is_none() {
+            // Weeks may have come since the last query. One for a short span leaves the rest to those that follow.
+            let offset = walk.position().0.cast_unsigned();
+            if extra_readings >= SAMPLED_READINGS && offset < packed_end {
+                self.known.offset_end = offset;
                 return Ok(false);
             }
+            let Some(readings) = self.step(context, &mut walk, &is_extra)? else { return Ok(false) };
+            extra_readings += readings;
         }
         self.known.offset_end = packed_end;
 
         let unseen = ExactTime::span(i64::MIN..self.known.since_ms);
         let mut walk = Walk::new(self.member, Order::Newest, Order::Newest.keys(unseen));
         while !depth.is_reached_by(&self.known) {
-            let Some(readings) = self.step(context, &mut walk)? else { return Ok(false) };
+            let Some(readings) = self.step(context, &mut walk, &|_| true)? else { return Ok(false) };
             self.known.readings = self.known.readings.saturating_add(readings);
             self.known.since_ms = match walk.position() {
                 END => i64::MIN,
@@ -207,8 +215,14 @@ impl<'m> Learner<'m, '_> {
         Ok(true)
     }
 
-    /// Passes the next run of a walk, and returns the number of its readings. `None` if it has disproved the claim.
-    fn step(&mut self, context: &mut Context<'_>, walk: &mut Walk<'_>) -> Result<Option<usize>, QueryError> {
+    /// Passes the next run of a walk, and returns the number of its readings whose time `counts`. `None` if it has
+    /// disproved the claim.
+    fn step(
+        &mut self,
+        context: &mut Context<'_>,
+        walk: &mut Walk<'_>,
+        counts: &dyn Fn(i64) -> bool,
+    ) -> Result<Option<usize>, QueryError> {
         let set = RefCell::new(&mut self.known.set);
         let has_grown = Cell::new(false);
         let note = |skeleton: &[u8]| {
@@ -217,11 +231,13 @@ impl<'m> Learner<'m, '_> {
             }
             Slots::none(skeleton)
         };
-        let readings = walk.peek(context, &note)?.map_or(0, |(_, rows)| rows.len());
+        let (readings, counted) = walk.peek(context, &note)?.map_or((0, 0), |(chunk, rows)| {
+            (rows.len(), rows.iter().filter(|row| counts(chunk.times[**row])).count())
+        });
         if readings > 0 {
             walk.advance(readings);
         }
         let is_disproved = walk.has_gaps() || (has_grown.get() && !(self.claim)(&self.fields()));
-        Ok((!is_disproved).then_some(readings))
+        Ok((!is_disproved).then_some(counted))
     }
 }
