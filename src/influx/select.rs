@@ -108,10 +108,10 @@ fn write_series(
         tags: keys.tags,
     };
     let plan = Plan::new(select, &schema, margins)?;
-    wildcard::report_omissions(&plan, &schema, &mut scan, &series, &query)?;
     let columns: Vec<&str> = plan.names.iter().map(String::as_str).collect();
     let groups = Groups::of(&series, &schema.grouped);
     let mut groups = groups.paged(select.series);
+    wildcard::report_omissions(&plan, &schema, &mut scan, &groups, &query)?;
     if select.descending {
         groups.reverse();
     }

@@ -386,3 +386,18 @@ fn a_short_span_does_not_read_all_that_came_since_the_last_query() {
     assert!(ask(&store, &recent).1.chunks < chunks / 3);
     assert!(ask(&store, &aggregates("avg(fault)")).0[0].ends_with("77"));
 }
+
+#[test]
+fn a_wildcard_reads_no_history_of_series_outside_its_answer() {
+    let stores = [3000, 12_000].map(|minutes| mixed_store(1, minutes));
+    for rest in ["WHERE fault > 1", "GROUP BY topic SLIMIT 1 SOFFSET 1"] {
+        let statement = format!("SELECT * FROM readings {rest}");
+        let [short, long] = stores.each_ref().map(|store| {
+            Reader::new(store, u64::MAX).influx(&statement);
+            let mut reader = Reader::new(store, u64::MAX);
+            reader.influx(&statement);
+            reader.steps
+        });
+        assert!(long <= short + 3, "{statement}: {long} steps against {short}");
+    }
+}
