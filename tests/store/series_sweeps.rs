@@ -11,7 +11,7 @@ use gatewayd_base::time::zone;
 use gatewayd_series::{
     Account, Aggregate, Alignment, Bucket, Charge, Condition, ExactTime, FieldRef, Intake, Item, Query,
     QueryError, Ranking, Reading, Scan, SeriesStore, Sink, Snapshot, Snapshots, Source, Timestamp, Twins,
-    Value, run,
+    Value, report_omitted_field, run,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
@@ -400,4 +400,26 @@ fn a_wildcard_reads_no_history_of_series_outside_its_answer() {
         });
         assert!(long <= short + 3, "{statement}: {long} steps against {short}");
     }
+}
+
+#[test]
+fn the_search_for_omitted_fields_parses_few_payloads_with_a_null() {
+    let mut store = open(&SimDisk::new(1), None);
+    for minute in 0..2000 {
+        store.add(measured(1, minute, r#"{"temp":1,"error":null}"#));
+    }
+    flush(&mut store, None);
+
+    let (query, mut reader) = (everything(), Reader::new(&store, u64::MAX));
+    let snapshot = reader.snapshot(&query).unwrap().unwrap();
+    let members: Vec<_> = snapshot.members().iter().collect();
+    let mut scan = Scan::new(&snapshot, &mut reader);
+    let names_seen = Cell::new(0);
+    let is_column = |name: &str| {
+        names_seen.set(names_seen.get() + 1);
+        name == "temp"
+    };
+    let span = ExactTime::span(i64::MIN..i64::MAX);
+    report_omitted_field(&mut scan, &members, &query, span, usize::MAX, &is_column).unwrap();
+    assert!(names_seen.get() < 100, "{}", names_seen.get());
 }

@@ -3,10 +3,12 @@
 //! The columns come from samples, and are limited in number. A notice travels in a header, so the search precedes the
 //! answer. It decodes the values of a skeleton only until it has seen one payload of it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crate::encoding::chunk::{Chunk, Located};
 use crate::encoding::slots::Slots;
+use crate::query::condition::FieldRef;
 use crate::query::notices::Notice;
 use crate::query::order::Order;
 use crate::query::snapshot::Member;
@@ -15,7 +17,9 @@ use crate::query::{Query, QueryError, Scan};
 use crate::terms::document::WHOLE;
 use crate::terms::fields::{FieldType, LongArrays, each_listed_field};
 use crate::terms::origin::Origin;
+use crate::terms::path::Path;
 use crate::terms::time::ExactTime;
+use crate::terms::value::Field;
 
 /// The memory of the skeletons that are remembered, and of each beside its text.
 const SKELETONS_BYTES_MAX: usize = 128 << 10;
@@ -86,15 +90,26 @@ impl Search<'_> {
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
             };
+            // Many devices send a field that is always null. Its column tells so, without building each payload.
+            let mut nulls_by_shape = BTreeMap::<u16, Vec<(Path, Located)>>::new();
             for row in rows.iter().copied().filter(is_asked).take(readings_left) {
                 readings_left -= 1;
                 if self.covered.contains(chunk.skeleton(row)) {
                     continue;
                 }
+                let nulls = nulls_by_shape.get(&chunk.shape(row));
+                if nulls.is_some_and(|nulls| nulls.iter().all(|field| is_null(chunk, row, field))) {
+                    continue;
+                }
+
+                let mut null_names = Vec::new();
                 payload.clear();
                 chunk.payload(row, &mut payload);
-                if let Some(name) = self.inspect(chunk.skeleton(row), &payload) {
+                if let Some(name) = self.inspect(chunk.skeleton(row), &payload, &mut null_names) {
                     return Ok(Some((name, Order::Oldest.in_chunk(chunk, row).0)));
+                }
+                if let Some(nulls) = locate_nulls(chunk, row, &null_names) {
+                    nulls_by_shape.insert(chunk.shape(row), nulls);
                 }
             }
             let count = rows.len();
@@ -103,8 +118,8 @@ impl Search<'_> {
         Ok(None)
     }
 
-    /// Returns a field of the payload that has a value and is no column.
-    fn inspect(&mut self, skeleton: &[u8], payload: &[u8]) -> Option<String> {
+    /// Returns a field of the payload that has a value and is no column. Adds those without a value to `null_names`.
+    fn inspect(&mut self, skeleton: &[u8], payload: &[u8], null_names: &mut Vec<String>) -> Option<String> {
         let mut omitted = None;
         let mut is_covered = skeleton.first() != Some(&WHOLE);
         each_listed_field(payload, LongArrays::WithFirstOmitted, &mut |name, kind, text| {
@@ -112,6 +127,9 @@ impl Search<'_> {
                 // A null is no value, but another reading of this skeleton may have one.
                 is_covered = false;
                 omitted = FieldType::of(kind, text).map(|_| name.to_owned());
+                if omitted.is_none() {
+                    null_names.push(name.to_owned());
+                }
             }
         });
         if is_covered && self.covered_bytes < SKELETONS_BYTES_MAX {
@@ -120,4 +138,22 @@ impl Search<'_> {
         }
         omitted
     }
+}
+
+/// The columns of the fields that are null in a reading. `None` if other readings of its shape may differ elsewhere.
+fn locate_nulls(chunk: &Chunk, row: usize, names: &[String]) -> Option<Vec<(Path, Located)>> {
+    if chunk.skeleton(row).first() == Some(&WHOLE) {
+        return None;
+    }
+    let mut nulls = Vec::new();
+    for name in names {
+        let field_ref = FieldRef::of_listed(name);
+        let mut candidates = field_ref.paths().iter().map(|path| (path.clone(), chunk.locate(path)));
+        nulls.push(candidates.find(|field| is_null(chunk, row, field))?);
+    }
+    Some(nulls)
+}
+
+fn is_null(chunk: &Chunk, row: usize, (path, located): &(Path, Located)) -> bool {
+    matches!(chunk.field(row, located, path), Some(Field::Null))
 }
