@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use gatewayd_base::time::zone;
 use gatewayd_series::{
-    Account, Aggregate, Alignment, Bucket, Charge, Condition, ExactTime, FieldRef, Intake, Item, Query,
+    Account, Aggregate, Alignment, Bucket, Charge, Condition, ExactTime, FieldRef, Gaps, Intake, Item, Query,
     QueryError, Ranking, Reading, Scan, SeriesStore, Sink, Snapshot, Snapshots, Source, Timestamp, Twins,
     Value, report_omitted_field, run,
 };
@@ -422,4 +422,22 @@ fn the_search_for_omitted_fields_parses_few_payloads_with_a_null() {
     let span = ExactTime::span(i64::MIN..i64::MAX);
     report_omitted_field(&mut scan, &members, &query, span, usize::MAX, &is_column).unwrap();
     assert!(names_seen.get() < 100, "{}", names_seen.get());
+}
+
+#[test]
+fn the_search_for_omitted_fields_gives_up_on_a_long_export_and_says_so() {
+    let mut store = open(&SimDisk::new(1), None);
+    for minute in 0..100 {
+        store.add(measured(1, minute, &"x".repeat(50_000)));
+    }
+
+    let (query, gaps, mut reader) = (everything(), Gaps::default(), &store);
+    let mut source = gaps.watch(&mut reader);
+    let snapshot = source.snapshot(&query).unwrap().unwrap();
+    let (members, span) = ([&snapshot.members()[0]], ExactTime::MIN..ExactTime::MAX);
+    report_omitted_field(&mut Scan::new(&snapshot, &mut source), &members, &query, span, usize::MAX, &|_| {
+        true
+    })
+    .unwrap();
+    assert!(gaps.notices().unwrap().notices[0].reason.as_ref().unwrap().contains("too many readings"));
 }

@@ -26,6 +26,8 @@ const SKELETONS_BYTES_MAX: usize = 128 << 10;
 const SKELETON_OVERHEAD_BYTES: usize = 64;
 /// The characters of a field's name that a notice shows.
 const NAME_CHARS_MAX: usize = 40;
+/// The readings and the parsed bytes of one search together. A long export must begin well within its time limit.
+const WORK_MAX: usize = 4 << 20;
 
 /// Gives notice of the first field that is no column, among the first `readings_max` readings of each series within
 /// `span`, in the query's order.
@@ -41,11 +43,9 @@ pub fn report_omitted_field(
     is_column: &dyn Fn(&str) -> bool,
 ) -> Result<(), QueryError> {
     let mut search =
-        Search { query, span, readings_max, is_column, covered: BTreeSet::new(), covered_bytes: 0 };
+        Search { query, span, readings_max, is_column, covered: BTreeSet::new(), covered_bytes: 0, work: 0 };
     for member in members {
-        if let Some((name, time_ms)) = search.find_in(&mut scan.0, member)? {
-            let name: String = name.chars().take(NAME_CHARS_MAX).collect();
-            let reason = format!("* leaves out fields such as {name}; select them by name");
+        if let Some((reason, time_ms)) = search.find_in(&mut scan.0, member)? {
             Notice::omitted_fields(reason, member.origin(), time_ms).tell(&scan.0.file.watchers);
             break;
         }
@@ -61,10 +61,11 @@ struct Search<'q> {
     /// Skeletons all of whose fields are columns.
     covered: BTreeSet<Box<[u8]>>,
     covered_bytes: usize,
+    work: usize,
 }
 
 impl Search<'_> {
-    /// The name of an omitted field, and the time of a reading that has it.
+    /// The reason for a notice, and the time of the reading that has given it.
     fn find_in(
         &mut self,
         context: &mut Context<'_>,
@@ -86,6 +87,12 @@ impl Search<'_> {
                 break;
             };
 
+            if self.work > WORK_MAX {
+                let reason = "* may leave out fields; the span has too many readings to check";
+                return Ok(Some((reason.to_owned(), chunk.times[rows[0]])));
+            }
+            self.work += rows.len();
+
             let query = self.query;
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
@@ -105,8 +112,11 @@ impl Search<'_> {
                 let mut null_names = Vec::new();
                 payload.clear();
                 chunk.payload(row, &mut payload);
+                self.work += payload.len();
                 if let Some(name) = self.inspect(chunk.skeleton(row), &payload, &mut null_names) {
-                    return Ok(Some((name, Order::Oldest.in_chunk(chunk, row).0)));
+                    let name: String = name.chars().take(NAME_CHARS_MAX).collect();
+                    let reason = format!("* leaves out fields such as {name}; select them by name");
+                    return Ok(Some((reason, chunk.times[row])));
                 }
                 if let Some(nulls) = locate_nulls(chunk, row, &null_names) {
                     nulls_by_shape.insert(chunk.shape(row), nulls);
