@@ -11,7 +11,7 @@ use super::BacklogContext;
 use super::gauges::Bound;
 use crate::context::QueueContext;
 use crate::context::usage::ceiling;
-use crate::ledger::held::Held;
+use crate::ledger::held::{Held, Stage};
 use crate::queue::entry::Entry;
 use crate::queue::waiting::Lookup;
 use crate::queue::{DURABLE, Queue};
@@ -42,6 +42,10 @@ impl Bound {
     /// Takes out the oldest message that frees some of the bound. The deliveries to an absent client come last.
     fn take_from(self, queue: &mut Queue, context: &mut QueueContext<'_>) -> Option<Entry> {
         let ledger = &*context.ledger;
+        if self == Self::Memory && ledger.has_outage() {
+            return take_unwritten(queue, context);
+        }
+
         let frees_window = |entry: &Entry| entry.is_durable(DURABLE) && ledger.may_drop_for_room(&entry.held);
         let frees = |entry: &Entry| !entry.is_cold() && (self == Self::Memory || frees_window(entry));
         let recent = if queue.recent().0 > 0 { queue.take_oldest(frees) } else { None };
@@ -142,6 +146,20 @@ impl BacklogContext<'_> {
             && newest.is_some_and(|held| used <= ceiling(most) + 2 * held.charge() as u64);
         is_reserve || is_burst || used <= ceiling(most) && (is_newest || leaves_hole)
     }
+}
+
+/// Nobody is held back during an outage, so new messages would push out all that were acknowledged before it. Those
+/// on flash stay, and transfers go after the messages that a publisher can send again.
+fn take_unwritten(queue: &mut Queue, context: &mut QueueContext<'_>) -> Option<Entry> {
+    let ledger = &*context.ledger;
+    let is_unwritten = |entry: &Entry| !ledger.is_on_flash(&entry.held);
+    let waiting = queue
+        .take_oldest(|entry| is_unwritten(entry) && !entry.held.is_transfer())
+        .or_else(|| queue.take_oldest(is_unwritten));
+    if waiting.is_some() || !queue.is_away() {
+        return waiting;
+    }
+    queue.take_unsent(context, |entry| !entry.is_cold() && entry.held.stage.get() != Stage::Written)
 }
 
 fn is_copy_of(entry: &Entry, message: Option<&Rc<Held>>) -> bool {

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::daemon::{Daemon, PATIENCE, program, wait_until};
 use crate::support::http::get;
-use crate::support::mqtt::Client;
+use crate::support::mqtt::{Client, leave_session};
 use crate::trickles::ahead::Ahead;
 
 /// The publisher is at most so many readings ahead of the remote broker, so the uplink keeps up.
@@ -205,4 +205,37 @@ fn the_problem_and_the_log_say_that_an_interval_acknowledges_from_memory() {
     assert!(status.contains("with an interval, and a restart now loses 7 messages"), "{status}");
     near.pass(Duration::from_secs(60));
     near.daemon.wait_for_log("acknowledgements come from memory");
+}
+
+fn start_alone(name: &str, settings: &str) -> Ahead {
+    let mut near = Ahead::new(name, settings);
+    near.preload("flash/read_only.c");
+    near.start(program());
+    near
+}
+
+/// Makes writes fail, and sends messages of a megabyte. Returns their publisher once all are routed.
+fn flood_read_only(daemon: &Daemon, topic: &str, count: usize) -> Client {
+    fs::write(daemon.folder().join("read-only"), "").unwrap();
+    let mut device = Client::new(daemon);
+    device.send("online", "1", 1, true);
+    wait_until("the store fails", || get(daemon, "/readyz").status != 200);
+
+    let mut watcher = Client::new(daemon).subscribed("end", 0);
+    (0..count).for_each(|_| device.send(topic, "x".repeat(1_000_000), 1, false));
+    device.send("end", "end", 0, false);
+    assert_eq!(watcher.receive(), "end");
+    device
+}
+
+#[test]
+fn unacknowledged_messages_push_no_stored_one_out_of_memory() {
+    let near = start_alone(
+        "read-only-memory",
+        "[limits]\nmemory_max = '32MiB'\n[queue.session]\nbytes_max = '64MiB'",
+    );
+    leave_session(&near.daemon, "keeper", "t/#");
+    Client::new(&near.daemon).publish("t/a", "stored");
+    flood_read_only(&near.daemon, "t/a", 50);
+    assert!(Client::persistent(&near.daemon, "keeper").receive().starts_with("stored"));
 }
