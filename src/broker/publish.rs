@@ -263,8 +263,15 @@ impl Broker {
         let unkept =
             crowded_out && held.is_settled() && !held.message.retain && !is_appended && !is_collected;
         let is_collection = |index| self.queue(index).is_some_and(|queue| queue.collection().is_some());
-        let lacks_room =
-            dropped > 0 || refused && (refused_by.is_some_and(is_collection) || self.usage().is_crowded());
+        // A large message is refused before the window is crowded.
+        let is_share_full = |index| {
+            self.ledger.is_failing()
+                && self.queues.crowding(index, held.charge() as u64, self.usage()) == Crowding::Full
+        };
+        let lacks_room = dropped > 0
+            || refused && self.usage().is_crowded()
+            || refused_by.is_some_and(is_collection)
+            || refused_by.is_some_and(is_share_full);
         RouteOutcome {
             queues,
             refused: refused || crowded_out,

@@ -239,3 +239,26 @@ fn unacknowledged_messages_push_no_stored_one_out_of_memory() {
     flood_read_only(&near.daemon, "t/a", 50);
     assert!(Client::persistent(&near.daemon, "keeper").receive().starts_with("stored"));
 }
+
+/// Overfills the share of a queue that rejects, which a working flash would have moved to the backlog.
+fn assert_refusals_are_not_acknowledged(topic: &str, further_settings: &str) {
+    let settings = format!(
+        "gateway_bytes_max = '17MiB'\n[limits]\nretained_bytes_max = '1MiB'\n\
+         [queue.strict]\noverflow = 'reject'\nbind = [{{ exchange = 'amq.topic', key = 't.strict' }}]\n\
+         {further_settings}"
+    );
+    let mut near = start_alone("read-only-reject", &settings);
+    let mut device = flood_read_only(&near.daemon, topic, 10);
+
+    fs::remove_file(near.daemon.folder().join("read-only")).unwrap();
+    wait_until("the gateway is ready", || {
+        near.pass(Duration::from_secs(1));
+        get(&near.daemon, "/readyz").status == 200
+    });
+    assert!(device.is_closed_unacknowledged());
+}
+
+#[test]
+fn a_large_message_that_finds_no_room_is_not_acknowledged() {
+    assert_refusals_are_not_acknowledged("t/strict", "");
+}
