@@ -226,6 +226,9 @@ impl Broker {
         self.agenda.rerouted_key = Some(from.key);
         let outcome = self.route(now, &held, &Envelope { also: &also, ..Envelope::to(exchange) }, avoid);
         self.agenda.rerouted_key = None;
+        if outcome.lacks_room && self.ledger.are_replies_stalled() {
+            self.ledger.withhold_acknowledgement(&held);
+        }
         let is_topic = held.message.exchange.as_deref().is_none_or(|name| name == DELAY_EXCHANGE);
         let is_answered = is_topic && self.services.offer_rerouted(&held);
         if outcome.queues == 0 && !is_answered {

@@ -63,7 +63,7 @@ pub(super) struct RouteOutcome {
     refused_by: Option<QueueIndex>,
     unkept: bool,
     /// It was refused for lack of room that a working flash would have made.
-    lacks_room: bool,
+    pub lacks_room: bool,
     elision: Elision,
     /// A stream has taken it.
     is_appended: bool,

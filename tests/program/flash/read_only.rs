@@ -262,3 +262,10 @@ fn assert_refusals_are_not_acknowledged(topic: &str, further_settings: &str) {
 fn a_large_message_that_finds_no_room_is_not_acknowledged() {
     assert_refusals_are_not_acknowledged("t/strict", "");
 }
+
+#[test]
+fn a_message_whose_dead_letter_finds_no_room_is_not_acknowledged() {
+    let jobs = "[queue.jobs]\narguments = { x-max-length = 1 }\nbind = [{ exchange = 'amq.topic', key = 't.jobs' }]\n\
+                dead_letter = 'amq.default'\ndead_letter_key = 'strict'";
+    assert_refusals_are_not_acknowledged("t/jobs", jobs);
+}
