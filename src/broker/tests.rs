@@ -543,3 +543,57 @@ fn the_account_has_room_for_the_numbers_that_are_allowed() {
         broker.allowance.kept_bytes
     );
 }
+
+/// A broker with 2 MiB of memory, whose queues all have `stored` messages on a flash that fails now.
+fn failing_fan_out(queues: usize, stored: usize) -> (Broker, QueueIndex) {
+    let queue_bounds = QueueBounds { messages_max: 100_000, ..policy().queue_bounds };
+    let mut broker =
+        Broker::new(Policy { queue_bounds, memory_max: 2 << 20, ..policy() }, 1, now(0), BatchNumber(0), 1);
+    let queues: Vec<_> =
+        (0..queues).map(|n| declare(&mut broker, &format!("q{n}"), QueueSettings::default(), true)).collect();
+    for queue in &queues {
+        broker
+            .bind(now(0), ExchangeIndex::SHARED, Target::Queue(*queue), "t", BindingArguments::default())
+            .expect("room");
+    }
+    (0..stored).for_each(|n| fan_out(&mut broker, n));
+
+    let number = broker.close_batch_now().expect("the queues are new").number;
+    broker.persisted(
+        now(0),
+        Persisted { number, bytes_written: 0, syncs: 1, live_bytes: 0, overhead_bytes: 0 },
+    );
+    broker.set_writes_failing(true);
+    (broker, queues[0])
+}
+
+fn fan_out(broker: &mut Broker, number: usize) {
+    let message = message("t", &number.to_string(), Assurance::AtLeastOnce);
+    broker.publish(now(0), message, Envelope::default().awaited_by(ME));
+}
+
+#[test]
+fn the_takers_of_a_fan_out_stay_within_memory_while_writes_fail() {
+    let (mut broker, queue) = failing_fan_out(100, 1);
+    (1..1000).for_each(|n| fan_out(&mut broker, n));
+    let takers_bytes: usize = broker.ledger.pending().map(|held| size_of_val(&**held.takers.borrow())).sum();
+    assert!(broker.memory.get() + takers_bytes as u64 <= 2 << 20);
+
+    let kept = drain(&mut broker, 0, queue);
+    assert_eq!([&kept[0], &kept[kept.len() - 1]], ["0", "999"]);
+}
+
+#[test]
+fn an_outage_does_not_search_the_stored_messages_for_each_drop() {
+    let (mut broker, queue) = failing_fan_out(1, 3000);
+    let mut totals_dropped = std::collections::BTreeSet::new();
+    for n in 3000..10_000 {
+        fan_out(&mut broker, n);
+        totals_dropped.insert(broker.queue(queue).expect("it exists").dropped);
+    }
+    assert!((2..100).contains(&totals_dropped.len()), "{totals_dropped:?}");
+
+    let dropped = totals_dropped.last().expect("it has some");
+    let expected: Vec<_> = (0..3000).chain(3000 + dropped..10_000).map(|n| n.to_string()).collect();
+    assert_eq!(drain(&mut broker, 0, queue), expected);
+}

@@ -137,7 +137,8 @@ impl Gauges<'_> {
             }
             Bound::Window => (self.usage.ledger.bytes_needed(), self.usage.policy.flash_quota_bytes),
             Bound::Memory => (
-                self.usage.memory.get().saturating_sub(self.usage.ledger.elided_memory_bytes()),
+                self.usage.memory.get().saturating_sub(self.usage.ledger.elided_memory_bytes())
+                    + self.usage.ledger.fan_out_bytes(),
                 self.usage.policy.memory_max,
             ),
         }

@@ -39,21 +39,26 @@ impl Bound {
         }
     }
 
-    /// Takes out the oldest message that frees some of the bound. The deliveries to an absent client come last.
-    fn take_from(self, queue: &mut Queue, context: &mut QueueContext<'_>) -> Option<Entry> {
+    /// Takes out the messages that a queue loses next. See [`Queue::take_oldest_run`] for `skipped`.
+    fn take_from(self, queue: &mut Queue, context: &mut QueueContext<'_>, skipped: &mut u64) -> Vec<Entry> {
         let ledger = &*context.ledger;
-        if self == Self::Memory && ledger.has_outage() {
-            return take_unwritten(queue, context);
+        match self {
+            Self::Memory if ledger.has_outage() => take_unwritten(queue, context, skipped),
+            Self::Window if ledger.is_failing() => queue.take_oldest_run(skipped, |entry| {
+                entry.is_durable(DURABLE) && ledger.may_drop_for_room(&entry.held)
+            }),
+            Self::Memory | Self::Window => self.take_oldest(queue, context).into_iter().collect(),
         }
+    }
 
-        let frees_window = |entry: &Entry| entry.is_durable(DURABLE) && ledger.may_drop_for_room(&entry.held);
-        let frees = |entry: &Entry| !entry.is_cold() && (self == Self::Memory || frees_window(entry));
+    /// Takes out the oldest message that frees some of the bound. The deliveries to an absent client come last.
+    fn take_oldest(self, queue: &mut Queue, context: &mut QueueContext<'_>) -> Option<Entry> {
+        let frees = |entry: &Entry| !entry.is_cold() && (self == Self::Memory || entry.is_durable(DURABLE));
         let recent = if queue.recent().0 > 0 { queue.take_oldest(frees) } else { None };
         let waiting =
             recent.or_else(|| if self == Self::Memory { queue.take_oldest(|_| true) } else { None });
         waiting.or_else(|| {
-            // Those are few, and mostly have rows, which a failing flash cannot delete.
-            if queue.is_away() && (self == Self::Memory || !context.ledger.is_failing()) {
+            if queue.is_away() {
                 queue.take_unsent(context, |entry| {
                     self == Self::Memory || !entry.is_cold() && entry.is_durable(DURABLE)
                 })
@@ -100,6 +105,7 @@ impl BacklogContext<'_> {
         self.context.counters.searched += (self.queues.sessions.len() + self.queues.named.len()) as u64;
         let mut total: u64 = heaviest.iter().map(|(weight, _)| weight).sum();
         let mut refused = 0;
+        let mut skipped = 0;
         for _ in 0..DROPS_MAX + 2 * heaviest.len() {
             let Some((weight, index)) = heaviest.pop() else { break };
             if !self.gauges().is_passed(bound) || self.is_spared(bound, index, total, newest) {
@@ -107,18 +113,21 @@ impl BacklogContext<'_> {
             }
             let Self { queues, context, .. } = self;
             let Some(queue) = queues.live_mut(index) else { break };
-            let Some(entry) = bound.take_from(queue, context) else {
+            let entries = bound.take_from(queue, context, &mut skipped);
+            if entries.is_empty() {
                 total -= weight;
                 continue;
-            };
+            }
             let left = bound.weight_of(queue);
             total = total - weight + left;
             heaviest.extend((left > 0).then_some((left, index)));
-            refused += usize::from(is_copy_of(&entry, newest));
-            if entry.is_durable(queue.durable) {
-                context.ledger.withhold_acknowledgement(&entry.held);
+            for entry in entries {
+                refused += usize::from(is_copy_of(&entry, newest));
+                if entry.is_durable(queue.durable) {
+                    context.ledger.withhold_acknowledgement(&entry.held);
+                }
+                queue.lose(context, &entry, bound.reason());
             }
-            queue.lose(context, &entry, bound.reason());
             queue.set_front_timer(context);
         }
         refused
@@ -133,7 +142,8 @@ impl BacklogContext<'_> {
     fn is_spared(&self, bound: Bound, index: QueueIndex, total: u64, newest: Option<&Rc<Held>>) -> bool {
         let Some(queue) = self.queues.live(index) else { return true };
         let (used, most) = self.gauges().level(bound);
-        let is_reserve = total <= most / RESERVE_SHARE;
+        let fan_out_bytes = if bound == Bound::Memory { self.context.ledger.fan_out_bytes() } else { 0 };
+        let is_reserve = total + fan_out_bytes <= most / RESERVE_SHARE;
         let is_newest = queue.waiting.entries().all(|entry| is_copy_of(entry, newest))
             && queue.waiting.entries().next().is_some();
         // The queue's oldest messages are in the backlog, so a drop here would leave a hole. Publishers wait
@@ -150,16 +160,19 @@ impl BacklogContext<'_> {
 
 /// Nobody is held back during an outage, so new messages would push out all that were acknowledged before it. Those
 /// on flash stay, and transfers go after the messages that a publisher can send again.
-fn take_unwritten(queue: &mut Queue, context: &mut QueueContext<'_>) -> Option<Entry> {
+fn take_unwritten(queue: &mut Queue, context: &mut QueueContext<'_>, skipped: &mut u64) -> Vec<Entry> {
     let ledger = &*context.ledger;
     let is_unwritten = |entry: &Entry| !ledger.is_on_flash(&entry.held);
-    let waiting = queue
-        .take_oldest(|entry| is_unwritten(entry) && !entry.held.is_transfer())
-        .or_else(|| queue.take_oldest(is_unwritten));
-    if waiting.is_some() || !queue.is_away() {
-        return waiting;
+    let mut taken = queue.take_oldest_run(skipped, |entry| is_unwritten(entry) && !entry.held.is_transfer());
+    if taken.is_empty() {
+        taken = queue.take_oldest_run(skipped, is_unwritten);
     }
-    queue.take_unsent(context, |entry| !entry.is_cold() && entry.held.stage.get() != Stage::Written)
+    if taken.is_empty() && queue.is_away() {
+        taken.extend(
+            queue.take_unsent(context, |entry| !entry.is_cold() && entry.held.stage.get() != Stage::Written),
+        );
+    }
+    taken
 }
 
 fn is_copy_of(entry: &Entry, message: Option<&Rc<Held>>) -> bool {

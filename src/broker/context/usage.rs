@@ -59,7 +59,7 @@ impl Usage<'_> {
     }
 
     pub const fn is_memory_nearly_full(self) -> bool {
-        self.memory.get() > self.policy.memory_max / 8 * 7
+        self.memory.get() + self.ledger.fan_out_bytes() > self.policy.memory_max / 8 * 7
     }
 
     /// True when dropping waiting messages has not kept memory near its limit.

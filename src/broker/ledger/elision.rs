@@ -3,6 +3,7 @@
 //! Normally the next batch leaves such messages out. While the flash stalls, a sweep frees them, so that fast
 //! consumers and their publishers can go on.
 
+use super::fan_out::FanOut;
 use super::outage::Transfers;
 use super::{Ledger, rows_of, stored_bytes_of};
 use crate::ledger::held::{HELD_BYTES, Held, Stage};
@@ -33,8 +34,10 @@ impl Ledger {
         self.pending_rows = self.pending_rows.saturating_sub(rows_of(charge));
         self.pending_stored_bytes = self.pending_stored_bytes.saturating_sub(stored_bytes_of(held));
         self.transfers.remove(held);
+        self.fan_out.settle(held);
         let many = self.settled_pending > SWEEP_MIN && self.settled_pending > self.pending.len() / 2;
-        if many || self.settled_pending_bytes > SWEEP_BYTES {
+        if many || self.settled_pending_bytes > SWEEP_BYTES || self.is_failing() && self.fan_out.needs_sweep()
+        {
             self.sweep();
         }
     }
@@ -48,6 +51,7 @@ impl Ledger {
         self.pending_stored_bytes += stored_bytes_of(held);
         self.pending_rows += rows_of(charge);
         self.transfers.add(held);
+        self.fan_out.unsettle(held);
     }
 
     /// Counts the pending messages and their bytes anew.
@@ -62,6 +66,7 @@ impl Ledger {
         let settled = self.pending.iter().filter(|held| held.is_settled());
         self.settled_pending = settled.clone().count();
         self.settled_pending_bytes = settled.map(|held| held.charge()).sum();
+        self.fan_out = FanOut::of(&self.pending);
     }
 
     fn sweep(&mut self) {
@@ -84,6 +89,7 @@ impl Ledger {
         self.elided += (before - self.pending.len()) as u64;
         self.settled_pending = 0;
         self.settled_pending_bytes = 0;
+        self.fan_out = FanOut::of(&self.pending);
         // A message without a row needs no settlement row.
         for mentions in self.settled.values_mut() {
             mentions.retain(|mention| !mention.is_elided());

@@ -10,6 +10,7 @@ pub(crate) mod copies;
 mod elision;
 mod encoding;
 pub(crate) mod excerpt;
+mod fan_out;
 pub(crate) mod gate;
 pub(crate) mod group_commit;
 pub(crate) mod held;
@@ -40,6 +41,7 @@ use super::mutation::{Mutation, is_injected};
 use super::terms::queue::QueueIndex;
 use budget::FlashBudget;
 use copies::Copies;
+use fan_out::FanOut;
 use gate::Gate;
 use group_commit::GroupCommit;
 use held::{Held, Stage, Taker, TakerSet};
@@ -143,6 +145,7 @@ pub(crate) struct Ledger {
     /// The memory of the messages that have left the open batch while writes fail, and that gates may still hold.
     pub gated_bytes: u64,
     pub copies: Copies,
+    fan_out: FanOut,
     outage: Outage,
     /// What the pending messages will take of the quota, which may be twice their bytes.
     pending_stored_bytes: u64,
@@ -225,6 +228,7 @@ impl Ledger {
             withheld: Withheld::default(),
             gated_bytes: 0,
             copies: Copies::default(),
+            fan_out: FanOut::default(),
             outage: Outage::default(),
             pending_stored_bytes: 0,
             in_flight_stored_bytes: 0,
@@ -296,6 +300,7 @@ impl Ledger {
         }
         held.owed.set(held.owed.get() + 1);
         self.copies.add_pending();
+        self.fan_out.add_taker(held);
         held.takers.borrow_mut().push(Taker { queue, flags });
     }
 

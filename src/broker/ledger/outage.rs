@@ -66,6 +66,11 @@ impl Ledger {
         !matches!(self.outage.phase, Phase::None)
     }
 
+    /// The memory of fan-outs that no batch frees, because writes fail.
+    pub const fn fan_out_bytes(&self) -> u64 {
+        if self.is_failing() { self.fan_out.bytes() } else { 0 }
+    }
+
     pub const fn has_many_transfers(&self) -> bool {
         self.transfers.bytes >= limits::UNPERSISTED_BYTES_MAX || self.transfers.rows >= PENDING_ROWS_MAX
     }

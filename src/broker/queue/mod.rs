@@ -281,6 +281,14 @@ impl Queue {
         self.waiting.take_oldest(is_wanted).inspect(|entry| self.discharge(entry))
     }
 
+    /// As [`Queue::take_oldest`], but a long search takes several entries, so that it is not repeated for each.
+    /// `skipped` counts the entries that searches have passed since one of them took any.
+    pub fn take_oldest_run(&mut self, skipped: &mut u64, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Entry> {
+        let taken = self.waiting.take_oldest_run(skipped, is_wanted);
+        taken.iter().for_each(|entry| self.discharge(entry));
+        taken
+    }
+
     /// Takes out all the wanted entries that wait.
     pub fn take_waiting(&mut self, is_wanted: impl FnMut(&Entry) -> bool) -> Vec<Entry> {
         let taken = self.waiting.take_all(is_wanted);

@@ -9,12 +9,14 @@ use gatewayd_base::time::Mono;
 use super::{ChunkRef, Lookup, Position, Section, Waiting};
 use crate::context::chunks::Unread;
 use crate::context::usage::Usage;
-use crate::ledger::held::{Held, TAKER_SHARED};
+use crate::ledger::held::{HELD_BYTES, Held, TAKER_SHARED};
 use crate::queue::entry::Entry;
 use crate::terms::queue::QueueIndex;
 
 /// While memory is short, a search reads no further once it has skipped this many messages.
 const SKIPPED_MAX: usize = 16_384;
+/// The bytes of messages that a run may have for each entry that the search for it has skipped.
+const RUN_BYTES_PER_SKIPPED: u64 = 16;
 
 /// The last entry that a search has skipped, behind which the next search goes on.
 #[derive(Debug, Default)]
@@ -114,17 +116,44 @@ impl Waiting {
 
     /// Removes the oldest of the wanted entries.
     pub fn take_oldest(&mut self, is_wanted: impl Fn(&Entry) -> bool) -> Option<Entry> {
-        let first_of = |level| {
-            let (at, entry) = self.entries_of(level).enumerate().find(|(_, entry)| is_wanted(entry))?;
-            Some((entry.order, level, at))
-        };
-        let (_, level, at) = self.levels().filter_map(first_of).min()?;
+        let (level, at) = self.find_oldest(&mut 0, is_wanted)?;
+        self.take_run(level, at, 0, |_| false).pop()
+    }
 
-        let Some(at) = at.checked_sub(self.list(level).len()) else { return self.list_mut(level).remove(at) };
-        let region = self.region_mut(level)?;
+    /// Removes the oldest of the wanted entries, and further ones of its level in proportion to `skipped`.
+    pub fn take_oldest_run(&mut self, skipped: &mut u64, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Entry> {
+        let Some((level, at)) = self.find_oldest(skipped, &is_wanted) else { return Vec::new() };
+        self.take_run(level, at, std::mem::take(skipped) * RUN_BYTES_PER_SKIPPED, is_wanted)
+    }
+
+    /// The level of the oldest wanted entry, and its place in [`Waiting::entries_of`].
+    fn find_oldest(&self, skipped: &mut u64, is_wanted: impl Fn(&Entry) -> bool) -> Option<(u8, usize)> {
+        let first_of = |level| {
+            for (at, entry) in self.entries_of(level).enumerate() {
+                if is_wanted(entry) {
+                    return Some((entry.order, level, at));
+                }
+                *skipped += 1;
+            }
+            None
+        };
+        self.levels().filter_map(first_of).min().map(|(_, level, at)| (level, at))
+    }
+
+    fn take_run(
+        &mut self,
+        level: u8,
+        at: usize,
+        bytes_max: u64,
+        is_wanted: impl Fn(&Entry) -> bool,
+    ) -> Vec<Entry> {
+        let Some(at) = at.checked_sub(self.list(level).len()) else {
+            return drain_run(self.list_mut(level), at, bytes_max, is_wanted);
+        };
+        let Some(region) = self.region_mut(level) else { return Vec::new() };
         match at.checked_sub(region.kept.len()) {
-            Some(at) => region.tail.remove(at),
-            None => region.kept.remove(at).map(|(_, entry)| entry),
+            Some(at) => drain_run(&mut region.tail, at, bytes_max, is_wanted),
+            None => region.kept.remove(at).map(|(_, entry)| entry).into_iter().collect(),
         }
     }
 
@@ -147,6 +176,34 @@ impl Waiting {
             sum.0 <= messages || sum.1 <= bytes
         })
     }
+}
+
+/// Removes the entry at `start`, and the wanted ones within `bytes_max` behind it, except for the newest of the list.
+fn drain_run(
+    list: &mut VecDeque<Entry>,
+    start: usize,
+    bytes_max: u64,
+    is_wanted: impl Fn(&Entry) -> bool,
+) -> Vec<Entry> {
+    let mut taken = vec![list[start].clone()];
+    let mut gap_at = start;
+    let mut bytes = 0;
+    for at in start + 1..list.len() - 1 {
+        let is_taken = is_wanted(&list[at]);
+        bytes += if is_taken { HELD_BYTES + list[at].charge() } else { RUN_BYTES_PER_SKIPPED };
+        if bytes > bytes_max {
+            break;
+        }
+        if is_taken {
+            taken.push(list[at].clone());
+        } else {
+            // Closing a gap moves much of the list, so there must be only one.
+            list.swap(gap_at, at);
+            gap_at += 1;
+        }
+    }
+    list.drain(gap_at..gap_at + taken.len());
+    taken
 }
 
 pub(super) fn take_out<T>(list: &mut VecDeque<T>, is_wanted: impl FnMut(&T) -> bool) -> VecDeque<T> {
