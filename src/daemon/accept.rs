@@ -21,7 +21,7 @@ use super::socket::{reader, refusal};
 use crate::spawn::spawn_local;
 use gatewayd_codec::websocket::Rules;
 use gatewayd_config::{Bind, ListenerProtocol};
-use gatewayd_gateway::{Accept, ListenerTerms, Refusal};
+use gatewayd_gateway::{Accept, DepartedPublishers, ListenerTerms, Refusal};
 
 /// Makes the handler to which the listeners pass their connections.
 pub(super) fn handler(rounds: Rc<Rounds>, sockets: Rc<ClientSockets>, http: Rc<HttpState>) -> AcceptHandler {
@@ -140,7 +140,7 @@ impl NewConnection {
     }
 
     /// Returns why the client is refused, if it is. In a full gateway it first tries to end a connection that
-    /// has not logged in.
+    /// has not logged in, or whose client has gone.
     fn find_refusal(&self, user: Option<&str>) -> Option<Refusal> {
         if self.is_banned(user) {
             self.record(Event::LoginRefused, user, Refusal::Banned.text());
@@ -149,7 +149,7 @@ impl NewConnection {
         self.exceeded_limit()?;
         let core = self.core();
         let has_evicted = core.gateway_mut().evict_unauthenticated(core.now(), &self.peer);
-        if has_evicted {
+        if has_evicted || self.evict_departed() {
             self.rounds.run_one();
             core.request_round();
         }
@@ -158,6 +158,19 @@ impl NewConnection {
         // The log counts repeats of this line instead of writing each.
         tracing::warn!("new connections are refused: {}", refusal.text());
         Some(refusal)
+    }
+
+    fn evict_departed(&self) -> bool {
+        let core = self.core();
+        let has_evicted =
+            core.gateway_mut().evict_departed(core.now(), &|id| self.sockets.has_peer_closed(id));
+        if has_evicted {
+            tracing::warn!(
+                "the unacknowledged messages of a client that has gone are discarded: backlog.redb takes no more, \
+                 and a new client needs the connection"
+            );
+        }
+        has_evicted
     }
 
     /// The limit of connections that one more would exceed, if any.

@@ -29,6 +29,9 @@ pub trait FlashFaults {
     /// True while writes fail, and replies wait for them.
     fn are_replies_stalled(&self) -> bool;
 
+    /// True while publishers wait for a backlog that has refused rows. That wait may not end.
+    fn is_backlog_stalled(&self) -> bool;
+
     /// As [`Broker::is_congested`], for copying messages that are safe where they are, as from a queue into a spool.
     /// That also waits while writes fail, once too many such copies are in memory.
     fn must_transfers_wait(&self) -> bool;
@@ -114,6 +117,10 @@ impl FlashFaults for Broker {
     #[inline]
     fn are_replies_stalled(&self) -> bool {
         self.ledger.are_replies_stalled()
+    }
+
+    fn is_backlog_stalled(&self) -> bool {
+        self.gauges().awaits_room()
     }
 
     fn must_transfers_wait(&self) -> bool {

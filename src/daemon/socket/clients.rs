@@ -92,6 +92,10 @@ impl ClientSockets {
         }
     }
 
+    pub fn has_peer_closed(&self, id: ConnectionId) -> bool {
+        self.get(id).is_some_and(|socket| socket.stream.borrow().has_peer_closed())
+    }
+
     /// Queues the end of a connection whose reader has found the socket closed.
     pub(super) fn queue_peer_closed(&self, id: ConnectionId) {
         self.closed_peers.push(id);

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{Shutdown, sockopt};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
@@ -48,6 +49,15 @@ impl Stream {
             Self::Tcp(stream) => rustix::net::shutdown(stream, Shutdown::Write),
             Self::Unix(stream) => rustix::net::shutdown(stream, Shutdown::Write),
         };
+    }
+
+    /// True when the peer has closed the connection, or it has failed, even if input is still unread.
+    pub fn has_peer_closed(&self) -> bool {
+        let socket = match self {
+            Self::Tcp(stream) => PollFd::new(stream, PollFlags::RDHUP),
+            Self::Unix(stream) => PollFd::new(stream, PollFlags::RDHUP),
+        };
+        poll(&mut [socket], Some(&Timespec::default())) == Ok(1)
     }
 
     /// Reads into `buffer`, as [`AsyncRead`] does.

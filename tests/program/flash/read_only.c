@@ -1,5 +1,6 @@
 // Preloaded into the daemon: its state folder is read-only while the file TEST_FOLDER/read-only exists.
 // As on a file system that the kernel has remounted after an error, files that are open take no writes either.
+// The file TEST_FOLDER/read-only-backlog does the same to backlog.redb alone.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -13,7 +14,9 @@
 #define REAL(function) ((__typeof__(&function))dlsym(RTLD_NEXT, #function))
 
 static int refuses_path(const char *path) {
-    if (strncmp(path, STATE, strlen(STATE)) != 0 || access(TEST_FOLDER "/read-only", F_OK) != 0) return 0;
+    if (strncmp(path, STATE, strlen(STATE)) != 0) return 0;
+    int is_bad_backlog = strstr(path, "/backlog.redb") && access(TEST_FOLDER "/read-only-backlog", F_OK) == 0;
+    if (!is_bad_backlog && access(TEST_FOLDER "/read-only", F_OK) != 0) return 0;
     errno = EROFS;
     return 1;
 }

@@ -269,3 +269,34 @@ fn a_message_whose_dead_letter_finds_no_room_is_not_acknowledged() {
                 dead_letter = 'amq.default'\ndead_letter_key = 'strict'";
     assert_refusals_are_not_acknowledged("t/jobs", jobs);
 }
+
+#[test]
+fn departed_publishers_lock_nobody_out_while_only_the_backlog_fails() {
+    let near = start_alone(
+        "read-only-backlog",
+        "gateway_bytes_max = '17MiB'\n[limits]\nretained_bytes_max = '1MiB'\nconnections_max = 10\n\
+         [queue.session]\nbytes_max = '64MiB'",
+    );
+    leave_session(&near.daemon, "keeper", "t/#");
+    let payload = "x".repeat(60_000);
+    let mut device = Client::new(&near.daemon);
+    (0..100).for_each(|_| device.publish("t/a", &payload));
+
+    fs::write(near.daemon.folder().join("read-only-backlog"), "").unwrap();
+    let is_paused = (0..300).any(|_| {
+        device.send("t/a", &payload, 1, false);
+        (0..500).all(|_| {
+            std::thread::sleep(Duration::from_millis(1));
+            !device.is_acknowledged()
+        })
+    });
+    assert!(is_paused);
+
+    (0..30).for_each(|_| Client::new(&near.daemon).send("t/a", "gone", 1, false));
+    let mut pager = Client::new(&near.daemon).subscribed("alarm", 0);
+    Client::new(&near.daemon).send("alarm", "warm", 0, false);
+    assert_eq!(pager.receive(), "warm");
+
+    fs::remove_file(near.daemon.folder().join("read-only-backlog")).unwrap();
+    device.wait_acknowledged();
+}
