@@ -118,7 +118,7 @@ impl Broker {
         self.counters.published += 1;
         if !held.is_never_acknowledged() && source.is_none_or(|source| !source.is_unconfirmed) {
             let named = source.and_then(|source| source.publisher);
-            held.set_awaited_by(named.or(envelope.waiter.map(Publisher::of)));
+            held.set_awaited_by(named.or_else(|| envelope.waiter.map(Publisher::of)));
         }
         let traced = if self.is_tracing() { self.insight.traces.received(now, &held.message) } else { None };
         if envelope.exchange == ExchangeIndex::SHARED {

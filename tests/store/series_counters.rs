@@ -453,7 +453,7 @@ fn scaled_increase(values: &[i64], scale: f64) -> f64 {
     for (second, value) in (0..).zip(values) {
         store.add(reading(NOW + second * 1000, "meter", *value as f64 * scale));
     }
-    (ask(&store, &aggregates("increase")).0[0].parse::<f64>().unwrap() / scale).round()
+    (ask(&store, &aggregates("increase")).0[0].parse::<f64>().expect("a number") / scale).round()
 }
 
 /// Adds 3 to 40 steps of 1 to 3.

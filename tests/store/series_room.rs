@@ -344,6 +344,7 @@ fn at_the_reserve_new_readings_reuse_the_space_of_deleted_ones() {
 
 /// Most of a young history is still staged, and a clean stop cuts the free pages off the file.
 #[test]
+#[expect(clippy::print_stdout, reason = "the figures are for --nocapture")]
 fn a_low_disk_deletes_about_one_reading_of_a_young_history_for_each_new_one() {
     let sensors = number("SENSORS").unwrap_or(2100);
     let mut young = SmallDisk::new(256 * MIB);

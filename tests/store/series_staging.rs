@@ -326,6 +326,7 @@ fn summary(random: &mut Random, fields: u64) -> String {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "the figures are for --nocapture")]
 fn a_wide_device_takes_room_in_proportion_to_its_fields() {
     const HOURS: i64 = 120;
     let mut sizes = Vec::new();
@@ -349,7 +350,7 @@ fn a_wide_device_takes_room_in_proportion_to_its_fields() {
             let store = open(&disk.fork(1), None);
             assert!(ask(&store, &everything()).0.iter().filter(|payload| *payload != "1").eq(&sent));
             let name = format!("circuit_{}_flow_temperature_max", fields - 1);
-            let values = sent.iter().map(|payload| &payload.rsplit_once("_max\":").unwrap().1[..4]);
+            let values = sent.iter().map(|payload| payload.rsplit_once("_max\":").unwrap().1.split_at(4).0);
             let highest: f64 = values.max().unwrap().parse().unwrap();
             assert_eq!(ask(&store, &aggregates(&format!("max({name})"))).0, [highest.to_string()]);
 

@@ -212,7 +212,7 @@ impl Watch {
             let verdict = self.alarm().known.iter().next().map(|(_, value)| limits.verdict(value));
             // Beneath "no data" there is no alarm to keep while the survey looks for a valid value.
             let is_void = |one: Option<Verdict>| {
-                one.map_or(self.alarm().change.state == State::Silent, |one| one != Verdict::Raises)
+                one.map_or_else(|| self.alarm().change.state == State::Silent, |one| one != Verdict::Raises)
             };
             if !self.phase.is_expected() && verdict.is_some_and(is_void) {
                 self.phase = Phase::Normal;

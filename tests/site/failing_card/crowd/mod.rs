@@ -170,7 +170,7 @@ impl Site {
 
         // One sensor gives up waiting. The repeats would upset the count of readings with an interval.
         if !self.has_interval {
-            let at = self.random.below(KINDS.len() as u64) as usize;
+            let at = usize::try_from(self.random.below(KINDS.len() as u64)).expect("an index");
             self.steady[at].has_left = true;
             self.pass(1);
             self.steady[at].connect(&mut self.world);

@@ -94,7 +94,7 @@ impl Sensor {
             let mut body = Vec::new();
             packet::put(&mut body, reading.topic.as_bytes());
             if qos > 0 {
-                body.extend((tag as u16).to_be_bytes());
+                body.extend(&tag.to_be_bytes()[6..]);
                 self.waiting.insert(tag, reading);
             }
             body.extend(payload.as_bytes());
