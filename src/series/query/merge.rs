@@ -21,6 +21,8 @@ use crate::terms::time::ExactTime;
 const SHARED_BYTES: usize = 8 << 20;
 /// Bytes of chunks that waiting cursors may keep beside that, first come, first served.
 const KEPT_BYTES: usize = 4 << 20;
+/// That is enough for about a third of so many series with full chunks.
+const KEEPING_SERIES_MAX: usize = 256;
 /// Bounds of one cursor's share.
 const SHARE_BYTES_MIN: usize = 1 << 10;
 const SHARE_BYTES_MAX: usize = 512 << 10;
@@ -59,6 +61,7 @@ pub(crate) struct Merge<'m> {
     order: Order,
     keys: Range<Key>,
     share_bytes: usize,
+    kept_bytes_max: usize,
     keeps_rejected: bool,
     /// `None` until the first readings are taken.
     charges: Option<Charges>,
@@ -94,6 +97,7 @@ impl<'m> Merge<'m> {
             order,
             keys: order.keys(span),
             share_bytes: (SHARED_BYTES / members.len().max(1)).clamp(SHARE_BYTES_MIN, SHARE_BYTES_MAX),
+            kept_bytes_max: KEPT_BYTES,
             keeps_rejected: false,
             charges: None,
             series: members.iter().map(|member| (*member, None)).collect(),
@@ -119,6 +123,13 @@ impl<'m> Merge<'m> {
     pub const fn keeping_rejected(mut self, keeps_rejected: bool) -> Self {
         self.keeps_rejected = keeps_rejected;
         self
+    }
+
+    /// Keeps no chunks of waiting cursors if only a few of many series would gain from it.
+    pub const fn stop_keeping_chunks(&mut self) {
+        if self.series.len() > KEEPING_SERIES_MAX {
+            self.kept_bytes_max = 0;
+        }
     }
 
     pub const fn series_count(&self) -> usize {
@@ -283,7 +294,7 @@ impl<'m> Turn<'_, 'm> {
     pub fn end(self) {
         let Self { merge, at, mut cursor, .. } = self;
         let charges = merge.charges.as_mut().expect("a turn is charged before it begins");
-        cursor.park(merge.order, merge.share_bytes, &mut charges.kept);
+        cursor.park(merge.order, merge.share_bytes, &mut charges.kept, merge.kept_bytes_max);
         let position = cursor.position(merge.order);
         if position < END {
             merge.heap.push(Reverse((position, at)));
@@ -327,7 +338,7 @@ impl Cursor<'_> {
     }
 
     /// Frees the memory beyond the cursor's share while other series are next.
-    fn park(&mut self, order: Order, share_bytes: usize, kept: &mut Charge) {
+    fn park(&mut self, order: Order, share_bytes: usize, kept: &mut Charge, kept_bytes_max: usize) {
         if self.is_used_up() {
             self.drop_batch();
         }
@@ -337,7 +348,7 @@ impl Cursor<'_> {
         let excess = self.batch.bytes.saturating_sub(2 * share_bytes);
         let others = kept.bytes() - std::mem::take(&mut self.kept_bytes);
         let wanted = excess + self.walk.bytes();
-        if others + wanted <= KEPT_BYTES && kept.try_set(others + wanted) {
+        if others + wanted <= kept_bytes_max && kept.try_set(others + wanted) {
             self.kept_bytes = wanted;
             return;
         }

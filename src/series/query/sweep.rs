@@ -99,6 +99,11 @@ impl<'m> Sweep<'m> {
         } else {
             i64::MIN
         };
+        if window.end.ms < horizon_ms {
+            // Kept chunks would take the spare memory before the open windows, which hold more readings in it.
+            self.merge.stop_keeping_chunks();
+        }
+
         let end = Order::Oldest.keys(window.clone()).end;
         while let Some(mut turn) = self.merge.turn_before(context, end)? {
             while let Some(run) = turn.next_run(context, end)? {

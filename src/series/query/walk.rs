@@ -208,8 +208,13 @@ impl<'m> Walk<'m> {
         {
             layout.start_min = i64::MIN;
         }
-        // A query for the newest readings mostly wants few. Any other takes the small chunks of a series together.
-        self.fetch_bytes = if self.order == Order::Newest { 0 } else { 2 * chunk::BYTES_MAX };
+        // A query for the newest readings mostly wants few. Any other takes the small chunks of a series together,
+        // but a walk that was interrupted once will hardly get to a second full one.
+        self.fetch_bytes = match (self.order, self.layout) {
+            (Order::Newest, _) => 0,
+            (_, Some(_)) => chunk::BYTES_MAX,
+            (_, None) => 2 * chunk::BYTES_MAX,
+        };
         self.tail_done = self.tail.partition_point(|entry| entry.key < from);
         let staged = &self.member.series.staged;
         let (lowest, highest) = self.order.bounds(staged.times, staged.offsets);
