@@ -384,24 +384,6 @@ impl Gateway {
         self.tell_blocked();
     }
 
-    /// True while acknowledgements wait for a flash that fails.
-    fn is_blocked(&self) -> bool {
-        !self.is_healthy() && !self.broker.acknowledges_from_memory()
-    }
-
-    /// Tells the AMQP clients whether they are blocked.
-    fn tell_blocked(&mut self) {
-        let blocked = self.is_blocked();
-        for id in self.connections.ids() {
-            let Some(endpoint) = self.connections.live(id) else { continue };
-            let was_told = endpoint.protocol.tell_blocked(blocked);
-            if was_told && endpoint.protocol.output_bytes() > 0 && !endpoint.dirty {
-                endpoint.dirty = true;
-                self.dirty.push(id);
-            }
-        }
-    }
-
     /// Writes the whole state again after the store's files were damaged, together with what was salvaged
     /// from them.
     pub fn write_anew(&mut self, now: Now, salvaged: Salvaged) {

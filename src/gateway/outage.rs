@@ -17,6 +17,24 @@ const SEND_AGAIN: &str =
     "its unacknowledged messages found no room while the flash failed: it has to send them again";
 
 impl Gateway {
+    /// True while acknowledgements wait for a flash that fails.
+    pub(super) fn is_blocked(&self) -> bool {
+        !self.is_healthy() && !self.broker.acknowledges_from_memory()
+    }
+
+    /// Tells the AMQP clients whether they are blocked.
+    pub(super) fn tell_blocked(&mut self) {
+        let blocked = self.is_blocked();
+        for id in self.connections.ids() {
+            let Some(endpoint) = self.connections.live(id) else { continue };
+            let was_told = endpoint.protocol.tell_blocked(blocked);
+            if was_told && endpoint.protocol.output_bytes() > 0 && !endpoint.dirty {
+                endpoint.dirty = true;
+                self.dirty.push(id);
+            }
+        }
+    }
+
     /// True when the connection's input waits for a write that may never come.
     #[inline]
     pub(super) fn is_stalled(&self, endpoint: &Endpoint) -> bool {

@@ -9,10 +9,9 @@ use gatewayd_store::stored_bytes;
 
 use super::deferrals::Deferred;
 use crate::ledger::held::Held;
-use crate::ledger::publisher::Publisher;
 use crate::ledger::rows::message_bytes;
 use crate::terms::access::PassedOver;
-use crate::terms::client::Client;
+use crate::terms::client::{Client, Publisher};
 use crate::terms::queue::{QueueIndex, QueueKind};
 use crate::terms::stream::StreamNews;
 

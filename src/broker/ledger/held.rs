@@ -13,9 +13,8 @@ use gatewayd_base::short_list::ShortList;
 use gatewayd_store::batch::RowSpan;
 
 use super::excerpt::{Excerpt, Omitted};
-use super::publisher::Publisher;
 use super::summary::Chunk;
-use crate::terms::client::Client;
+use crate::terms::client::{Client, Publisher};
 use crate::terms::queue::QueueIndex;
 
 /// A durable taker as it is written with the message.

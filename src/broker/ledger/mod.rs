@@ -16,13 +16,13 @@ pub(crate) mod group_commit;
 pub(crate) mod held;
 mod key_set;
 mod outage;
-pub(crate) mod publisher;
 pub(crate) mod ration;
 mod rewrite;
 pub(crate) mod rows;
 mod start;
 pub(crate) mod summary;
 pub(crate) mod view;
+mod withheld;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -47,10 +47,10 @@ use group_commit::GroupCommit;
 use held::{Held, Stage, Taker, TakerSet};
 use key_set::KeySet;
 use outage::{Outage, Transfers};
-use publisher::Withheld;
 use ration::Ration;
 use rows::{RecordKey, WindowChange};
 use view::LedgerView;
+use withheld::Withheld;
 
 /// A checkpoint after so many commits ...
 const CHECKPOINT_COMMITS: u32 = 64;

@@ -9,10 +9,11 @@ use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits;
 
 use super::held::{Held, Stage};
-use super::publisher::{Publisher, Withheld};
 use super::rows::RecordKey;
 use super::view::LedgerView;
+use super::withheld::Withheld;
 use super::{CHECKPOINT_COMMITS, Ledger, PENDING_ROWS_MAX, rows_of};
+use crate::terms::client::Publisher;
 
 /// The open batch is compacted when it has this many changes more than twice those that the last compaction left.
 const COMPACTION_MIN: usize = 4096;

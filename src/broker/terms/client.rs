@@ -6,6 +6,8 @@ use std::rc::Rc;
 
 use gatewayd_base::ids::ConnectionId;
 
+use super::queue::QueueIndex;
+
 /// A consumer, or a publisher that waits for a gate. The broker treats both kinds alike.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Client {
@@ -136,4 +138,35 @@ pub enum ConsumeRefused {
     /// Another consumer is exclusive, or this one wants to be and the queue has others.
     Exclusive,
     Missing,
+}
+
+/// Who gets the acknowledgement of a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Publisher {
+    Service(Service),
+    Connection(ConnectionId),
+    /// QoS 2 in a persistent session, which would take the message for a repeat if it came again.
+    Exchange {
+        connection: ConnectionId,
+        session: QueueIndex,
+        identifier: u16,
+    },
+}
+
+impl Publisher {
+    pub const fn of(client: Client) -> Self {
+        match client {
+            Client::Service(service) => Self::Service(service),
+            Client::Connection(connection) => Self::Connection(connection),
+        }
+    }
+
+    pub const fn client(self) -> Client {
+        match self {
+            Self::Service(service) => Client::Service(service),
+            Self::Connection(connection) | Self::Exchange { connection, .. } => {
+                Client::Connection(connection)
+            }
+        }
+    }
 }

@@ -5,7 +5,7 @@ use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::interface::{ByInterface, Interface};
 use gatewayd_base::time::{Mono, Wall};
 
-use crate::ledger::publisher::Publisher;
+use super::client::Publisher;
 
 /// When a message was sent, as far as its way in tells.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

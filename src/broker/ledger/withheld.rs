@@ -1,4 +1,4 @@
-//! The publisher that waits for the acknowledgement of a message, and what it is owed once an outage has dropped a copy.
+//! The acknowledgements that are withheld because an outage has dropped a copy of their message.
 //!
 //! Such a message is never acknowledged. Its connection is closed when writes work again, so that it is sent once more.
 
@@ -6,39 +6,8 @@ use std::collections::BTreeSet;
 
 use gatewayd_base::ids::{BatchNumber, ConnectionId};
 
-use crate::terms::client::{Client, Service};
+use crate::terms::client::{Publisher, Service};
 use crate::terms::queue::QueueIndex;
-
-/// Who gets the acknowledgement of a message.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Publisher {
-    Service(Service),
-    Connection(ConnectionId),
-    /// QoS 2 in a persistent session, which would take the message for a repeat if it came again.
-    Exchange {
-        connection: ConnectionId,
-        session: QueueIndex,
-        identifier: u16,
-    },
-}
-
-impl Publisher {
-    pub const fn of(client: Client) -> Self {
-        match client {
-            Client::Service(service) => Self::Service(service),
-            Client::Connection(connection) => Self::Connection(connection),
-        }
-    }
-
-    pub const fn client(self) -> Client {
-        match self {
-            Self::Service(service) => Client::Service(service),
-            Self::Connection(connection) | Self::Exchange { connection, .. } => {
-                Client::Connection(connection)
-            }
-        }
-    }
-}
 
 /// The publishers whose acknowledgements must not leave.
 #[derive(Debug, Default)]
