@@ -416,8 +416,11 @@ mod tests {
                 // This request crosses the store on its way to the core thread.
                 handle.maintain(StoreRequest::WriteEssentials(number.to_le_bytes().to_vec()));
             }
-            let Some(Answer::Store(StoreAnswer::Persisted(persisted), lent)) = answers.blocking_recv() else {
-                panic!("no answer")
+            let (persisted, lent) = match answers.blocking_recv() {
+                Some(Answer::Store(StoreAnswer::Persisted(persisted), lent)) => (persisted, lent),
+                // A real disk may stall at any sync.
+                Some(Answer::Stalled(persisted)) => (persisted, None),
+                other => panic!("batch {number} is answered with {other:?}"),
             };
             assert_eq!(persisted.number, BatchNumber(number));
             there += 1;
