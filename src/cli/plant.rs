@@ -18,8 +18,8 @@ use gatewayd_host::display::printable;
 use gatewayd_http::plant::PlantOperation::{
     self, AddDisplay, Captions, ChangeDisplay, Displays, RemoveCaption, RemoveDisplay, SetCaption,
 };
-use gatewayd_http::points::field_text;
 use gatewayd_http::routes::Operation::Plant;
+use gatewayd_points::editing::field_text;
 use gatewayd_series::captions::with_decimals;
 
 const DISPLAY_NAME: Argument = word("NAME", "Name of the display");

@@ -19,7 +19,6 @@ pub mod polls;
 pub mod query_string;
 mod readings;
 pub mod record;
-mod refused;
 pub mod report;
 mod request;
 pub mod routes;
@@ -27,7 +26,6 @@ pub mod rules;
 pub mod scope;
 pub mod setpoints;
 pub mod sites;
-pub mod tiles;
 pub mod trial;
 pub mod uplinks;
 pub mod usage;
@@ -36,7 +34,6 @@ mod workers;
 use std::borrow::Cow;
 
 use gatewayd_documents::{Document, Error, Page};
-pub use refused::Refused;
 
 /// An answer.
 #[derive(Clone, PartialEq, Eq, Debug)]

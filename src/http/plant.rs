@@ -7,6 +7,7 @@ use gatewayd_documents::{
     Caption, CaptionSet, CaptionsExported, CaptionsRemoved, Display, DisplayKey, Document, RuleConditions,
     Tile, TileAlarms, Tiles, Wall,
 };
+use gatewayd_points::editing::settings::split_list;
 
 use super::collections::tag_pairs;
 use super::console::{LIMIT, OFFSET, SEARCH};
@@ -251,10 +252,4 @@ pub fn tags(call: &Call) -> Result<BTreeMap<String, String>, String> {
 #[must_use]
 pub fn list(call: &Call, name: &str) -> Vec<String> {
     split_list(call.parameter(name).unwrap_or_default())
-}
-
-pub(crate) fn split_list(text: &str) -> Vec<String> {
-    let escaped = text.replace("\\,", "\0");
-    let parts = escaped.split(',').map(|part| part.trim().replace('\0', ","));
-    parts.filter(|part| !part.is_empty()).collect()
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use gatewayd_documents::{Caption, Document};
 use gatewayd_gateway::caption_as_toml;
-use gatewayd_http::points::{field_text, limits_text};
+use gatewayd_points::editing::{field_text, limits_text};
 use gatewayd_series::Origin;
 use gatewayd_series::captions::Captions;
 use gatewayd_test_support::driver::World;

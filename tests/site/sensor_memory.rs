@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_gateway::DirectPublish;
-use gatewayd_http::tiles::{Index, IndexScope, IndexTerms};
+use gatewayd_points::tiles::{Index, IndexScope, IndexTerms};
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::points::{describe, edit, index_terms};
 use gatewayd_test_support::setup::parse_config;

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_documents::Problem;
-pub use gatewayd_http::Refused;
-use gatewayd_http::points::{self, Change, Edit, Fetched, IndexKind, Known, Need, Stop};
+use gatewayd_http::points::parse_edit;
 use gatewayd_http::routes;
-pub use gatewayd_http::tiles::Index;
-use gatewayd_http::tiles::{self, Entry, IndexScope, IndexTerms};
+pub use gatewayd_points::Refused;
+use gatewayd_points::editing::{self, Change, Fetched, IndexKind, Known, Need, Stop};
+pub use gatewayd_points::tiles::Index;
+use gatewayd_points::tiles::{self, Entry, IndexScope, IndexTerms};
 use serde_json::Value;
 
 use crate::driver::World;
@@ -20,12 +21,12 @@ pub fn decide(world: &World, target: &str) -> Result<Change, Refused> {
         .and_then(|(route, names)| routes::call(route, names, parameters))
         .map_err(|response| Refused::BadRequest(response.body.into_owned()))?;
     let (gateway, now) = (&world.gateway, world.now.wall);
-    let edit = Edit::from_call(&call, now)?;
+    let edit = parse_edit(&call, now)?;
 
     let mut fetched = Fetched::default();
     loop {
         let known = Known { gateway, fetched: &fetched, lookup: None, user: None, allowed: None, now };
-        match points::apply(&known, &edit) {
+        match editing::apply(&known, &edit) {
             Ok(change) => return Ok(change),
             Err(Stop::Refused(refused)) => return Err(refused),
             Err(Stop::Needs(need)) => fetch(world, need, &mut fetched),
@@ -102,7 +103,7 @@ pub fn edit(world: &mut World, target: &str) -> Result<Value, Refused> {
         answer
     })?;
     world.settle();
-    Ok(serde_json::from_str(&answer.body).expect("the answer is JSON"))
+    Ok(serde_json::from_str(&answer).expect("the answer is JSON"))
 }
 
 /// The problems of the tiles that their limits do not watch.

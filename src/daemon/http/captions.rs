@@ -8,8 +8,8 @@ use crate::core::Core;
 use gatewayd_documents::{Caption, CaptionsExported};
 use gatewayd_gateway::caption_as_toml;
 use gatewayd_http::Response;
-use gatewayd_http::points::{may_read, visible_part};
 use gatewayd_http::routes::Call;
+use gatewayd_points::editing::{may_read, visible_part};
 
 const CAPTIONS_DEFAULT: usize = 1000;
 

@@ -17,8 +17,8 @@ use gatewayd_base::text::excerpt;
 use gatewayd_documents::{ChosenTile, Display, DisplayKey, Wall};
 use gatewayd_gateway::DisplayChoice;
 use gatewayd_http::routes::Call;
-use gatewayd_http::tiles::{self, Entry, Index, Wanted, only};
 use gatewayd_http::{Response, plant};
+use gatewayd_points::tiles::{self, Entry, Index, Wanted, only};
 use gatewayd_series::Allowed;
 use gatewayd_series::captions::{field_key, parse_field, parse_name};
 

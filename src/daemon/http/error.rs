@@ -4,7 +4,8 @@ use std::fmt::Display;
 
 use crate::stores::errors::{PieceError, RequestError};
 use gatewayd_gateway::{NotKept, PublishRefused, WorkRefused};
-use gatewayd_http::{Refused, Response};
+use gatewayd_http::Response;
+use gatewayd_points::Refused;
 use gatewayd_series::QueryError;
 
 /// The error of every HTTP handler. Each text is the member `error` of the answer's body.

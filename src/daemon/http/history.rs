@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::core::Core;
 use gatewayd_base::sort::CollectTree;
-use gatewayd_http::tiles::{Entry, Index};
+use gatewayd_points::tiles::{Entry, Index};
 use gatewayd_rules::ArchiveRule;
 use gatewayd_series::captions::{Captions, field_in_query, field_key};
 use gatewayd_series::history::{Alias, Archive, History, HistoryOf, time_in_service};

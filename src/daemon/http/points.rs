@@ -5,9 +5,10 @@ use super::error::ApiError;
 use super::state::HttpState;
 use super::workers::until_kept;
 use gatewayd_http::Response;
-use gatewayd_http::points::{self, Edit, Fetched, IndexKind, Known, Need, Stop};
+use gatewayd_http::points::parse_edit;
 use gatewayd_http::routes::Call;
-use gatewayd_http::tiles::Lookup;
+use gatewayd_points::editing::{self, Fetched, IndexKind, Known, Need, Stop};
+use gatewayd_points::tiles::Lookup;
 
 /// Last values are read in batches, which bounds the time for which viewers of tiles wait.
 const BATCH_SIZE: usize = 200;
@@ -15,13 +16,13 @@ const BATCH_SIZE: usize = 200;
 pub(super) async fn edit(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
     let core = state.core();
     let (user, allowed) = (caller.user.as_deref(), caller.allowed.as_ref());
-    let edit = Edit::from_call(call, core.now().wall)?;
+    let edit = parse_edit(call, core.now().wall)?;
 
     let mut fetched = Fetched::default();
     let mut change = loop {
         let apply = |lookup: Option<&Lookup>| {
             let now = core.now().wall;
-            points::apply(
+            editing::apply(
                 &Known { gateway: &core.gateway(), fetched: &fetched, lookup, user, allowed, now },
                 &edit,
             )
@@ -40,7 +41,7 @@ pub(super) async fn edit(state: &HttpState, call: &Call, caller: &Caller) -> Res
         change.store(services, context, allowed).map(|answer| (answer, context.commit()))
     })?;
     caller.audit_notes.borrow_mut().extend(audit_notes);
-    until_kept(core, ticket).await.map(|()| answer)
+    until_kept(core, ticket).await.map(|()| Response::of(200, "application/json", answer + "\n"))
 }
 
 async fn fetch(state: &HttpState, need: Need, fetched: &mut Fetched) -> Result<(), ApiError> {

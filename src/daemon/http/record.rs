@@ -19,8 +19,8 @@ use gatewayd_documents::{
 use gatewayd_http::Response;
 use gatewayd_http::record::RecordRequest;
 use gatewayd_http::routes::Call;
-use gatewayd_http::tiles::{Entry, Index, Wanted, only};
 use gatewayd_http::usage::{DailyQuery, Usage, month_total, unused_words_note};
+use gatewayd_points::tiles::{Entry, Index, Wanted, only};
 use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::captions::{PointKind, field_in_query, field_key};
 use gatewayd_series::history::{DailyFigures, History, time_in_service};
@@ -104,7 +104,7 @@ impl RecordReader<'_> {
         let recent = self.tiles.recent(self.core, &wanted).await?;
         let now_ms = self.core.now().wall.0.cast_signed();
         let tile_of =
-            |wanted: &Wanted| gatewayd_http::tiles::tile(wanted, &recent[0], None, self.allowed, now_ms);
+            |wanted: &Wanted| gatewayd_points::tiles::tile(wanted, &recent[0], None, self.allowed, now_ms);
         let own = tile_of(&wanted[0]);
         let Some(rule) = history::rule_of(self.core, &shown.collection) else { return Ok(own) };
 

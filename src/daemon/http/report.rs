@@ -26,7 +26,7 @@ use gatewayd_documents::{MonthlyReport, Tile};
 use gatewayd_http::record::RecordRequest;
 use gatewayd_http::report::ReportWriter;
 use gatewayd_http::routes::Call;
-use gatewayd_http::tiles::{Entry, Index};
+use gatewayd_points::tiles::{Entry, Index};
 use gatewayd_rules::ArchiveRule;
 use gatewayd_series::captions::{Captions, PointKind, field_key};
 use gatewayd_series::{Allowed, Format, QueryError};

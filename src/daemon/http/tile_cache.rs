@@ -17,7 +17,7 @@ use crate::spawn::spawn_local;
 use crate::stores::rules::on_query_thread;
 use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Mono;
-use gatewayd_http::tiles::{self, Index, IndexScope, IndexTerms, Lookup, Pace, Recent, Wanted};
+use gatewayd_points::tiles::{self, Index, IndexScope, IndexTerms, Lookup, Pace, Recent, Wanted};
 use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::captions::Captions;
 use gatewayd_series::{MeteredSource, Origin};

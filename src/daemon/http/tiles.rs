@@ -21,7 +21,7 @@ use gatewayd_documents::{Tile, TileAlarm, Tiles};
 use gatewayd_http::Response;
 use gatewayd_http::plant::{self, PlantOperation};
 use gatewayd_http::routes::Call;
-use gatewayd_http::tiles::{self, Alarmed, Entry, Index, Listing, TileFilter, TileState, Wanted, only};
+use gatewayd_points::tiles::{self, Alarmed, Entry, Index, Listing, TileFilter, TileState, Wanted, only};
 use gatewayd_rules::{ArchiveRule, OpenAlarm};
 use gatewayd_series::captions::{DEFAULT_FIELD, field_in_query, field_key};
 use gatewayd_series::history::Reach;

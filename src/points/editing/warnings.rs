@@ -88,10 +88,7 @@ fn still_declared(known: &Known<'_>, caption: &Caption, key: &str, given: &Given
         let limits =
             OF_LIMITS.iter().filter(|setting| field.limits.as_ref().and_then(setting.show).is_some());
         let stands_for = field.stands_for.as_ref().map(|_| "stands_for");
-        limits
-            .map(|setting| setting.parameter.name)
-            .chain(stands_for)
-            .find(|name| given.get(name) == Some(""))
+        limits.map(|setting| setting.label.name).chain(stands_for).find(|name| given.get(name) == Some(""))
     })?;
     Some(format!("the configuration still sets {name} for {key}: remove it there, and reload"))
 }

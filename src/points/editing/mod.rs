@@ -1,7 +1,7 @@
 //! Edits points: their names, limits, groups, calibrations and sensors. [`apply`] decides each edit, without I/O.
 //!
 //! ```text
-//! Edit::from_call ──> apply ── Ok ──> Change::store
+//! Edit ─────────────> apply ── Ok ──> Change::store
 //!                     ^   └── Stop::Needs ──> the driver reads the index or some last values ─┐
 //!                     └───────────────────────────────────────────────────────────────────────┘
 //! ```
@@ -21,7 +21,7 @@ mod edit;
 mod inheritance;
 mod replace;
 mod set;
-mod settings;
+pub mod settings;
 mod subject;
 mod warnings;
 
@@ -29,17 +29,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_base::time::Wall;
-use gatewayd_documents::{Caption, CaptionSet, CaptionsRemoved};
+use gatewayd_documents::{Caption, CaptionSet, CaptionsRemoved, Document};
 use gatewayd_gateway::{Gateway, ServiceContext, Services};
 use gatewayd_rules::{DeclaredMeters, can_watch_limits};
 use gatewayd_series::Allowed;
 use gatewayd_series::captions::{Captions, LISTED_FIELDS_MAX, SentField, is_pattern, plain_filter};
 
+use crate::Refused;
 use crate::tiles::{Entry, Index, Lookup, Recent, Wanted};
-use crate::{Refused, Response};
-use edit::Action;
-pub use edit::Edit;
-pub(crate) use settings::{PARAMETERS, SELECTORS};
+pub use edit::{Edit, Form, Series, Target};
 pub use settings::{field_text, limits_text};
 use subject::Subject;
 
@@ -189,11 +187,11 @@ enum Outcome {
 /// # Errors
 /// It is refused, or something must be read first. Nothing is asked for twice.
 pub fn apply(known: &Known<'_>, edit: &Edit) -> Result<Change, Stop> {
-    let change = match &edit.0 {
-        Action::Set(target, form) => set::set(known, &Subject::of(known, target)?, form)?,
-        Action::Remove(target) => set::remove(known, &Subject::of(known, target)?)?,
-        Action::Replace { tile, with, at_ms } => replace::replace(known, tile, with, *at_ms)?,
-        Action::ChangeMeter { tile, at_ms, undo } => replace::change_meter(known, tile, *at_ms, *undo)?,
+    let change = match edit {
+        Edit::Set(target, form) => set::set(known, &Subject::of(known, target)?, form)?,
+        Edit::Remove(target) => set::remove(known, &Subject::of(known, target)?)?,
+        Edit::Replace { tile, with, at_ms } => replace::replace(known, tile, with, *at_ms)?,
+        Edit::ChangeMeter { tile, at_ms, undo } => replace::change_meter(known, tile, *at_ms, *undo)?,
     };
 
     let new = &change.caption;
@@ -214,7 +212,7 @@ impl Change {
         Self { caption, audit_notes: Vec::new(), outcome, meter_change: None }
     }
 
-    /// Puts it in force. The caller commits, and sends the answer when that is on flash.
+    /// Puts it in force, and returns the answer as JSON. The caller commits, and sends it when that is on flash.
     ///
     /// # Errors
     /// There is no room for it.
@@ -223,7 +221,7 @@ impl Change {
         services: &mut Services,
         context: &mut ServiceContext<'_>,
         allowed: Option<&Allowed>,
-    ) -> Result<Response, Refused> {
+    ) -> Result<String, Refused> {
         // The marks reach flash with the caption, and no job starts before that is in force. If the caption is refused,
         // the summaries are merely published again.
         if let Some((tile, at_ms)) = self.meter_change {
@@ -236,9 +234,9 @@ impl Change {
         Ok(match self.outcome {
             Outcome::Set { series, warning } => {
                 let caption = kept.map(|caption| visible_part(caption, allowed));
-                Response::json(200, &CaptionSet { caption, series, warning })
+                CaptionSet { caption, series, warning }.to_json()
             }
-            Outcome::Removed { removed } => Response::json(200, &CaptionsRemoved { removed }),
+            Outcome::Removed { removed } => CaptionsRemoved { removed, notes: Vec::new() }.to_json(),
         })
     }
 }

@@ -13,15 +13,23 @@ use gatewayd_series::captions::{
     DECIMALS_MAX, LIMIT_TIME_MAX, NO_DATA_MIN, RateMax, parse_field, parse_name, parse_unit,
 };
 
-use crate::plant::{TAGS, split_list};
-use crate::routes::{Parameter, text};
-
 /// The most periods in the hours of a limit.
 const PERIODS_MAX: usize = 32;
 
+/// How a request names a setting, and its line of help.
+#[derive(Clone, Copy, Debug)]
+pub struct Label {
+    pub name: &'static str,
+    pub summary: &'static str,
+}
+
+const fn label(name: &'static str, summary: &'static str) -> Label {
+    Label { name, summary }
+}
+
 /// A setting that is a member of `T`.
-pub(super) struct Setting<T> {
-    pub parameter: Parameter,
+pub struct Setting<T> {
+    pub label: Label,
     /// `None` removes it. The error is the end of a sentence about the text.
     set: fn(&mut T, Option<&str>) -> Result<(), String>,
     /// Its value for people, in the tables that are shown row by row.
@@ -30,12 +38,12 @@ pub(super) struct Setting<T> {
 
 macro_rules! setting {
     ($name:literal, $member:ident, $parse:expr, $summary:literal) => {
-        Setting { show: |_| None, parameter: text($name, $summary), set: setting!(@set $member, $parse) }
+        Setting { show: |_| None, label: label($name, $summary), set: setting!(@set $member, $parse) }
     };
     ($name:literal, $member:ident, $parse:expr, $show:expr, $summary:literal) => {
         Setting {
             show: |all| all.$member.as_ref().map($show),
-            parameter: text($name, $summary),
+            label: label($name, $summary),
             set: setting!(@set $member, $parse),
         }
     };
@@ -47,7 +55,7 @@ macro_rules! setting {
     };
 }
 
-pub(super) const OF_SERIES: &[Setting<Caption>] = &[
+pub const OF_SERIES: &[Setting<Caption>] = &[
     setting!(
         "name",
         name,
@@ -63,7 +71,7 @@ pub(super) const OF_SERIES: &[Setting<Caption>] = &[
 pub(super) const OF_POINT: &[Setting<FieldCaption>] =
     &[setting!("name", point, parse_name, ""), setting!("group", group, parse_name, "")];
 
-pub(super) const OF_FIELD: &[Setting<FieldCaption>] = &[
+pub const OF_FIELD: &[Setting<FieldCaption>] = &[
     setting!("field_name", name, parse_name, "Display name of the field"),
     setting!("unit", unit, parse_unit, "Unit of the field, such as kWh"),
     setting!("decimals", decimals, parse_decimals, "Decimal places to show: 0 to 9"),
@@ -83,7 +91,7 @@ pub(super) const OF_FIELD: &[Setting<FieldCaption>] = &[
     ),
 ];
 
-pub(super) const OF_LIMITS: &[Setting<PointLimits>] = &[
+pub const OF_LIMITS: &[Setting<PointLimits>] = &[
     setting!("low", low, parse_number, f64::to_string, "A value below this raises an alarm"),
     setting!("high", high, parse_number, f64::to_string, "A value above this raises an alarm"),
     setting!("delay", delay_ms, parse_time, show_time, "How long the value must be beyond a limit: 10m"),
@@ -147,110 +155,60 @@ pub(super) const OF_LIMITS: &[Setting<PointLimits>] = &[
 ];
 
 /// The settings of a field that are more than one member with one value. `set` applies them.
-const OF_FIELD_BY_HAND: &[Parameter] = &[
-    text("states", "Words for its values: true=closed,false=open"),
-    text("calibration", "An offset that is added to its readings; they are stored raw"),
+pub const OF_FIELD_BY_HAND: &[Label] = &[
+    label("states", "Words for its values: true=closed,false=open"),
+    label("calibration", "An offset that is added to its readings; they are stored raw"),
 ];
-
-/// The parameters that say which series are meant.
-pub(crate) const SELECTORS: &[Parameter] = &[
-    text("tile", "The series of this tile, by its name or id"),
-    text("topic", "The series of this topic, or of a filter such as sensors/+room/temp"),
-    TAGS,
-    text("in_group", "Select this group of tiles, to set its alarm limits"),
-];
-const BEFORE_FIELD: &[Parameter] = &[
-    text("exempt", "It is no problem that limits cannot apply to the tiles: yes or no"),
-    text("field", "The field that the following options apply to [default: the main one]"),
-];
-const LAST: &[Parameter] = &[
-    text("calibrated_at", "The offset applies from then on: 2h (ago), 2026-11-29T10:00:00Z [default: now]"),
-    text(
-        "fields",
-        r#"Settings of several fields at once, as JSON: {"t1": {"high": -15}, "t2": {"unit": "K"}}"#,
-    ),
-];
-
-/// The parameters of `setCaption`.
-pub(crate) const PARAMETERS: &[Parameter] = &{
-    const COUNT: usize = SELECTORS.len()
-        + OF_SERIES.len()
-        + BEFORE_FIELD.len()
-        + OF_FIELD.len()
-        + OF_LIMITS.len()
-        + OF_FIELD_BY_HAND.len()
-        + LAST.len();
-    let mut all = [TAGS; COUNT];
-    let mut count = 0;
-    macro_rules! append {
-        ($table:ident $(.$member:ident)?) => {
-            let mut at = 0;
-            while at < $table.len() {
-                all[count] = $table[at]$(.$member)?;
-                count += 1;
-                at += 1;
-            }
-        };
-    }
-
-    append!(SELECTORS);
-    append!(OF_SERIES.parameter);
-    append!(BEFORE_FIELD);
-    append!(OF_FIELD.parameter);
-    append!(OF_LIMITS.parameter);
-    append!(OF_FIELD_BY_HAND);
-    append!(LAST);
-    all
-};
 
 /// The names of the settings of a field, without its limits.
 fn field_names() -> impl Iterator<Item = &'static str> {
-    OF_FIELD.iter().map(|setting| &setting.parameter).chain(OF_FIELD_BY_HAND).map(|parameter| parameter.name)
+    OF_FIELD.iter().map(|setting| &setting.label).chain(OF_FIELD_BY_HAND).map(|label| label.name)
 }
 
-pub(super) fn is_field_setting(name: &str) -> bool {
-    let limits = OF_LIMITS.iter().map(|setting| setting.parameter.name);
+#[must_use]
+pub fn is_field_setting(name: &str) -> bool {
+    let limits = OF_LIMITS.iter().map(|setting| setting.label.name);
     field_names().chain(limits).chain(["calibrated_at"]).any(|known| known == name)
 }
 
 /// The texts that a request has for some settings, by name. An empty one removes its setting.
 #[derive(Debug, Default)]
-pub(super) struct Given(pub BTreeMap<String, String>);
+pub struct Given(pub BTreeMap<String, String>);
 
 impl Given {
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|text| text.trim())
     }
 
-    pub fn has(&self, name: &str) -> bool {
+    pub(super) fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 
     /// Whether it gives one of some settings a value, rather than leaving or removing it.
-    pub fn sets_any(&self, names: &[&str]) -> bool {
+    pub(super) fn sets_any(&self, names: &[&str]) -> bool {
         names.iter().any(|name| self.get(name).is_some_and(|text| !text.is_empty()))
     }
 
-    pub fn is_about_series(&self) -> bool {
-        self.has("exempt") || OF_SERIES.iter().any(|setting| self.has(setting.parameter.name))
+    pub(super) fn is_about_series(&self) -> bool {
+        self.has("exempt") || OF_SERIES.iter().any(|setting| self.has(setting.label.name))
     }
 
     /// Whether it has a setting of a field that is no limit.
-    pub fn describes_field(&self) -> bool {
+    pub(super) fn describes_field(&self) -> bool {
         field_names().any(|name| self.has(name))
     }
 
-    pub fn is_about_limits(&self) -> bool {
-        OF_LIMITS.iter().any(|setting| self.has(setting.parameter.name))
+    pub(super) fn is_about_limits(&self) -> bool {
+        OF_LIMITS.iter().any(|setting| self.has(setting.label.name))
     }
 
-    pub fn is_about_field(&self) -> bool {
+    pub(super) fn is_about_field(&self) -> bool {
         self.describes_field() || self.is_about_limits()
     }
 
     /// Lays those of a table over `target`.
-    pub fn apply<T>(&self, table: &[Setting<T>], target: &mut T) -> Result<(), String> {
-        for Setting { parameter: Parameter { name, .. }, set, .. } in table {
+    pub(super) fn apply<T>(&self, table: &[Setting<T>], target: &mut T) -> Result<(), String> {
+        for Setting { label: Label { name, .. }, set, .. } in table {
             let Some(text) = self.get(name) else { continue };
             set(target, Some(text).filter(|text| !text.is_empty())).map_err(|why| wrong(name, text, &why))?;
         }
@@ -258,7 +216,11 @@ impl Given {
     }
 
     /// A setting that is in no table. `None` if it is empty or not given.
-    pub fn parsed<T>(&self, name: &str, parse: fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
+    pub(super) fn parsed<T>(
+        &self,
+        name: &str,
+        parse: fn(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, String> {
         let text = self.get(name).filter(|text| !text.is_empty());
         text.map(|text| parse(text).map_err(|why| wrong(name, text, &why))).transpose()
     }
@@ -271,8 +233,8 @@ fn wrong(name: &str, text: &str, why: &str) -> String {
 /// Such as `high -15, delay 10m`.
 #[must_use]
 pub fn limits_text(limits: &PointLimits) -> String {
-    let part = |Setting { parameter, show, .. }: &Setting<PointLimits>| {
-        Some(format!("{} {}", parameter.name.replace('_', " "), show(limits)?))
+    let part = |Setting { label, show, .. }: &Setting<PointLimits>| {
+        Some(format!("{} {}", label.name.replace('_', " "), show(limits)?))
     };
     OF_LIMITS.iter().filter_map(part).collect::<Vec<_>>().join(", ")
 }
@@ -298,6 +260,14 @@ pub fn field_text(field: &FieldCaption) -> String {
         field.limits.as_ref().map(limits_text),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+/// The parts between commas. `\,` is a comma within one.
+#[must_use]
+pub fn split_list(text: &str) -> Vec<String> {
+    let escaped = text.replace("\\,", "\0");
+    let parts = escaped.split(',').map(|part| part.trim().replace('\0', ","));
+    parts.filter(|part| !part.is_empty()).collect()
 }
 
 pub(super) fn parse_states(text: &str) -> Result<BTreeMap<String, String>, String> {
