@@ -608,9 +608,8 @@ fn pages_name_no_earlier_release() {
     for (page, text) in manual() {
         // These pages may name earlier releases from the given heading on.
         let history = match page.as_str() {
-            "docs/upgrade.md" => Some("# Upgrade gatewayd\n"),
+            "docs/upgrade.md" => Some("\n## Roll back\n"),
             "docs/disk-format.md" => Some("\n## Versions\n"),
-            "docs/reference/compatibility.md" => Some("\n## Conflicts between releases\n"),
             _ => None,
         };
         let present = history.map_or(&*text, |heading| text.split_once(heading).unwrap().0);
@@ -618,7 +617,7 @@ fn pages_name_no_earlier_release() {
             present.split(|c: char| !c.is_ascii_digit() && c != '.').map(|word| word.trim_matches('.'));
         if let Some(release) = numbers.find(|number| earlier.contains(number)) {
             panic!(
-                "{page} names the release {release}: describe today's product, and move the rest to docs/upgrade.md"
+                "{page} names the release {release}: describe today's product, and move the rest to CHANGELOG.md"
             );
         }
     }
