@@ -97,6 +97,10 @@ pub fn markdown() -> String {
         let shared = match &*section.header() {
             "[bridge.NAME]" => take_uplink_keys(&mut keys),
             "[poll.NAME]" => take_field_keys(&mut keys),
+            "[profile.NAME]" => {
+                keys.retain(|(name, _)| !name.starts_with("fields."));
+                " Its fields have the keys of [a poll's](#pollname) or [a route's](#ingestname).".to_owned()
+            }
             _ => String::new(),
         };
         out += &format!("\n## `{}`\n\n{}{shared}\n\n", section.header(), section.about);
