@@ -1,6 +1,5 @@
 //! Modbus polls as a machine without I/O: time and bytes go in, requests and readings come out. It knows no broker,
-//! and keeps nothing on flash. docs/decisions/0054-modbus-polls.md and
-//! docs/decisions/0072-modbus-recovery.md have the reasons.
+//! and keeps nothing on flash. docs/decisions/0054-modbus-polls.md has the reasons.
 //!
 //! | module | job |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Checks what redb reads, for the damage that would abort the process (decision 63).
+//! Checks what redb reads, for the damage that would abort the process (decision 66).
 //!
 //! redb verifies checksums only in a repair. If it panics over a damaged page while it removes entries, as each commit
 //! does in its lists of freed pages, a destructor panics again, and that cannot be caught.
