@@ -19,16 +19,15 @@ pub mod polls;
 pub mod query_string;
 mod readings;
 pub mod record;
-pub mod report;
 mod request;
 pub mod routes;
 pub mod rules;
 pub mod scope;
 pub mod setpoints;
 pub mod sites;
+pub mod tiles;
 pub mod trial;
 pub mod uplinks;
-pub mod usage;
 mod workers;
 
 use std::borrow::Cow;

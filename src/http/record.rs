@@ -1,10 +1,9 @@
 //! Reads the request for a monthly record.
 
-use std::ops::Range;
-
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::{Now, zone};
 use gatewayd_base::units::{DAY, HOUR, MINUTE, parse_duration};
+use gatewayd_points::record::RecordRequest;
 use gatewayd_series::{Alignment, Format};
 use jiff::Timestamp;
 use jiff::civil::Date;
@@ -13,60 +12,41 @@ use jiff::tz::TimeZone;
 use super::collections::with_dialect;
 use super::routes::Call;
 
-#[derive(Clone, Debug)]
-pub struct RecordRequest {
-    /// Such as `2026-11`.
-    pub month: String,
-    /// The month, as far as it has passed.
-    pub span: Range<i64>,
-    pub zone: TimeZone,
-    pub zone_name: String,
-    pub pause_max_ms: i64,
-    pub format: Format,
-}
+/// # Errors
+/// A message about the parameter that is wrong.
+pub fn parse_request(now: Now, call: &Call) -> Result<RecordRequest, String> {
+    let wrong =
+        |key: &str, why: &str| format!("{key}: `{}` {why}", excerpt(call.parameter(key).unwrap_or_default()));
+    let zone = zone::named(call.parameter("zone").unwrap_or("local")).map_err(|why| wrong("zone", &why))?;
 
-impl RecordRequest {
-    /// # Errors
-    /// A message about the parameter that is wrong.
-    pub fn parse(now: Now, call: &Call) -> Result<Self, String> {
-        let wrong = |key: &str, why: &str| {
-            format!("{key}: `{}` {why}", excerpt(call.parameter(key).unwrap_or_default()))
-        };
-        let zone =
-            zone::named(call.parameter("zone").unwrap_or("local")).map_err(|why| wrong("zone", &why))?;
-
-        let now_ms = now.wall.0.cast_signed();
-        let calendar = Alignment { offset_ms: 0, zone: Some(zone.clone()) };
-        let month_of = |time_ms| calendar.window(Alignment::MONTH_MS, time_ms);
-        let month = month_of(match call.parameter("month") {
-            None => now_ms,
-            Some("last") => month_of(now_ms).start - 1,
-            Some(text) => middle_of_month_ms(text)
-                .ok_or_else(|| wrong("month", "is not a month such as 2026-11, or last"))?,
-        });
-        if month.start > now_ms {
-            return Err(wrong("month", "has not begun yet"));
-        }
-
-        let pause =
-            call.parameter("gap").map_or(Ok(HOUR), parse_duration).map_err(|why| wrong("gap", &why))?;
-        let pause_max_ms =
-            i64::try_from(pause.as_millis()).ok().filter(|_| (MINUTE..=7 * DAY).contains(&pause));
-        let start = Timestamp::from_millisecond(month.start).unwrap_or_default();
-        let zone_name =
-            call.parameter("zone").into_iter().chain(zone.iana_name()).find(|name| *name != "local");
-        Ok(Self {
-            month: zone.to_datetime(start).strftime("%Y-%m").to_string(),
-            span: month.start..month.end.min(now_ms + 1),
-            zone_name: zone_name.unwrap_or("local").to_owned(),
-            zone,
-            pause_max_ms: pause_max_ms.ok_or_else(|| wrong("gap", "is out of range: 1m to 7d"))?,
-            format: with_dialect(
-                call.parameter("format").and_then(Format::of_name).unwrap_or(Format::Json),
-                call,
-            )?,
-        })
+    let now_ms = now.wall.0.cast_signed();
+    let calendar = Alignment { offset_ms: 0, zone: Some(zone.clone()) };
+    let month_of = |time_ms| calendar.window(Alignment::MONTH_MS, time_ms);
+    let month = month_of(match call.parameter("month") {
+        None => now_ms,
+        Some("last") => month_of(now_ms).start - 1,
+        Some(text) => middle_of_month_ms(text)
+            .ok_or_else(|| wrong("month", "is not a month such as 2026-11, or last"))?,
+    });
+    if month.start > now_ms {
+        return Err(wrong("month", "has not begun yet"));
     }
+
+    let pause = call.parameter("gap").map_or(Ok(HOUR), parse_duration).map_err(|why| wrong("gap", &why))?;
+    let pause_max_ms = i64::try_from(pause.as_millis()).ok().filter(|_| (MINUTE..=7 * DAY).contains(&pause));
+    let start = Timestamp::from_millisecond(month.start).unwrap_or_default();
+    let zone_name = call.parameter("zone").into_iter().chain(zone.iana_name()).find(|name| *name != "local");
+    Ok(RecordRequest {
+        month: zone.to_datetime(start).strftime("%Y-%m").to_string(),
+        span: month.start..month.end.min(now_ms + 1),
+        zone_name: zone_name.unwrap_or("local").to_owned(),
+        zone,
+        pause_max_ms: pause_max_ms.ok_or_else(|| wrong("gap", "is out of range: 1m to 7d"))?,
+        format: with_dialect(
+            call.parameter("format").and_then(Format::of_name).unwrap_or(Format::Json),
+            call,
+        )?,
+    })
 }
 
 /// A time that lies within the month in every zone.

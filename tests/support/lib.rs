@@ -20,6 +20,7 @@ pub mod model;
 pub mod packet;
 pub mod packet5;
 pub mod plant;
+mod point_answers;
 pub mod points;
 pub mod seeds;
 pub mod setup;

@@ -13,13 +13,18 @@ use gatewayd_points::tiles::{self, Entry, IndexScope, IndexTerms};
 use serde_json::Value;
 
 use crate::driver::World;
+pub use crate::point_answers::{get, query, text};
+
+pub(crate) fn call(method: &str, target: &str) -> Result<routes::Call, Refused> {
+    let (path, parameters) = target.split_once('?').unwrap_or((target, ""));
+    routes::find(method, &format!("/api/v1/{path}"))
+        .and_then(|(route, names)| routes::call(route, names, parameters))
+        .map_err(|response| Refused::BadRequest(response.body.into_owned()))
+}
 
 /// Decides a `POST` to a path below `/api/v1/`, such as `captions?tile=Fish&high=-15`.
 pub fn decide(world: &World, target: &str) -> Result<Change, Refused> {
-    let (path, parameters) = target.split_once('?').unwrap_or((target, ""));
-    let call = routes::find("POST", &format!("/api/v1/{path}"))
-        .and_then(|(route, names)| routes::call(route, names, parameters))
-        .map_err(|response| Refused::BadRequest(response.body.into_owned()))?;
+    let call = call("POST", target)?;
     let (gateway, now) = (&world.gateway, world.now.wall);
     let edit = parse_edit(&call, now)?;
 

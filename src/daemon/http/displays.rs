@@ -11,13 +11,13 @@ use super::caller::Caller;
 use super::error::ApiError;
 use super::response::{HttpResponse, ok, whole};
 use super::state::HttpState;
-use super::tiles::{alarmed, attach_alarms};
 use super::workers::once_kept;
 use gatewayd_base::text::excerpt;
 use gatewayd_documents::{ChosenTile, Display, DisplayKey, Wall};
 use gatewayd_gateway::DisplayChoice;
 use gatewayd_http::routes::Call;
 use gatewayd_http::{Response, plant};
+use gatewayd_points::alarms::{alarmed, attach_alarms};
 use gatewayd_points::tiles::{self, Entry, Index, Wanted, only};
 use gatewayd_series::Allowed;
 use gatewayd_series::captions::{field_key, parse_field, parse_name};
@@ -165,7 +165,7 @@ pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpR
     let mut entries = tiles::wall_entries(&index, &display, allowed.as_ref());
     let left_out = entries.len().saturating_sub(TILES_MAX);
     if left_out > 0 {
-        let alarmed = alarmed(core, &index);
+        let alarmed = alarmed(&core.gateway(), &index);
         shorten(&mut entries, |entry| {
             let positions = index.positions(&entry.collection, &entry.origin);
             positions.iter().any(|at| index.entries[*at].id == entry.id && alarmed.contains_key(at))
@@ -176,7 +176,7 @@ pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpR
         Some(Wanted { field, ..Wanted::new(entry.clone()?, true, allowed.as_ref()) })
     });
     let mut wanted: Vec<Wanted> = wanted.collect();
-    let alarms = attach_alarms(core, &mut wanted);
+    let alarms = attach_alarms(&core.gateway(), &mut wanted);
     let recent = state.tiles.recent(core, &wanted).await?;
     let now_ms = core.now().wall.0.cast_signed();
     let known = wanted.iter().zip(recent).zip(alarms.into_iter().map(|alarm| Some(alarm?.0)));

@@ -15,7 +15,6 @@ mod drivers;
 mod error;
 pub(super) mod followers;
 mod gaps;
-mod history;
 mod import;
 mod influx;
 mod influx_changes;

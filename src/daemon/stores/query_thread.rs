@@ -15,8 +15,7 @@ use super::series_thread::{Piece, SeriesThread};
 use gatewayd_rules::DeclaredMeters;
 use gatewayd_series::history::Reach;
 use gatewayd_series::{
-    CalculatingSink, Charge, CsvCaptions, Format, Gaps, MeteredSource, Query, QueryError, Snapshot, Source,
-    Succession, Writer, gauges, run,
+    Charge, CsvCaptions, Format, Gaps, MeteredSource, Query, QueryError, Snapshot, Source, Writer, gauges,
 };
 
 /// A job outside the line gives no output until it ends, and a replay waits for the flash as it goes.
@@ -67,13 +66,7 @@ impl SeriesThread {
             let mut writer = Writer::new(format, &query, out)
                 .with_dates(date_zone.clone())
                 .with_captions(&query, captions.clone());
-            // Only the query of a tile names its series: a sensor and those that it has replaced.
-            let source: &mut dyn Source =
-                if query.origins.is_some() { &mut Succession(source) } else { source };
-            let sink = &mut CalculatingSink::new(&query, &gaps.met, &mut writer);
-            if let Some(query) = reach.answer(sink.query(), source, &gaps.met, sink)? {
-                run(&query, &mut gaps.met.watch(&mut gaps.expected.watch_ahead(source)), sink)?;
-            }
+            gatewayd_points::query::run(&query, &reach, source, &gaps.met, &gaps.expected, &mut writer)?;
             gaps.expected.clear();
             writer.finish();
             Ok(())

@@ -77,6 +77,14 @@ pub(super) fn chosen_value(wanted: &Wanted, recent: &Recent) -> Option<TileValue
     value_of(&caption_with_sent_units(entry, recent), recent, key)
 }
 
+/// The main value of a series, and all that its tile lists.
+pub(crate) fn last_values(entry: &Entry, recent: &Recent) -> (Option<TileValue>, Vec<TileValue>) {
+    let caption = caption_with_sent_units(entry, recent);
+    let value = |key: &str| value_of(&caption, recent, key);
+    let main = entry.main().or_else(|| recent.order.first().map(String::as_str));
+    (main.and_then(value), recent.order.iter().filter_map(|key| value(key)).collect())
+}
+
 /// The field that a raised alarm about `fields` is to show in place of the main one, if any.
 #[must_use]
 pub fn field_in_alarm(

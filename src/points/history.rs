@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::core::Core;
+use crate::Catalog;
+use crate::tiles::Entry;
 use gatewayd_base::sort::CollectTree;
-use gatewayd_points::tiles::{Entry, Index};
+use gatewayd_gateway::Gateway;
 use gatewayd_rules::ArchiveRule;
 use gatewayd_series::captions::{Captions, field_in_query, field_key};
 use gatewayd_series::history::{Alias, Archive, History, HistoryOf, time_in_service};
-use gatewayd_series::{Allowed, FieldRef, Origin, Path};
+use gatewayd_series::{FieldRef, Origin, Path};
 
 /// The rule whose summaries a collection holds.
-pub(super) fn rule_of(core: &Core, collection: &str) -> Option<ArchiveRule> {
-    ArchiveRule::all(core.gateway().rules()).into_iter().find(|rule| rule.collection() == collection)
+pub(super) fn rule_of(gateway: &Gateway, collection: &str) -> Option<ArchiveRule> {
+    ArchiveRule::all(gateway.rules()).into_iter().find(|rule| rule.collection() == collection)
 }
 
-pub(super) fn of_tile(core: &Core, entry: Arc<Entry>, allowed: Option<Allowed>) -> HistoryOf {
-    let mut rules = ArchiveRule::all(core.gateway().rules());
+pub(super) fn of_tile(catalog: &Catalog, entry: Arc<Entry>) -> HistoryOf {
+    let (mut rules, allowed) = (catalog.archives.clone(), catalog.allowed.clone());
     rules.retain(|rule| *rule.source_collection() == *entry.collection);
     Box::new(move |field: &FieldRef| {
         let may_read = |origin: &Origin| allowed.as_ref().is_none_or(|allowed| allowed.takes(&origin.topic));
@@ -64,29 +65,30 @@ pub(super) fn of_tile(core: &Core, entry: Arc<Entry>, allowed: Option<Allowed>) 
 
 /// Finds the tiles that the series of one rule's summaries stand for.
 pub(super) struct Summarised<'i> {
-    rule: ArchiveRule,
+    catalog: &'i Catalog,
+    rule: &'i ArchiveRule,
     by_summaries: BTreeMap<Origin, &'i Arc<Entry>>,
 }
 
 impl<'i> Summarised<'i> {
     /// `None` for a collection that holds no summaries.
-    pub fn new(core: &Core, index: &'i Index, collection: &str) -> Option<Self> {
-        let rule = rule_of(core, collection)?;
-        let sources = index
+    pub fn new(catalog: &'i Catalog, collection: &str) -> Option<Self> {
+        let rule = catalog.archive(collection)?;
+        let sources = catalog
+            .index
             .entries
             .iter()
             .filter(|entry| *entry.collection == *rule.source_collection() && entry.point.is_none());
-        let pairs = sources.flat_map(|entry| summaries_of(&rule, entry).map(move |origin| (origin, entry)));
+        let pairs = sources.flat_map(|entry| summaries_of(rule, entry).map(move |origin| (origin, entry)));
         let by_summaries = pairs.collect_tree();
-        Some(Self { rule, by_summaries })
+        Some(Self { catalog, rule, by_summaries })
     }
 
     /// A series whose readings have all expired has no tile any more, so one is made for it.
-    pub fn source(&self, core: &Core, summaries: &Entry, allowed: Option<&Allowed>) -> Option<Arc<Entry>> {
-        let expired =
-            || expired_source(&self.rule, summaries, core.gateway().captions().in_force()).map(Arc::new);
+    pub fn source(&self, summaries: &Entry) -> Option<Arc<Entry>> {
+        let expired = || expired_source(self.rule, summaries, &self.catalog.captions).map(Arc::new);
         let source = self.by_summaries.get(&summaries.origin).copied().cloned().or_else(expired);
-        source.filter(|entry| entry.is_readable(allowed))
+        source.filter(|entry| entry.is_readable(self.catalog.allowed()))
     }
 }
 
@@ -108,14 +110,4 @@ pub(super) fn summaries_of<'r>(
 ) -> impl Iterator<Item = Origin> + use<'r> {
     let sensors = entry.sensors(entry.main().unwrap_or_default(), None);
     sensors.into_iter().filter_map(|sensor| rule.summaries_of(&sensor.origin))
-}
-
-/// The tile that a tile of summaries stands for.
-pub(super) fn source_of(
-    core: &Core,
-    index: &Index,
-    entry: &Entry,
-    allowed: Option<&Allowed>,
-) -> Option<Arc<Entry>> {
-    Summarised::new(core, index, &entry.collection)?.source(core, entry, allowed)
 }

@@ -6,8 +6,9 @@ use gatewayd_documents::{Document, MonthlyRecord, MonthlyReport, RecordState, Re
 use gatewayd_series::captions::{PointKind, unit_sign};
 use gatewayd_series::{Format, ReportCsv};
 
+use super::Row;
 use crate::record::RecordRequest;
-use crate::usage::{decimal_sum, has_word};
+use crate::record::usage::{decimal_sum, has_word};
 
 /// The JSON of a [`MonthlyReport`] up to its first point.
 const JSON_START: &str = "{\"points\":[";
@@ -42,14 +43,10 @@ impl ReportWriter {
         Self { report, csv, with_days, has_begun: false, totals: BTreeMap::new() }
     }
 
-    /// The piece of the next point. `words` are those that are declared for the values of its state.
-    pub fn point(
-        &mut self,
-        mut record: MonthlyRecord,
-        field_name: String,
-        words: &BTreeMap<String, String>,
-    ) -> Vec<u8> {
-        self.add_to_totals(&mut record, words);
+    /// The piece of the next point.
+    pub fn point(&mut self, row: Row) -> Vec<u8> {
+        let Row { mut record, field_name, words } = row;
+        self.add_to_totals(&mut record, &words);
         if let Some(csv) = &mut self.csv {
             return csv.point(&record, self.with_days);
         }

@@ -12,7 +12,7 @@ use gatewayd_series::condition::Arithmetic;
 use gatewayd_series::history::{HistoryOf, Reach};
 use gatewayd_series::{
     Aggregate, Alignment, Argument, Bucket, FieldRef, Function, Gaps, Item, Query, QueryError, Sink, Source,
-    State, Succession, Value, run,
+    State, Value,
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -191,10 +191,14 @@ impl DailyQuery {
         };
 
         let (gaps, mut sink) = (Gaps::default(), RowSink(Vec::new()));
-        let source = &mut Succession(source);
-        if let Some(query) = Reach::Point(self.history_of).answer(query, source, &gaps, &mut sink)? {
-            run(&query, &mut gaps.watch(source), &mut sink)?;
-        }
+        crate::query::run(
+            &query,
+            &Reach::Point(self.history_of),
+            source,
+            &gaps,
+            &Gaps::default(),
+            &mut sink,
+        )?;
         Ok((sink.0, gaps.notices().unwrap_or_default().notices))
     }
 }

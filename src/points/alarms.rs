@@ -1,0 +1,111 @@
+//! The alarms that tiles and their charts show.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use gatewayd_base::sort::CollectTree;
+use gatewayd_documents::{Tile, TileAlarm, TileAlarms};
+use gatewayd_gateway::Gateway;
+use gatewayd_rules::OpenAlarm;
+use gatewayd_series::{Allowed, Origin};
+
+use crate::Catalog;
+use crate::tiles::{self, Alarmed, Entry, Index, Recent, Wanted};
+
+/// The alarm on a tile, if any, with the keys of the fields that it is about.
+pub type ShownAlarm = Option<(TileAlarm, Vec<String>)>;
+
+/// The tiles of an index that have an open alarm.
+#[must_use]
+pub fn alarmed(gateway: &Gateway, index: &Index) -> Alarmed {
+    let mut alarmed = Alarmed::new();
+    for alarm in gateway.rules().alarms_by_series() {
+        let fields = alarm.fields();
+        let positions = index.positions(alarm.collection, &alarm.origin).into_iter();
+        for at in positions.filter(|at| index.entries[*at].is_concerned(&fields)) {
+            *alarmed.entry(at).or_default() |= alarm.is_raised;
+        }
+    }
+    alarmed
+}
+
+/// Returns the alarm of each series with its fields, and notes it in `wanted`. Values that are read afterwards are
+/// then no older than the alarm's beginning or end.
+pub fn attach_alarms(gateway: &Gateway, wanted: &mut [Wanted]) -> Vec<ShownAlarm> {
+    let alarms = gravest_with_fields(gateway, wanted);
+    for (one, alarm) in wanted.iter_mut().zip(&alarms) {
+        one.alarm_since_ms = alarm.as_ref().map(|(alarm, _)| alarm.since_ms);
+    }
+    alarms
+}
+
+/// The alarm of each series: a raised one before silence, and of those one that nobody has acknowledged.
+fn gravest_with_fields(gateway: &Gateway, wanted: &[Wanted]) -> Vec<ShownAlarm> {
+    let all = gateway.rules().alarms_by_series();
+    let mut open: BTreeMap<(&str, &Origin), Vec<&OpenAlarm<'_>>> =
+        wanted.iter().flat_map(|one| one.entry.places()).map(|place| (place, Vec::new())).collect_tree();
+    for alarm in &all {
+        open.entry((alarm.collection, &*alarm.origin)).and_modify(|alarms| alarms.push(alarm));
+    }
+    let gravest = |one: &Wanted| {
+        let of_series = one.entry.places().flat_map(|place| &open[&place]);
+        let alarms: Vec<_> = of_series.filter(|alarm| one.entry.is_concerned(&alarm.fields())).collect();
+        let documents = alarms.iter().map(|alarm| (alarm, alarm.document()));
+        let (alarm, document) = documents
+            .min_by_key(|(alarm, document)| (!alarm.is_raised, document.acknowledged_by.is_some()))?;
+        Some((TileAlarm { open: alarms.len(), ..document }, alarm.fields()))
+    };
+    wanted.iter().map(gravest).collect()
+}
+
+/// A red tile shows the value that is in alarm, with its line. True if `wanted` must be read again for that.
+pub fn want_fields_in_alarm(wanted: &mut [Wanted], recent: &[Rc<Recent>], alarms: &[ShownAlarm]) -> bool {
+    let mut has_changed = false;
+    for ((one, recent), alarm) in wanted.iter_mut().zip(recent).zip(alarms) {
+        let Some((alarm, fields)) = alarm.as_ref().filter(|(alarm, _)| alarm.state == "raised") else {
+            continue;
+        };
+        if let Some(field) = tiles::field_in_alarm(one, recent, fields, &alarm.limits) {
+            one.field = Some(field);
+            has_changed = true;
+        }
+    }
+    has_changed
+}
+
+/// The documents of tiles, each with its alarm and with what watches it.
+#[must_use]
+pub fn documents(
+    gateway: &Gateway,
+    wanted: &[Wanted],
+    recent: &[Rc<Recent>],
+    alarms: Vec<ShownAlarm>,
+    allowed: Option<&Allowed>,
+    now_ms: i64,
+) -> Vec<Tile> {
+    let documents = wanted.iter().zip(recent).zip(alarms).map(|((one, recent), alarm)| {
+        let tile = tiles::tile(one, recent, alarm.map(|(alarm, _)| alarm), allowed, now_ms);
+        tiles::with_watchers(tile, gateway.rules(), &one.entry, recent)
+    });
+    documents.collect()
+}
+
+/// The limits of a tile, and its times in alarm within a span.
+#[must_use]
+pub fn within(gateway: &Gateway, catalog: &Catalog, entry: Arc<Entry>, span: &Range<i64>) -> TileAlarms {
+    // Summaries show the limits and alarms of their readings, unless a rule watches the summaries themselves.
+    let is_watched = |collection: &str| {
+        gateway.rules().conditions().iter().any(|rule| rule.collection == collection && rule.kind == "alarm")
+    };
+    let entry = catalog.source_of(&entry).filter(|_| !is_watched(&entry.collection)).unwrap_or(entry);
+    let sensors = entry.sensors(entry.main().unwrap_or_default(), catalog.allowed());
+    let mut origins: Vec<&Origin> = Vec::new();
+    for origin in sensors.iter().map(|sensor| &sensor.origin).chain(entry.awaited_data.as_deref()) {
+        // A sensor may have served twice, and the present one must come last.
+        origins.retain(|known| *known != origin);
+        origins.push(origin);
+    }
+    gateway.rules().alarms_of(gateway.broker(), &entry.collection, &origins, span)
+}

@@ -1,0 +1,172 @@
+//! Narrows a query to one point, and runs it with what it reads beyond the stored values.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use gatewayd_base::sort::CollectTree;
+use gatewayd_base::text::excerpt;
+use gatewayd_gateway::Gateway;
+use gatewayd_rules::ArchiveRule;
+use gatewayd_series::captions::{DEFAULT_FIELD, field_in_query};
+use gatewayd_series::history::Reach;
+use gatewayd_series::{
+    Aggregate, Argument, CalculatingSink, FieldRef, Function, Gaps, Origin, Path, Query, QueryError, Sink,
+    Source, State, Succession,
+};
+
+use crate::tiles::{Entry, Recent, Wanted, only};
+use crate::{Catalog, Refused, Subject, history};
+
+/// The reach of a query that is not for a point. With `wants_means`, the extremes of summaries are those of their means.
+///
+/// # Errors
+/// `wants_means` would have no effect.
+pub fn stored_reach(gateway: &Gateway, query: &Query, wants_means: bool) -> Result<Reach, Refused> {
+    let rule = history::rule_of(gateway, &query.collection);
+    if wants_means && !query.terms().any(|one| matches!(one.function, Function::Min | Function::Max)) {
+        return Err(Refused::BadRequest("means has no effect without the aggregate min or max".to_owned()));
+    }
+    if wants_means && rule.is_none() {
+        return Err(Refused::BadRequest(
+            "means is for a collection in which a rule keeps its summaries".to_owned(),
+        ));
+    }
+    let has_extremes = !wants_means && rule.is_some_and(|rule| rule.has_default_fields());
+    Ok(if has_extremes { Reach::Summaries } else { Reach::Stored })
+}
+
+/// A query that has the series of its point, and may still need the point's last values.
+pub struct TileQuery<'q> {
+    catalog: &'q Catalog,
+    query: &'q mut Query,
+    subject: Subject,
+}
+
+impl<'q> TileQuery<'q> {
+    /// # Errors
+    /// The query's collection has no tile with this id or name, or several.
+    pub fn new(catalog: &'q Catalog, tile: &str, query: &'q mut Query) -> Result<Self, Refused> {
+        let found = catalog.index.find(tile, catalog.allowed());
+        let within = |collection: &str| -> Vec<&Arc<Entry>> {
+            found.iter().copied().filter(|entry| *entry.collection == *collection).collect()
+        };
+
+        // In a collection of summaries, a name also stands for the summaries of that tile.
+        let by_source = catalog.archive(&query.collection).filter(|_| within(&query.collection).is_empty());
+        let entry = only(within(by_source.map_or(&query.collection, ArchiveRule::source_collection)), tile)?;
+        let origins: BTreeSet<Origin> = match by_source {
+            Some(rule) => history::summaries_of(rule, &entry).collect_tree(),
+            None => entry
+                .sensors(entry.main().unwrap_or_default(), None)
+                .into_iter()
+                .map(|sensor| sensor.origin)
+                .collect_tree(),
+        };
+        query.origins = Some(origins);
+
+        if let Some(path) = entry.point.as_ref().and_then(|key| Path::parse(&field_in_query(key))) {
+            for aggregate in &mut query.aggregates {
+                aggregate.change_terms(&mut |term| {
+                    term.field.get_or_insert_with(|| FieldRef::of_path(path.clone()));
+                });
+            }
+        }
+        Ok(Self { catalog, query, subject: Subject::of(entry) })
+    }
+
+    /// The series whose last values [`TileQuery::finish`] takes: none, unless a calculation or a state names no field.
+    #[must_use]
+    pub fn wanted(&self) -> Vec<Wanted> {
+        let needs_field = |aggregate: &Aggregate| {
+            (aggregate.function == Function::Calculation || aggregate.state().is_some())
+                && aggregate.terms().iter().any(|term| term.field.is_none())
+        };
+        if self.query.aggregates.iter().any(needs_field) { self.subject.wanted() } else { Vec::new() }
+    }
+
+    /// Completes the aggregates, and returns the query's reach. `None` for a query of summaries.
+    ///
+    /// # Errors
+    /// An aggregate has the word of several values.
+    pub fn finish(self, recent: &[Rc<Recent>]) -> Result<Option<Reach>, Refused> {
+        let Self { catalog, query, subject } = self;
+        let entry = Arc::clone(&subject.entry);
+        let mut main = None;
+        if !recent.is_empty() {
+            let point = subject.into_point(catalog, recent);
+            // Where there is a field `value`, an aggregate without a field means that one.
+            let key = point
+                .main
+                .as_ref()
+                .filter(|key| *key != DEFAULT_FIELD && point.value(DEFAULT_FIELD).is_none());
+            main = key.and_then(|key| Path::parse(&field_in_query(key))).map(FieldRef::of_path);
+        }
+
+        for aggregate in &mut query.aggregates {
+            let is_calculation = aggregate.function == Function::Calculation;
+            let mut outcome = Ok(());
+            aggregate.change_terms(&mut |term| {
+                // A plain aggregate gets a column for each field, but a calculation has only one.
+                if is_calculation && term.field.is_none() && term.function != Function::Count {
+                    term.field.clone_from(&main);
+                }
+                if outcome.is_ok() {
+                    outcome = replace_word(term, &entry, main.as_ref());
+                }
+            });
+            outcome?;
+        }
+
+        let is_of_readings = catalog.archive(&query.collection).is_none();
+        Ok(is_of_readings.then(|| Reach::Point(history::of_tile(catalog, entry))))
+    }
+}
+
+/// Makes `time_in` or `starts` ask for the value that its argument is the declared word of.
+fn replace_word(term: &mut Aggregate, entry: &Entry, main: Option<&FieldRef>) -> Result<(), Refused> {
+    let Some(asked) = term.state().cloned() else { return Ok(()) };
+    let field = term.field.as_ref().or(main).cloned();
+    let words = entry
+        .caption
+        .field(&field.as_ref().map_or_else(|| DEFAULT_FIELD.to_owned(), FieldRef::to_string))
+        .states;
+    if words.keys().any(|value| State::of_text(value) == asked) {
+        return Ok(());
+    }
+
+    let mut values = words.iter().filter(|(_, word)| State::of_text(word) == asked);
+    match (values.next(), values.next()) {
+        (Some((value, _)), None) => {
+            term.argument = Argument::State(State::of_text(value));
+            term.field = field;
+            Ok(())
+        }
+        (Some((one, word)), Some((other, _))) => Err(Refused::BadRequest(format!(
+            "agg: `{}` is the word of several values, such as {one} and {other}; ask for each value",
+            excerpt(word)
+        ))),
+        (None, _) => Ok(()),
+    }
+}
+
+/// Runs a query whose fields are known. `met` gets its gaps and notices, and `expected` also the gaps that lie ahead.
+///
+/// # Errors
+/// See [`QueryError`].
+pub fn run(
+    query: &Query,
+    reach: &Reach,
+    source: &mut dyn Source,
+    met: &Gaps,
+    expected: &Gaps,
+    sink: &mut dyn Sink,
+) -> Result<(), QueryError> {
+    // Only the query of a tile names its series: a sensor and those that it has replaced.
+    let source: &mut dyn Source = if query.origins.is_some() { &mut Succession(source) } else { source };
+    let sink = &mut CalculatingSink::new(query, met, sink);
+    if let Some(query) = reach.answer(sink.query(), source, met, sink)? {
+        gatewayd_series::run(&query, &mut met.watch(&mut expected.watch_ahead(source)), sink)?;
+    }
+    Ok(())
+}

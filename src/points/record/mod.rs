@@ -1,0 +1,178 @@
+//! The monthly record: a point's daily values, alarms, sensors and offsets.
+
+mod sensors;
+pub(crate) mod usage;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use gatewayd_base::text::excerpt;
+use gatewayd_base::time::Wall;
+use gatewayd_documents::{MonthlyRecord, TileAlarms};
+use gatewayd_gateway::Gateway;
+use gatewayd_rules::DeclaredMeters;
+use gatewayd_series::captions::{PointKind, field_in_query, field_key};
+use gatewayd_series::history::{DailyFigures, History};
+use gatewayd_series::{
+    Alignment, FieldRef, Format, MeteredSource, Path, QueryError, Source, State, record_time,
+};
+use jiff::tz::TimeZone;
+
+use crate::tiles::{Entry, Index};
+use crate::{Catalog, Point, Refused, history};
+use sensors::OtherField;
+use usage::{DailyQuery, Usage, month_total, unused_words_note};
+
+/// The month of a record or a report, and its form.
+#[derive(Clone, Debug)]
+pub struct RecordRequest {
+    /// Such as `2026-11`.
+    pub month: String,
+    /// The month, as far as it has passed.
+    pub span: Range<i64>,
+    pub zone: TimeZone,
+    pub zone_name: String,
+    pub pause_max_ms: i64,
+    pub format: Format,
+}
+
+/// The key of the field that a request names, or else of the main one.
+///
+/// # Errors
+/// There is neither.
+pub fn chosen_field(point: &Point, named: Option<&str>) -> Result<String, Refused> {
+    let key = named.map(field_key).or_else(|| point.main.clone());
+    key.ok_or_else(|| Refused::BadRequest("the tile has no main value; name a field".to_owned()))
+}
+
+/// A misspelt field or a free text must not pass for a month without readings.
+///
+/// # Errors
+/// The record is empty for one of these reasons.
+pub fn check_field(point: &Point, named: Option<&str>, record: &MonthlyRecord) -> Result<(), Refused> {
+    let is_unknown = named.is_some() && point.value(&record.field).is_none();
+    if (is_unknown || point.is_free_text(&record.field)) && !record.total.has_values() {
+        return Err(no_numbers(&record.field, point));
+    }
+    Ok(())
+}
+
+/// A record that has all that the gateway knows, and still lacks what the readings say. It can go to another thread.
+pub struct RecordJob {
+    record: MonthlyRecord,
+    kind: PointKind,
+    /// A state that is a number has a minimum, a mean and a maximum too.
+    is_number: bool,
+    last_truth: Option<bool>,
+    words: BTreeMap<String, String>,
+    history: History,
+    other_fields: Vec<OtherField>,
+    daily: DailyQuery,
+    zone: TimeZone,
+    meters: DeclaredMeters,
+}
+
+impl RecordJob {
+    /// Begins the record of the field with this key.
+    ///
+    /// # Errors
+    /// No query can name that field.
+    pub fn new(
+        gateway: &Gateway,
+        catalog: &Catalog,
+        point: &Point,
+        field: &str,
+        request: &RecordRequest,
+        now: Wall,
+    ) -> Result<Self, Refused> {
+        let RecordRequest { month, span, zone, zone_name, pause_max_ms, .. } = request.clone();
+        let entry = &point.entry;
+        let path = Path::parse(&field_in_query(field)).ok_or_else(|| no_numbers(field, point))?;
+        let field_ref = FieldRef::of_path(path);
+        let history_of = history::of_tile(catalog, Arc::clone(entry));
+        let history = history_of(&field_ref);
+
+        let other_fields = sensors::other_fields(point, &history, field);
+        let TileAlarms { limits, spans: alarms, known_since_ms } =
+            sensors::alarms(gateway, &history, field, &other_fields, &span);
+        let (caption, kind, value) = (point.caption(field), point.kind(field), point.value(field));
+        let record = MonthlyRecord {
+            name: name_of(&catalog.index, entry, field),
+            group: entry.caption.point_group(field).map(str::to_owned),
+            field: field.to_owned(),
+            kind: kind.name().to_owned(),
+            unit: caption.unit,
+            decimals: caption.decimals,
+            zone: zone_name,
+            created_ms: now.0.cast_signed(),
+            alarms_known_since_ms: known_since_ms,
+            month,
+            limits,
+            pause_max_ms,
+            alarms,
+            events: sensors::events(entry, &history, &span),
+            ..MonthlyRecord::default()
+        };
+
+        let is_number = match value {
+            Some(value) => value.value.is_number(),
+            None => caption.states.keys().any(|value| matches!(State::of_text(value), State::Number(_))),
+        };
+        let calendar = Alignment { offset_ms: 0, zone: Some(zone.clone()) };
+        Ok(Self {
+            record,
+            kind,
+            is_number,
+            last_truth: value.and_then(|value| value.value.as_bool()),
+            words: caption.states,
+            history,
+            other_fields,
+            daily: DailyQuery { history_of, field: field_ref, span, calendar },
+            zone,
+            meters: DeclaredMeters::new(gateway.rules()),
+        })
+    }
+
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn run(self, source: &mut dyn Source) -> Result<MonthlyRecord, QueryError> {
+        let Self { record, kind, words, history, daily, zone, .. } = self;
+        let read_as = if kind == PointKind::State && !self.is_number { kind } else { PointKind::Gauge };
+        let DailyFigures { mut days, mut gaps, mut states } =
+            DailyFigures::read(&history, read_as, &daily.span, &zone, record.pause_max_ms, source)?;
+        for gap in &mut gaps {
+            sensors::mention_other_field(gap, &self.other_fields);
+        }
+
+        states.extend(self.last_truth.map(State::Truth));
+        let notices = match Usage::of(kind, &words, &states) {
+            Some(usage) => usage.add_to(&mut days, daily, &mut MeteredSource::new(source, self.meters))?,
+            None => Vec::new(),
+        };
+
+        let total = month_total(&record.month, &days);
+        let show_time = |time_ms| record_time(time_ms, &zone).unwrap_or_default();
+        let mut notes: Vec<String> = notices.iter().map(|notice| notice.describe(&show_time)).collect();
+        // A state that the archive lacks has no time either, and its own note.
+        if notes.is_empty() {
+            notes.extend(unused_words_note(&total, &words));
+        }
+        Ok(MonthlyRecord { days, total, notes, gaps, ..record })
+    }
+}
+
+/// `field` may be another probe of the device than the one whose tile was asked for.
+fn name_of(index: &Index, entry: &Entry, field: &str) -> String {
+    let device = index.of_topic(&entry.origin.topic).iter().find(|one| one.place() == entry.place());
+    entry.caption.field(field).point.unwrap_or_else(|| device.map_or(&entry.title, |one| &one.title).clone())
+}
+
+fn no_numbers(field: &str, point: &Point) -> Refused {
+    let number = point.values.iter().find(|value| value.value.is_number());
+    let example = number.map(|value| format!(", such as {}", value.field)).unwrap_or_default();
+    Refused::BadRequest(format!(
+        "`{}` has no numbers; a record needs a numeric field{example}, or a state whose values have words (caption set --states)",
+        excerpt(field)
+    ))
+}
