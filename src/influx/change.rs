@@ -2,7 +2,9 @@
 //! and the caller carries that out.
 
 use gatewayd_base::sort::CollectTree;
-use gatewayd_series::{FieldRef, Margins, Origin, Query, Scan, Source, check_collection_name};
+use gatewayd_series::{
+    FieldRef, KeptValues, Margins, Member, Origin, Query, Scan, Source, check_collection_name,
+};
 
 use super::catalogue;
 use super::filter::Filter;
@@ -88,8 +90,14 @@ pub(super) fn delete(
     if !deletion.takes_time && (span.since.is_some() || span.until.is_some()) {
         return refuse("DROP SERIES doesn't support time in WHERE clause; use DELETE");
     }
-    let series =
+    // A point whose readings have all expired is in no catalogue, but its last values are to go too.
+    let kept = KeptValues::all(&snapshot).filter(|(collection, ..)| **collection == *all.collection);
+    let kept: Vec<Member> =
+        kept.map(|(collection, origin, values)| values.member(collection, origin)).collect();
+    let mut series =
         catalogue::series(&snapshot, &mut Scan::new(&snapshot, source), &span, &deletion.scope.measurements)?;
+    let kept_series = kept.iter().filter_map(catalogue::Series::of_own);
+    series.extend(kept_series.filter(|one| one.is_of(&deletion.scope.measurements)));
     if series.is_empty() {
         return Ok(());
     }

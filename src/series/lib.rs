@@ -56,6 +56,7 @@ pub use storage::copies::replayed_fraction_ns;
 pub use storage::copy;
 pub use storage::freshness::{clocks_set_back, last_timestamp_ms};
 pub use storage::gaps::{Gap, ReadingsLost};
+pub use storage::kept::{KeepPolicy, KeptValues};
 pub use storage::limits::DefaultLimits;
 pub use storage::notes::{Note, NoteChange, Notes};
 pub use storage::outlook::{Limit, Outlook};

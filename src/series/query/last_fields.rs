@@ -9,6 +9,7 @@ use gatewayd_base::text::shortened;
 
 use crate::query::snapshot::Member;
 use crate::query::{Query, QueryError, Scan, uploads};
+use crate::storage::kept::KeptValues;
 use crate::storage::last_live;
 use crate::storage::registry::Extent;
 use crate::terms::captions::{SentField, SeriesCaption, field_key, ranked_keys};
@@ -251,6 +252,31 @@ impl LastFields {
         beside.note(item, wanted);
         for (key, value) in beside.values {
             self.add_if_newer(key, value, wanted);
+        }
+    }
+
+    /// Takes the values that have outlived their readings: all if no reading is left, and otherwise those that
+    /// `is_shown` accepts, unless a reading that was not looked at may be newer.
+    pub fn note_kept(
+        &mut self,
+        kept: &KeptValues,
+        origin: &Origin,
+        wanted: &[String],
+        is_shown: &dyn Fn(&str) -> bool,
+    ) {
+        let mut expired = Self::default();
+        for item in kept.items(origin) {
+            expired.note(&item, wanted);
+        }
+        if self.newest_ms.is_none() {
+            *self = expired;
+            return;
+        }
+
+        for (key, value) in expired.values {
+            if value.1 >= self.whole_since_ms && is_shown(&key) {
+                self.add_if_newer(key, value, wanted);
+            }
         }
     }
 

@@ -18,6 +18,7 @@ pub(crate) mod default_field;
 pub(crate) mod gaps;
 mod held;
 pub mod history;
+mod kept;
 pub(crate) mod last_fields;
 pub(crate) mod memory;
 pub(crate) mod merge;

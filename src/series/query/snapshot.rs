@@ -20,6 +20,7 @@ use crate::query::meters::Meters;
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::arrivals::Arrivals;
 use crate::storage::database::{ReadView, SeriesFile};
+use crate::storage::kept::KeptTable;
 use crate::storage::registry::{Registered, Series, SeriesId};
 use crate::storage::retention::Expiry;
 use crate::storage::schemas::Examples;
@@ -52,6 +53,8 @@ pub(crate) struct FileState {
     pub deletions_before: u32,
     /// Those who are told of the gaps that reads meet.
     pub watchers: Vec<Gaps>,
+    /// The values that have outlived their readings, of all series.
+    pub kept: Arc<KeptTable>,
     /// Of the query's collection.
     expiry: Option<Expiry>,
     /// Of that collection too, if the query selects by arrival.
@@ -271,6 +274,7 @@ impl SeriesStore {
             corrections,
             corrections_before,
             watchers: Vec::new(),
+            kept: self.kept_values(),
             expiry: None,
             arrivals: Arrivals::default(),
             is_succession: false,

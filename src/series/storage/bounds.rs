@@ -194,6 +194,7 @@ impl<'s> Change<'s> {
         if let Some((key, _)) = first_entry(rows, &from, &to)? {
             self.extent_mut(id).first = start_of(&key);
         }
+        self.keep_values_of_chunk(id, start_of(&key), &bytes);
         Ok(true)
     }
 }

@@ -12,6 +12,7 @@ use gatewayd_store::StoreError;
 use crate::encoding::chunk::{self, Chunk, Packed, Row, Summary};
 use crate::storage::database::{Rows, first_entry, get, last_entry, put, remove};
 use crate::storage::gaps::{self, Gap, GapTable};
+use crate::storage::kept::{Kept, KeptChanges};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
 use crate::storage::names::{Deletion, NameRecords};
@@ -43,6 +44,7 @@ pub(crate) struct Outcome {
     pub removed: BTreeSet<SeriesId>,
     /// All gaps of each series whose gaps have changed.
     pub gaps: GapTable,
+    pub kept: KeptChanges,
     pub names: NameRecords,
     pub log: LogChange,
     pub counters: SeriesCounters,
@@ -64,6 +66,7 @@ pub(crate) struct Change<'s> {
     pub offsets: &'s BTreeMap<Box<str>, Offsets>,
     pub log: &'s StagingLog,
     pub gaps: &'s GapTable,
+    pub kept: &'s Kept,
     /// Index entries of removed chunks. A chunk that has only grown finds its entry unchanged, which spares a
     /// page.
     pub unindexed: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -103,6 +106,7 @@ impl Change<'_> {
         wanted: &dyn Fn(&Origin) -> bool,
         span: &Range<ExactTime>,
     ) -> Result<u64, StoreError> {
+        self.delete_kept(collection, wanted, span);
         let mut deleted = 0;
         let registry = self.registry;
         let mut is_every_series_meant = true;
@@ -215,6 +219,7 @@ impl Change<'_> {
             });
         put(rows, keys::CENSUS, &self.log.census(self.registry, number, &self.outcome.log, packed_readings))?;
         self.write_gaps(rows, number)?;
+        self.write_kept(rows, number)?;
         self.unindexed.keys().try_for_each(|key| remove(rows, key))?;
         let unknown = Offsets::default();
         for (collection, marks) in &self.outcome.marks {

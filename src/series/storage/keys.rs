@@ -13,6 +13,8 @@
 //! | `5`, start (4 bytes BE), key of a chunk | nothing: the chunk's times are estimates of that start |
 //! | `6`, key of a chunk or a piece | one that did not verify, as it was found |
 //! | `6`, `0` or `1` | in a repaired file, padding: `audit` |
+//! | `6`, `4`, series 2^32 - 1, key of kept values | their second copy: `mirrors` |
+//! | `6`, `12` | padding, which keeps those copies out of the leaves of their originals |
 //! | `7`, start of the gateway (4 bytes BE) | how its estimates were made: `clock` |
 //! | `8`, series, lowest offset of a chunk (8 bytes BE) | start and number as in its key, bits of highest - lowest offset (byte) |
 //! | `9`, collection | its offsets: `offsets` |
@@ -21,6 +23,7 @@
 //! | `10`, series | the newest time of its readings that went for lack of room (8 bytes LE): `bounds` |
 //! | `10`, series, `255` | its gaps: `gaps` |
 //! | `10`, series 2^32 - 1, name | a note of the store's owner: `notes` |
+//! | `10`, series 2^32 - 1, `1`, `255`, name of a series | the values that outlive its readings: `kept` |
 //! | `11` | while chunks of format 1 are left, the offset for the next (8 bytes LE): `migration` |
 //! | `12`, number of a transaction (8 bytes BE), number of the piece (4 bytes BE) | a piece of the staging log: `staging` |
 //! | `13`, collection, or nothing for the file | the limits that are in force: `limits` |
@@ -49,6 +52,11 @@ pub(crate) const EVICTED: u8 = 10;
 pub(crate) const RETENTION_STEP: &[u8] = &[EVICTED, 0, 0, 0, 0];
 /// Earlier versions ignore these too, since no series gets this number.
 pub(crate) const NOTES: &[u8] = &[EVICTED, u8::MAX, u8::MAX, u8::MAX, u8::MAX];
+/// Version 0.7.0 takes these for notes, so its backups and repairs keep them. It skips them, since the name is no text.
+pub(crate) const KEPT: &[u8] = &[EVICTED, u8::MAX, u8::MAX, u8::MAX, u8::MAX, 1, u8::MAX];
+/// Earlier versions take these two for entries that were set aside, and never read them.
+pub(crate) const KEPT_MIRRORS: &[u8] = &[DAMAGED, CHUNK, u8::MAX, u8::MAX, u8::MAX, u8::MAX];
+pub(crate) const KEPT_SPACER: &[u8] = &[DAMAGED, PIECE];
 pub(crate) const MIGRATION: &[u8] = &[11];
 pub(crate) const PIECE: u8 = 12;
 pub(crate) const LIMITS: u8 = 13;
@@ -111,7 +119,7 @@ pub(crate) fn read_gaps(key: &[u8]) -> Option<SeriesId> {
 
 /// The name in the key of a note. A shorter key would be that of a series' own record.
 pub(crate) fn read_note(key: &[u8]) -> Option<&[u8]> {
-    key.strip_prefix(NOTES).filter(|name| name.len() >= 2)
+    key.strip_prefix(NOTES).filter(|name| name.len() >= 2 && !key.starts_with(KEPT))
 }
 
 /// The first key after this one.

@@ -2,6 +2,7 @@
 //!
 //! Every flush writes the leaf with the marker at the table's front, and the one with the retention's clock near its
 //! end. Each of them holds the copies of the other's records, so those cost no further page.
+//! Kept values may fill many pages and change seldom, so their copies have a place of their own.
 
 use gatewayd_store::StoreError;
 use gatewayd_store::pages::DamagedRange;
@@ -20,6 +21,7 @@ pub(crate) fn mirror_of(key: &[u8]) -> Option<Vec<u8>> {
     let side = match key {
         keys::MARKER | keys::CENSUS | [keys::WATERMARK, ..] => BACK,
         keys::RETENTION | keys::MIGRATION | [keys::START | keys::OFFSETS | keys::LIMITS, ..] => FRONT,
+        _ if key.starts_with(keys::KEPT) => keys::KEPT_MIRRORS,
         _ => keys::read_gaps(key).map(|_| FRONT)?,
     };
     Some([side, key].concat())
@@ -27,7 +29,7 @@ pub(crate) fn mirror_of(key: &[u8]) -> Option<Vec<u8>> {
 
 /// The key of the entry that this one is the second copy of.
 pub(crate) fn original_of(key: &[u8]) -> Option<&[u8]> {
-    let original = key.strip_prefix(FRONT).or_else(|| key.strip_prefix(BACK))?;
+    let original = [FRONT, BACK, keys::KEPT_MIRRORS].into_iter().find_map(|side| key.strip_prefix(side))?;
     (mirror_of(original)? == key).then_some(original)
 }
 
@@ -63,11 +65,15 @@ pub(crate) fn restore(rows: &mut Rows<'_>, ranges: &[DamagedRange]) -> Result<()
 /// The entries of the kinds that have or hold copies.
 fn records(rows: &Rows<'_>) -> Result<Vec<Entry>, StoreError> {
     let mut all = Vec::new();
-    for kinds in
-        [0..keys::SERIES, keys::START..keys::INDEX, keys::OFFSETS..keys::PIECE, keys::LIMITS..u8::MAX]
-    {
-        let mut from = vec![kinds.start];
-        while let Some(entry) = first_entry(rows, &from, &[kinds.end])? {
+    let ranges: [(&[u8], &[u8]); 4] = [
+        (&[0], &[keys::SERIES]),
+        (&[keys::START], &[keys::INDEX]),
+        (&[keys::OFFSETS], &[keys::PIECE]),
+        (&[keys::LIMITS], &[u8::MAX]),
+    ];
+    for (start, end) in ranges.into_iter().chain([(keys::KEPT_MIRRORS, keys::KEPT_SPACER)]) {
+        let mut from = start.to_vec();
+        while let Some(entry) = first_entry(rows, &from, end)? {
             from = keys::successor(&entry.0);
             all.push(entry);
         }

@@ -13,6 +13,7 @@ pub(crate) mod database;
 pub(crate) mod freshness;
 pub(crate) mod gaps;
 mod id_map;
+pub(crate) mod kept;
 pub(crate) mod keys;
 pub(crate) mod last_live;
 pub(crate) mod limits;

@@ -115,6 +115,7 @@ impl<'s> Change<'s> {
                     Summary { readings: 1, span: 0, offsets: (row.offset, row.offset), estimated: None };
                 self.note_removal(*id, Cause::Room, row.time, row.payload.len(), summary);
             }
+            self.keep_values_of_tail(*id, ended);
             self.outcome.counters.readings += readings.len() as u64;
             dues.push(Due { id: *id, series, readings });
         }

@@ -53,7 +53,7 @@ fn accepts(key: &[u8], value: &[u8]) -> bool {
         [keys::START, _, _, _, _] => value.len() == 12,
         [keys::INDEX, ..] => keys::read_index(key, value).is_some(),
         [keys::PIECE, ..] => keys::read_piece(key).is_some() && staging::verified(value).is_some(),
-        _ => keys::read_gaps(key).is_some() || keys::read_note(key).is_some(),
+        _ => keys::read_gaps(key).is_some() || keys::read_note(key).is_some() || key.starts_with(keys::KEPT),
     }
 }
 
@@ -74,6 +74,7 @@ fn age(key: &[u8], value: &[u8]) -> (u64, u64) {
         [keys::EXTENT, ..] => SeriesState::read(value).map(|of| (of.extent.offset_end, !of.extent.readings)),
         // Of two limits the more generous one is safe. A retention of 0 is for ever.
         [keys::LIMITS, ..] => first_two(value).map(|(retention, bytes)| (retention.wrapping_sub(1), bytes)),
+        key if key.starts_with(keys::KEPT) => first_two(value),
         key if keys::read_gaps(key).is_some() => {
             gaps::read_record(value).iter().map(|gap| (gap.transaction, 0)).max()
         }

@@ -28,11 +28,13 @@ pub use self::damage::{Salvaging, StartFacts};
 pub(crate) use self::reserve::Hold;
 use self::salvage::Integrity;
 use crate::storage::backend::Counters;
+use crate::storage::change::CHUNKS_MAX;
 use crate::storage::clock::{Start, Starts};
 use crate::storage::copy::Copying;
 use crate::storage::database::{self, SeriesFile};
 use crate::storage::freshness::Fronts;
 use crate::storage::gaps::{self, Gap};
+use crate::storage::kept::{Kept, KeptTable};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
 use crate::storage::migration::Migration;
@@ -180,6 +182,7 @@ pub struct SeriesStore {
     /// The notes of the file, until the owner takes them.
     pub(super) opened_notes: Vec<(Vec<u8>, Vec<u8>)>,
     pub(super) retention: RetentionClock,
+    pub(super) kept: Kept,
     pub(super) limits: Limits,
     pub(super) taken_over: TakenOver,
     /// Removals that are not reported yet.
@@ -253,6 +256,7 @@ impl SeriesStore {
             copying: None,
             offsets: BTreeMap::new(),
             retention: RetentionClock::default(),
+            kept: Kept::default(),
             taken_over: TakenOver::default(),
             removals: Vec::new(),
             evicted: BTreeMap::new(),
@@ -358,6 +362,14 @@ impl SeriesStore {
     pub fn trim(&mut self, now_ms: i64) -> Result<(), StoreError> {
         let now_ms = self.advance_retention(Some(now_ms));
         self.record_limits()?;
+        for unwanted in self.kept.unwanted().chunks(CHUNKS_MAX) {
+            self.transact(|change, _| {
+                for key in unwanted {
+                    change.set_kept(key, None);
+                }
+                Ok(())
+            })?;
+        }
         while self.has_old(now_ms) {
             self.transact(|change, rows| {
                 change.store_tails(rows, &[], 0, now_ms)?;
@@ -628,7 +640,7 @@ impl SeriesStore {
     /// Names of the collections: those that are configured, and those that hold something.
     #[must_use]
     pub fn collections(&self) -> BTreeSet<Box<str>> {
-        let known = self.registry.collections().map(Into::into);
+        let known = self.registry.collections().chain(self.kept.table.collections()).map(Into::into);
         known.chain(self.limits.configured.keys().cloned()).collect_tree()
     }
 
@@ -646,6 +658,10 @@ impl SeriesStore {
     /// See [`Offsets::hole_from`].
     pub(crate) fn hole_from(&self, collection: &str, offset: u64) -> Option<Range<u64>> {
         self.offsets.get(collection)?.hole_from(offset)
+    }
+
+    pub(crate) fn kept_values(&self) -> Arc<KeptTable> {
+        Arc::clone(&self.kept.table)
     }
 
     pub(crate) const fn registry(&self) -> &Registry {

@@ -144,6 +144,7 @@ impl SeriesStore {
             for kinds in [0..keys::CHUNK, keys::START..keys::INDEX, keys::OFFSETS..u8::MAX] {
                 view.range(&[kinds.start], &[kinds.end], |_, _| Ok(true))?;
             }
+            view.range(keys::KEPT_MIRRORS, keys::KEPT_SPACER, |_, _| Ok(true))?;
             Ok(view.transaction().unwrap_or(0))
         })?;
         if !may_repair {
@@ -174,6 +175,7 @@ impl SeriesStore {
             self.migration = migration.map(Migration::at);
             self.read_series(view)?;
             self.read_gaps(view)?;
+            self.kept.load(view, &self.registry)?;
             if !self.integrity.keeps_staged() {
                 self.read_log(view)?;
             }

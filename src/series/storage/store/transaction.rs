@@ -40,6 +40,7 @@ impl SeriesStore {
             offsets: &self.offsets,
             log: &self.log,
             gaps: &gaps,
+            kept: &self.kept,
             unindexed: BTreeMap::new(),
             repacked: 0,
             eager_chunks: 0,
@@ -164,11 +165,13 @@ impl SeriesStore {
             removals,
             removed,
             gaps,
+            kept,
             names,
             log,
             counters,
         } = outcome;
         self.counters = SeriesCounters { flushes: counters.flushes + 1, ..counters };
+        self.warnings.extend(self.kept.adopt(kept));
         for (id, state) in extents {
             self.unwritten.remove(&id);
             self.registry.set_state(id, state);

@@ -121,6 +121,12 @@ impl Captions {
         self.shards.values().flat_map(|shard| shard.keys()).flat_map(|topic| self.exact_for(topic))
     }
 
+    /// Whether somebody has written a caption for the very topic of a series.
+    #[must_use]
+    pub fn has_own(&self, origin: &Origin) -> bool {
+        self.exact_for(&origin.topic).any(|caption| has_tags(origin, &caption.tags))
+    }
+
     /// The captions with wildcards, and those of groups.
     pub fn patterns(&self) -> impl Iterator<Item = &Caption> {
         self.patterns.iter().map(|(_, one)| &*one.caption)
