@@ -207,7 +207,7 @@ pub mod config {
 }
 
 pub mod documents {
-    pub use gatewayd_documents::compat::{Alarm, Alarms, Loss, Trace, UplinkStatus};
+    pub use gatewayd_documents::compat::{Alarm, Alarms, Loss, Reloaded, Trace, UplinkStatus};
     pub use gatewayd_documents::compat::{Problem, Published, QueuedMessage, RuleRun, RuleStatus, Status};
     pub use gatewayd_documents::{
         Acknowledged, AclLines, Ban, BanAdded, Binding, Caller, Certificate, Cleared, Client, Clock,
@@ -215,9 +215,9 @@ pub mod documents {
         Error, ErrorLane, Example, Exchange, FailingRoute, Finding, Flash, FollowedMessage, Forgotten,
         Kicked, LatestReading, Lifted, Listener, Login, Logout, Lost, MalformedPayload, Member, NearMiss,
         Overview, Page, Pager, Publisher, Purged, Queue, QueueFill, QueueMinute, Readings, Recovery,
-        ReloadRefused, Reloaded, Remedy, Removals, Report, Retained, RetainedMessage, RetainedValue,
-        RuleMessage, Selection, Series, Session, SessionDetails, SessionRemoved, Sessions, Settled, Shape,
-        Step, Subscription, TakenMessage, Topic, TopicNode, Topology, TracedPayload, TracedSeries, Traffic,
+        ReloadRefused, Remedy, Removals, Report, Retained, RetainedMessage, RetainedValue, RuleMessage,
+        Selection, Series, Session, SessionDetails, SessionRemoved, Sessions, Settled, Shape, Step,
+        Subscription, TakenMessage, Topic, TopicNode, Topology, TracedPayload, TracedSeries, Traffic,
         TrafficPeriod, UplinkTest, UplinkTestStep, User,
     };
     pub mod json {

@@ -4,17 +4,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::{ConfigError, Location, Problem};
+use super::overrides::KeyTraits;
 
 /// Where each key was last set, and where each named table first stands.
 #[derive(Clone, Debug, Default)]
-pub struct KeyLocations(pub(super) BTreeMap<String, Location>);
+pub struct KeyLocations {
+    pub(super) by_key: BTreeMap<String, Location>,
+    pub(super) overridden: Vec<String>,
+}
 
 impl KeyLocations {
     /// `FILE:LINE:COLUMN: KEY`, or the key alone when no file sets it.
     #[must_use]
     pub fn show(&self, key: &str) -> String {
-        self.0.get(key).map_or_else(|| key.to_owned(), |location| format!("{location}: {key}"))
+        self.by_key.get(key).map_or_else(|| key.to_owned(), |location| format!("{location}: {key}"))
     }
+}
+
+/// A line for each setting that a later file overrides with another value.
+#[must_use]
+pub fn overridden_by_files(locations: &KeyLocations) -> &[String] {
+    &locations.overridden
 }
 
 /// Collects the errors and the locations of keys while the files are read and checked.
@@ -22,6 +32,7 @@ impl KeyLocations {
 pub(super) struct Findings {
     pub errors: Vec<ConfigError>,
     pub locations: KeyLocations,
+    pub traits: KeyTraits,
     /// Keys whose value is not known, so that nothing is concluded from their defaults.
     pub unsound: BTreeSet<String>,
     /// A file was not understood. It may hold what seems to be missing, so nothing at all is concluded.
@@ -38,7 +49,8 @@ impl Findings {
     pub fn refuse(&mut self, key: &str, text: impl Into<String>) {
         if self.is_sound(key) {
             let mut paths = std::iter::successors(Some(key), |path| Some(path.rsplit_once('.')?.0));
-            let location = paths.find_map(|path| self.locations.0.get(path)).cloned().unwrap_or_default();
+            let location =
+                paths.find_map(|path| self.locations.by_key.get(path)).cloned().unwrap_or_default();
             self.report(location, key, Problem::BadValue(text.into()));
         }
     }
@@ -46,7 +58,7 @@ impl Findings {
     /// Reports that two sound values do not go together, at the first that a file sets. `text` speaks of the
     /// first.
     pub fn contradict(&mut self, keys: [&str; 2], text: String) {
-        let written = keys.iter().find_map(|key| Some((*key, self.locations.0.get(*key)?.clone())));
+        let written = keys.iter().find_map(|key| Some((*key, self.locations.by_key.get(*key)?.clone())));
         if let Some((key, location)) = written
             && keys.iter().all(|key| self.is_sound(key))
         {
@@ -61,7 +73,7 @@ impl Findings {
 
     /// Whether a file sets `key`.
     pub fn is_written(&self, key: &str) -> bool {
-        self.locations.0.contains_key(key)
+        self.locations.by_key.contains_key(key)
     }
 
     /// Whether a conclusion may be drawn from `key`.

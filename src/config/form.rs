@@ -31,6 +31,7 @@ pub trait Form<T> {
 
     /// Lays `written` over what earlier files said.
     fn apply(&self, value: &mut T, written: &mut Written<'_>) {
+        written.replace_whole();
         if let Some(read) = self.read(written) {
             *value = read;
         }
@@ -239,7 +240,7 @@ impl Form<PathBuf> for FilePath {
             text if is_content(text) => {
                 written.bad_value("is the content of a file: save it, and write its path here")
             }
-            text => Some(written.file.resolve(text)),
+            text => Some(written.resolve(text)),
         }
     }
 

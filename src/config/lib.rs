@@ -29,6 +29,7 @@ mod model;
 mod mqtt;
 mod old_timestamps;
 mod outage;
+mod overrides;
 pub mod profiles;
 mod queues;
 mod reader;
@@ -61,7 +62,7 @@ pub use captions::{
     parse_limit_zone,
 };
 pub use error::{ConfigError, Location, Problem};
-pub use findings::{KeyLocations, key_path};
+pub use findings::{KeyLocations, key_path, overridden_by_files};
 pub use group_commit::GroupCommit;
 pub use health::Health;
 pub use ingest::{Collection, Unnamed};
@@ -127,6 +128,7 @@ impl SiteConfig {
             config.storage.path = source.state_path();
         }
         if findings.errors.is_empty() {
+            findings.locations.overridden = overrides::notes(&documents, &findings.traits);
             Ok((config, findings.locations))
         } else {
             Err(sorted(findings.errors, &paths))

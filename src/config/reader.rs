@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::path::PathBuf;
 
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
@@ -11,7 +12,7 @@ use super::error::Problem;
 use super::findings::{Findings, join};
 use super::schema::{Schema, schemas};
 use super::source::SourceFile;
-use super::spelling::nearest;
+use super::spelling::{counterpart, nearest};
 use super::table::{Entry, Table, entries};
 use gatewayd_base::sort::CollectTree;
 
@@ -114,7 +115,7 @@ impl<'a> Reader<'a> {
                         written
                             .findings
                             .locations
-                            .0
+                            .by_key
                             .entry(written.path)
                             .or_insert_with(|| file.location(key.span().start));
                         names.insert(name.to_owned());
@@ -279,6 +280,19 @@ impl<'a> Written<'a> {
         None
     }
 
+    /// Notes that nothing of what earlier files say at this key is kept.
+    pub(super) fn replace_whole(&mut self) {
+        if self.value().is_table() {
+            self.findings.traits.whole_tables.insert(self.path.clone());
+        }
+    }
+
+    /// The value `text` as a path, seen from the folder of its file.
+    pub(super) fn resolve(&mut self, text: &str) -> PathBuf {
+        self.findings.traits.paths.insert(self.path.clone());
+        self.file.resolve(text)
+    }
+
     /// How many errors all files have had so far.
     pub(super) const fn error_count(&self) -> usize {
         self.findings.errors.len()
@@ -362,13 +376,14 @@ impl<'a> Written<'a> {
         };
         let mut member = self.member(name, value);
         member.findings.unsound.remove(&member.path);
-        member.findings.locations.0.insert(member.path.clone(), member.file.location(key.span().start));
+        member.findings.locations.by_key.insert(member.path.clone(), member.file.location(key.span().start));
         (row.apply)(table, &mut member);
     }
 
     fn unknown_key(&mut self, key: &Spanned<DeString<'_>>, known: &[&str]) {
         let name = key.get_ref().as_ref();
-        let meant = nearest(name, known);
+        let section = self.path.split('.').next().unwrap_or_default();
+        let meant = counterpart(section, name, known).or_else(|| nearest(name, known));
         self.findings.unsound.extend(meant.map(|meant| join(&self.path, meant)));
         let belongs_in = if meant.is_none() { section_of_key(name) } else { None };
         let problem = Problem::Unknown { what: "key", nearest: meant.map(str::to_owned), belongs_in };

@@ -27,6 +27,44 @@ const ELSEWHERE: [(&str, &str); 20] = [
     ("persistent_client_expiration", "session_expiry_max"),
 ];
 
+/// A section, one of its keys, and the keys that do the same job in other sections.
+const COUNTERPARTS: &[(&str, &str, &[&str])] = &[
+    ("uplink", "source", &["topics", "topic"]),
+    ("uplink", "time_zone", &["zone"]),
+    ("uplink", "age_max", &["time_to_live", "retention"]),
+    ("bridge", "topics", &["source"]),
+    ("bridge", "age_max", &["time_to_live", "retention"]),
+    ("rule", "silent", &["no_data"]),
+    ("rule", "for", &["delay", "raise_after"]),
+    ("rule", "clear_for", &["clear_delay", "clear_after"]),
+    ("rule", "clear", &["hysteresis"]),
+    ("rule", "raise", &["high", "low"]),
+    ("rule", "topics", &["source"]),
+    ("rule", "keep", &["retention"]),
+    ("caption", "no_data", &["silent"]),
+    ("caption", "delay", &["for"]),
+    ("caption", "clear_delay", &["clear_for"]),
+    ("caption", "hysteresis", &["clear"]),
+    ("caption", "time_zone", &["zone"]),
+    ("health", "raise_after", &["for", "delay"]),
+    ("health", "clear_after", &["clear_for", "clear_delay"]),
+    ("ingest", "topics", &["source"]),
+    ("ingest", "time_zone", &["zone"]),
+    ("collection", "retention", &["keep", "age_max", "time_to_live"]),
+    ("queue", "bind", &["topics", "source"]),
+    ("queue", "time_to_live", &["age_max", "retention"]),
+    ("poll", "publish", &["topic"]),
+    ("driver", "publish", &["topic"]),
+    ("driver", "silent", &["no_data"]),
+];
+
+/// The key among `known` that does in `section` what `written` does in another.
+pub(super) fn counterpart<'k>(section: &str, written: &str, known: &[&'k str]) -> Option<&'k str> {
+    let (_, meant, _) =
+        COUNTERPARTS.iter().find(|(of, _, others)| *of == section && others.contains(&written))?;
+    known.iter().find(|key| *key == meant).copied()
+}
+
 /// The key among `known` that `written` most likely means.
 pub(super) fn nearest<'k>(written: &str, known: &[&'k str]) -> Option<&'k str> {
     if let Some((_, meant)) = ELSEWHERE.iter().find(|(word, _)| *word == written) {

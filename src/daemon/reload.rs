@@ -64,6 +64,8 @@ pub(super) struct Reloaded {
     /// The keys that have changed and take effect at the next start.
     pub restart: Vec<&'static str>,
     pub warnings: Vec<String>,
+    /// The settings that another file or a command overrides.
+    pub overridden: Vec<String>,
     /// How many connections were ended because the new settings do not admit them.
     pub ended: usize,
 }
@@ -179,6 +181,7 @@ impl Reloader {
             Ok(reloaded) => {
                 tracing::info!(changed = %reloaded.changed.join(" "), ended = reloaded.ended, "settings reloaded");
                 reloaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+                reloaded.overridden.iter().for_each(|note| tracing::info!("{note}"));
                 if !reloaded.restart.is_empty() {
                     tracing::warn!(keys = %reloaded.restart.join(" "), "changed, and counts from the next start on");
                 }
@@ -234,6 +237,7 @@ impl Reloader {
             changed: changed(&old, &settings),
             warnings: [settings.warnings.clone(), undeclared, removals, self.parts.dialer.removal_warnings()]
                 .concat(),
+            overridden: gatewayd_config::overridden_by_files(&settings.places).to_vec(),
             restart: needs_restart(&old.config, &settings.config),
             ended,
         }

@@ -75,6 +75,9 @@ documents! {
         pub connections_ended: usize,
         /// Settings that are valid and probably not meant.
         pub warnings: Vec<String>,
+        /// Settings that another file or a command overrides, a sentence each. Left out if unset.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub overridden: Vec<String>,
     }
 
     /// Who asks.

@@ -56,6 +56,9 @@ documents! {
         pub decimals: Option<u8>,
         /// Whether it is the total of a meter.
         pub counter: Option<bool>,
+        /// Whether each reading is the amount of its own interval. Left out if unset.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub amount: Option<bool>,
         /// The most that it counts in a time, such as `22/h`. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub rate_max: Option<String>,
@@ -170,6 +173,9 @@ documents! {
     pub struct CaptionsRemoved {
         /// The captions that are gone.
         pub removed: usize,
+        /// With `explain`: what is gone and what stays, a sentence each. Left out if unset.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub notes: Vec<String>,
     }
 
     /// A page of tiles.
@@ -224,7 +230,7 @@ documents! {
         pub group: String,
         /// It is listed only on request.
         pub hidden: bool,
-        /// The kind of its main value: gauge, counter or state.
+        /// The kind of its main value: gauge, counter, amount or state.
         pub kind: String,
         /// The value that the tile shows; null if the readings have none.
         pub main: Option<TileValue>,
@@ -305,10 +311,13 @@ documents! {
         pub unit: Option<String>,
         /// The digits to show after the decimal sign.
         pub decimals: Option<u8>,
-        /// gauge, counter or state.
+        /// gauge, counter, amount or state.
         pub kind: String,
         /// It is the total of a meter.
         pub counter: bool,
+        /// Only its unit or its name makes it a counter. Left out if false.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub guessed: bool,
         /// The time of the reading that had it.
         pub time_ms: i64,
         /// The word for this state. Left out if unset.

@@ -94,13 +94,14 @@ pub(crate) fn check_on_call(config: &mut SiteConfig, findings: &mut Findings) {
         let Some(rule) = config.rules.get(name).filter(|_| is_sound) else { continue };
         let raise = ("raise", rule.raise.is_some());
         let alarm = ("raise or silent", rule.kind() == RuleKind::Alarm);
+        let hours = if rule.every_ms.is_some() { "hours; did you mean zone?" } else { "hours" };
         for (later_key, is_set, (needed, has_needed)) in [
             ("clear_for", on_call.clear_for.is_some(), raise),
             ("remind", on_call.remind.is_some(), alarm),
             ("text", on_call.text.is_some(), alarm),
             ("severity", on_call.severity != Severity::Critical, alarm),
             ("hours", !on_call.hours.is_empty(), alarm),
-            ("time_zone", on_call.time_zone.is_some(), ("hours", !on_call.hours.is_empty())),
+            ("time_zone", on_call.time_zone.is_some(), (hours, !on_call.hours.is_empty())),
         ] {
             if is_set && !has_needed {
                 findings.refuse(&key(name, later_key), format!("has no effect without {needed}"));
@@ -285,9 +286,10 @@ impl Check<'_> {
             let advice = "write two rules; a rule can read the summaries that another one keeps";
             self.refuse(second, format!("does not go with {first}: {advice}"));
         }
+        let every = if rule.kind() == RuleKind::Alarm { "every; did you mean time_zone?" } else { "every" };
         for (name, is_set, needed, has_needed) in [
             ("repeat", rule.repeat != defaults.repeat, "deadband", !rule.deadband.is_empty()),
-            ("zone", rule.zone.is_some(), "every", rule.every_ms.is_some()),
+            ("zone", rule.zone.is_some(), every, rule.every_ms.is_some()),
             ("wait", rule.wait != defaults.wait, "every", rule.every_ms.is_some()),
             ("keep", rule.keep.is_some(), "every", rule.every_ms.is_some()),
             ("clear", rule.clear.is_some(), "raise", rule.raise.is_some()),

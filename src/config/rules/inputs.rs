@@ -376,7 +376,7 @@ pub(super) fn warn_of_unused_output(
     if !config.computing.of(name).units.is_empty() && has_mixed_level(name, rule) {
         let text = format!(
             "has no effect, because a placeholder in \"{}\" is only a part of a level: give it a level of its own, \
-             or set the units with gatewayd caption set",
+             or set the units with gatewayd point set",
             rule.output_topic()
         );
         warn(&key(name, "units"), text);

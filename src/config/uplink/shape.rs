@@ -325,12 +325,14 @@ fn read_table(written: &mut Written<'_>, braces: Braces) -> Option<Shape> {
     };
     let name: &str = name.get_ref();
     if SECRET_KINDS.contains(&name) {
+        written.replace_whole();
         let place = Some(SecretForm.read(written)?);
         return Some(Shape::Secret(Credential { place, password: Password::default() }));
     }
     if braces == Braces::Text || !name.starts_with('{') {
         return read_members(written, braces).map(Shape::Table);
     }
+    written.replace_whole();
     let cases = read_members(&mut written.member(name, value), braces)?;
     let has_other_case = cases.iter().any(|(case, _)| case == OTHER_CASE);
     match pieces_of(name).as_deref() {

@@ -151,6 +151,7 @@ async fn reload(state: &HttpState) -> Result<Response, ApiError> {
             needs_restart: done.restart.into_iter().map(Into::into).collect(),
             connections_ended: done.ended,
             warnings: done.warnings,
+            overridden: done.overridden,
         }),
         Err(errors) => {
             let error = errors.first().cloned().unwrap_or_default();

@@ -3,6 +3,7 @@
 mod alarms;
 mod losses;
 mod messaging;
+mod reload;
 mod rules;
 mod status;
 mod uplinks;
@@ -13,6 +14,7 @@ use crate::Document;
 pub use alarms::{Alarm, Alarms};
 pub use losses::{Loss, Trace};
 pub use messaging::{Published, QueuedMessage};
+pub use reload::Reloaded;
 pub use rules::{RuleRun, RuleStatus};
 pub use status::{Problem, Status};
 pub use uplinks::UplinkStatus;
