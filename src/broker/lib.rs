@@ -94,6 +94,7 @@ pub use calls::service_subscriptions::{
 pub use calls::spool_alarms::SpoolAlarmQueue;
 pub use calls::spool_losses::SpoolLosses;
 pub use calls::timekeeping::TimelineWaits;
+pub use calls::unreadable::{UnreadableQueue, unreadable_queues};
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::loss_spans::{LossSpan, LossSpans, SpanCause};

@@ -10,7 +10,7 @@ use crate::queue::Queue;
 use crate::queue::named::ReadingUser;
 use crate::queue::waiting::Lookup;
 use crate::terms::access::{PassedOver, ReadRules};
-use crate::terms::client::{Client, ConsumeRefused, Credit, Settlement, Subscriber};
+use crate::terms::client::{Client, ConsumeRefused, Credit, Service, Settlement, Subscriber};
 use crate::terms::queue::{QueueIndex, QueueKind};
 
 /// A poll cannot be slowed down, only refused. That never happens while its queue has less than this in flight.
@@ -29,7 +29,7 @@ impl Broker {
         self.read_rules = rules;
         let has_readers = |queue: &&Queue| {
             queue.named().is_some_and(|named| {
-                named.poller.is_some() || named.consumers.iter().any(|one| one.reader.is_some())
+                !named.pollers.is_empty() || named.consumers.iter().any(|one| one.reader.is_some())
             })
         };
         let indexes: Vec<_> = self.queues.iter().filter(has_readers).map(|queue| queue.index).collect();
@@ -103,15 +103,18 @@ impl Broker {
     /// its last.
     pub fn cancel(&mut self, now: Now, index: QueueIndex, client: impl Into<Client>, handle: u64) {
         let Some(named) = self.queues.named_mut(index) else { return };
-        if named.remove_consumer(client.into(), handle).is_none() {
-            return;
-        }
+        let Some(consumer) = named.remove_consumer(client.into(), handle) else { return };
         named.used_at = now.mono;
         if named.options.auto_delete && named.consumers.is_empty() {
             self.named_context(now).end_queue(index);
             return;
         }
         self.with_queue(now, index, |queue, context| {
+            if consumer.subscriber.client == Client::Service(Service::Workers)
+                && let Some(reader) = consumer.reader
+            {
+                queue.keep_as_poller(context, reader);
+            }
             queue.set_front_timer(context);
             if !queue.has_taker() {
                 queue.unload_entries(|_| true);

@@ -25,3 +25,4 @@ mod streams;
 mod subscribers;
 pub(crate) mod timekeeping;
 mod topology;
+pub(crate) mod unreadable;

@@ -17,7 +17,7 @@ use crate::insight::trace::TraceStep;
 use crate::ledger::held::{Held, TAKER_CONNECTED};
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::entry::{Entry, Flight, InFlight};
-use crate::queue::named::{ReadingUser, ReadyOverflow};
+use crate::queue::named::{Poller, ReadingUser, ReadyOverflow};
 use crate::queue::waiting::{Lookup, Position};
 use crate::queue::{Crowding, Offered, Queue};
 use crate::terms::client::Settlement;
@@ -261,13 +261,9 @@ impl Queue {
         let lookup = match reader {
             None => self.waiting.next(),
             Some(reader) => {
-                let mut reader = named
-                    .poller
-                    .take()
-                    .filter(|last| last.user == reader.user)
-                    .unwrap_or_else(|| reader.into());
+                let mut reader = named.take_poller(reader.user.as_deref()).unwrap_or(reader);
                 let lookup = first_readable(&mut self.waiting, self.index, context, Some(&mut reader));
-                named.poller = Some(reader);
+                named.add_poller(Poller { reader, polled_at: context.now.mono, denied_topics: None });
                 lookup
             }
         };

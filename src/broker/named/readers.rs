@@ -2,14 +2,15 @@
 //! which keep their places for others.
 
 use gatewayd_base::invariant::Sure;
+use gatewayd_base::time::Mono;
 
 use crate::context::QueueContext;
 use crate::context::chunks::ReadPurpose;
 use crate::queue::Queue;
 use crate::queue::entry::Entry;
-use crate::queue::named::{Named, ReadingUser};
+use crate::queue::named::{Named, Poller, ReadingUser};
 use crate::queue::waiting::{Lookup, Waiting};
-use crate::terms::access::PassedOver;
+use crate::terms::access::{PassedOver, ReadRules};
 use crate::terms::queue::QueueIndex;
 
 impl Queue {
@@ -48,6 +49,39 @@ impl Queue {
                 return;
             };
             self.hand_to(context, at, entry);
+        }
+    }
+
+    /// Whether the reader may have one of the waiting messages that are in memory.
+    pub fn has_readable(&self, reader: &ReadingUser, rules: &dyn ReadRules, now: Mono) -> bool {
+        let is_readable = |entry: &Entry| {
+            entry.expires_at >= now && rules.may_receive(reader.user.as_deref(), &entry.held.message)
+        };
+        self.waiting
+            .levels()
+            .any(|level| self.waiting.unsearched(level, reader.passed.get(&level)).any(is_readable))
+    }
+
+    /// The topics of the first waiting message in memory, if the user may not read it.
+    pub fn denied_topics(
+        &self,
+        user: Option<&str>,
+        rules: &dyn ReadRules,
+        now: Mono,
+    ) -> Option<Vec<Box<str>>> {
+        let message = &self.waiting.entries().find(|entry| entry.expires_at >= now)?.held.message;
+        (!rules.may_receive(user, message)).then(|| message.shared_addresses().map(Into::into).collect())
+    }
+
+    /// Remembers a reader that was a consumer only for the time of one request.
+    pub fn keep_as_poller(&mut self, context: &QueueContext<'_>, reader: ReadingUser) {
+        let Some(rules) = context.read_rules.as_deref() else { return };
+        let now = context.now.mono;
+        let denied_topics = self
+            .denied_topics(reader.user.as_deref(), rules, now)
+            .filter(|_| !self.has_readable(&reader, rules, now));
+        if let Some(named) = self.role.sure_named() {
+            named.add_poller(Poller { reader, polled_at: now, denied_topics });
         }
     }
 }

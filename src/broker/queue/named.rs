@@ -3,6 +3,7 @@
 //! This is plain data with its invariants. The module `named` acts on it.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use gatewayd_base::ids::{BatchNumber, RowKey};
@@ -120,6 +121,25 @@ impl ReadingUser {
     }
 }
 
+/// A client that polls counts as a consumer for this long after each request.
+const POLLER_PRESENCE: Duration = Duration::from_secs(60);
+const POLLERS_MAX: usize = 16;
+
+/// A user who has asked for messages without staying a consumer: by `basic.get`, or over HTTP.
+#[derive(Debug)]
+pub(crate) struct Poller {
+    pub reader: ReadingUser,
+    pub polled_at: Mono,
+    /// The topics of a waiting message, if the user could read none when the request ended.
+    pub denied_topics: Option<Vec<Box<str>>>,
+}
+
+impl Poller {
+    pub fn is_recent(&self, now: Mono) -> bool {
+        now <= self.polled_at + POLLER_PRESENCE
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Consumer {
     pub subscriber: Subscriber,
@@ -209,8 +229,8 @@ pub(crate) struct Named {
     pub used_at: Mono,
     /// Returns of messages that are being recovered.
     pub returned: BTreeMap<RowKey, Returns>,
-    /// The user who has polled last, so that the next poll need not search from the front.
-    pub poller: Option<Box<ReadingUser>>,
+    /// The users who have polled under access rules, the latest last. Their next poll need not search from the front.
+    pub pollers: Vec<Poller>,
     /// It has passed the limits of its declaration, and has not dropped enough yet.
     pub is_trimming: bool,
     /// The tags of the dead letters that it keeps in flight, oldest first, each with the reason of its death.
@@ -237,7 +257,7 @@ impl Named {
             next_order: 1,
             used_at: now,
             returned: BTreeMap::new(),
-            poller: None,
+            pollers: Vec::new(),
             is_trimming: false,
             dead: VecDeque::new(),
             forward_at: NEVER,
@@ -300,7 +320,24 @@ impl Named {
     pub fn rewind_readers(&mut self) {
         let readers = self.consumers.iter_mut().filter_map(|consumer| consumer.reader.as_mut());
         readers.for_each(|reader| reader.passed.clear());
-        self.poller = None;
+        for poller in &mut self.pollers {
+            poller.reader.passed.clear();
+            poller.denied_topics = None;
+        }
+    }
+
+    /// Takes a user out of the pollers, and returns how far that user has searched.
+    pub fn take_poller(&mut self, user: Option<&str>) -> Option<ReadingUser> {
+        let at = self.pollers.iter().position(|poller| poller.reader.user.as_deref() == user)?;
+        Some(self.pollers.remove(at).reader)
+    }
+
+    pub fn add_poller(&mut self, new: Poller) {
+        self.pollers.retain(|old| old.is_recent(new.polled_at) && old.reader.user != new.reader.user);
+        if self.pollers.len() >= POLLERS_MAX {
+            self.pollers.remove(0);
+        }
+        self.pollers.push(new);
     }
 
     /// Position of the consumer that gets the next message: of those that can take one the highest priority,

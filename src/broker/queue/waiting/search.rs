@@ -77,6 +77,12 @@ impl Waiting {
         (lookup, skipped)
     }
 
+    /// The next entries of a level that the search with this bookmark has not skipped yet.
+    pub fn unsearched(&self, level: u8, bookmark: Option<&Bookmark>) -> impl Iterator<Item = &Entry> {
+        let start = bookmark.map_or(0, |bookmark| bookmark.resumes_at(self.list(level)));
+        self.entries_of(level).skip(start).take(SKIPPED_MAX)
+    }
+
     /// Counts a session's first messages of the wanted shared subscriptions, as far as they are at hand, up to `max`.
     /// Also returns the read that may bring more.
     pub fn count_shared(&self, max: usize, is_wanted: impl Fn(u32) -> bool) -> (usize, Option<Unread>) {
