@@ -71,8 +71,11 @@ fn day_row(record: &MonthlyRecord, day: &RecordDay) -> Vec<(String, String)> {
         ("gaps_ms", json!((day.missing_ms > 0).then_some(day.missing_ms))),
         ("source", json!(day.remark())),
     ]);
-    if PointKind::of_name(&record.kind) == PointKind::Counter {
-        members.push(("consumption", number(day.consumption)));
+    match PointKind::of_name(&record.kind) {
+        PointKind::Gauge => members.push(("time_mean", number(day.time_mean))),
+        PointKind::Counter => members.push(("consumption", number(day.consumption))),
+        PointKind::Amount => members.push(("sum", number(day.consumption))),
+        PointKind::State => {}
     }
 
     let mut row = cells(&members);

@@ -8,7 +8,7 @@ use crate::printer::Layout;
 use crate::record::{ask_in_format, cells, fixed, hours, time_and_starts};
 use crate::table::text_table;
 use crate::verb::{Given, Verb, routed};
-use gatewayd_documents::{MonthlyReport, ReportPoint, ReportTotal};
+use gatewayd_documents::{MonthlyRecord, MonthlyReport, ReportPoint, ReportTotal};
 use gatewayd_host::display::printable;
 use gatewayd_http::routes::Operation;
 use gatewayd_series::captions::PointKind;
@@ -34,15 +34,21 @@ fn report_text(answer: &[u8]) -> serde_json::Result<String> {
     let mut text = printable(&format!("{subject}: {} ({} time)", report.month, report.zone)) + "\n\n";
 
     let is_grouped = report.group.is_none() && report.points.iter().any(|point| point.group.is_some());
-    text += &text_table(report.points.iter().map(|point| point_row(point, is_grouped)));
+    let has_guess = report.points.iter().any(|point| point.guessed);
+    text += &text_table(report.points.iter().map(|point| point_row(point, is_grouped, has_guess)));
     if !report.totals.is_empty() {
         text += "\n";
-        text += &text_table(report.totals.iter().map(total_row));
+        text += &text_table(report.totals.iter().map(|total| total_row(total, has_guess)));
     }
 
     let mut notes = Vec::new();
     for point in &report.points {
-        notes.extend(point.notes.iter().map(|note| format!("{}, {}: {note}", point.name, point.field_name)));
+        let own = point.notes.iter().filter(|note| *note != MonthlyRecord::GUESSED);
+        notes.extend(own.map(|note| format!("{}, {}: {note}", point.name, point.field_name)));
+    }
+    // A site may have hundreds of them.
+    if has_guess {
+        notes.push(format!("guessed counter: {}", MonthlyRecord::GUESSED));
     }
     let lacks_alarms = report.points.iter().any(|point| point.alarms_known_since_ms.is_some());
     notes.extend(
@@ -54,10 +60,10 @@ fn report_text(answer: &[u8]) -> serde_json::Result<String> {
     Ok(text)
 }
 
-fn point_row(point: &ReportPoint, is_grouped: bool) -> Vec<(String, String)> {
+fn point_row(point: &ReportPoint, is_grouped: bool, has_guess: bool) -> Vec<(String, String)> {
     let total = &point.total;
     let more_alarms = if point.alarms_known_since_ms.is_some() { "+" } else { "" };
-    let members = [
+    let mut members = vec![
         ("group", json!(point.group)),
         ("name", json!(point.name)),
         ("value", json!(point.field_name)),
@@ -65,7 +71,11 @@ fn point_row(point: &ReportPoint, is_grouped: bool) -> Vec<(String, String)> {
         ("gaps_ms", json!((total.missing_ms > 0).then_some(total.missing_ms))),
         ("alarms", json!(format!("{}{more_alarms}", point.alarms))),
         ("source", json!(total.remark())),
+        ("time_mean", json!(fixed(total.time_mean, point.decimals))),
     ];
+    if has_guess {
+        members.push(("kind", json!(if point.guessed { "guessed counter" } else { &point.kind })));
+    }
     cells(&members[usize::from(!is_grouped)..])
 }
 
@@ -78,7 +88,7 @@ fn figures(point: &ReportPoint) -> Option<String> {
         PointKind::Gauge => {
             format!("{} to {}{unit}, mean {}", number(total.min)?, number(total.max)?, number(total.mean)?)
         }
-        PointKind::Counter => number(total.consumption)? + &unit,
+        PointKind::Counter | PointKind::Amount => number(total.consumption)? + &unit,
         PointKind::State => {
             let states =
                 total.states.iter().map(|state| format!("{} {}", state.word, time_and_starts(state)));
@@ -91,14 +101,22 @@ fn figures(point: &ReportPoint) -> Option<String> {
     })
 }
 
-fn total_row(total: &ReportTotal) -> Vec<(String, String)> {
-    let sum = match &total.state {
-        Some(state) => format!("{} {}", state.word, time_and_starts(state)),
-        None => {
-            let consumption = fixed(total.consumption, None).unwrap_or_else(|| "-".to_owned());
-            format!("{consumption} {}", total.unit.as_deref().unwrap_or_default())
-        }
+fn total_row(total: &ReportTotal, has_guess: bool) -> Vec<(String, String)> {
+    let with_unit = |consumption| {
+        let number = fixed(consumption, None).unwrap_or_else(|| "-".to_owned());
+        format!("{number} {}", total.unit.as_deref().unwrap_or_default())
     };
+    let sum = match &total.state {
+        Some(state) if total.has_values() => format!("{} {}", state.word, time_and_starts(state)),
+        Some(state) => format!("{} -", state.word),
+        None => with_unit(total.consumption),
+    };
+
     let group = total.group.as_deref().unwrap_or("all");
-    cells(&[("total of", json!(group)), ("sum", json!(sum)), ("from", json!(total.remark()))])
+    let mut members = vec![("total of", json!(group)), ("sum", json!(sum)), ("from", json!(total.remark()))];
+    if has_guess {
+        let declared = if total.points_guessed > 0 { with_unit(total.declared_consumption) } else { sum };
+        members.push(("without guesses", json!(declared)));
+    }
+    cells(&members)
 }

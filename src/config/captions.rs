@@ -55,6 +55,8 @@ table! {
         field_names: BTreeMap<String, String> = BTreeMap::new(), ByField(NAME);
         /// Fields that are cumulative meter readings, such as kWh.
         counters: Vec<String> = Vec::new(), List(FIELD);
+        /// Fields of which each reading is the amount of its own interval, such as rainfall. Their days are sums.
+        amounts: Vec<String> = Vec::new(), List(FIELD);
         /// The most that counters can count in a time, in their own unit: `{ kwh = "22/h" }`. `increase` and `rate`
         /// leave out a larger rise.
         rate_max: BTreeMap<String, RateMax> = BTreeMap::new(), RATES;
@@ -363,6 +365,8 @@ fn mistake_in(declared: &DeclaredCaption) -> Option<(&'static str, &'static str)
         ("low", "is above high, so every value would raise an alarm")
     } else if is_pattern(topic) && !(points.is_empty() && replaces.is_empty() && since.is_none()) {
         ("topic", "has wildcards, but points, replaces and since are about one sensor")
+    } else if declared.amounts.iter().any(|field| declared.counters.contains(field)) {
+        ("amounts", "has a field that is in counters too; a field is a running total or an amount, not both")
     } else if is_pattern(topic) && !declared.meter_changes.is_empty() {
         ("topic", "has wildcards, but meter_changes is about one meter")
     } else if declared.meter_changes.iter().any(|change| change.at.is_none()) {

@@ -59,6 +59,7 @@ impl ReadingsNotice {
     pub const ARCHIVE: &str = "archive";
     pub const APPROXIMATE: &str = "approximate";
     pub const NOT_ARCHIVED: &str = "not_archived";
+    pub const INVALID: &str = "invalid";
     pub const NO_VALUE: &str = "no_value";
     pub const INTERRUPTED: &str = "interrupted";
     pub const OTHER_TYPE: &str = "other_type";
@@ -71,6 +72,16 @@ impl ReadingsNotice {
     /// The notice in words. `show_time` writes milliseconds since 1970.
     #[must_use]
     pub fn describe(&self, show_time: &dyn Fn(i64) -> String) -> String {
+        self.describe_with(show_time, show_time)
+    }
+
+    /// The same where people get a short form of times. A command needs their zone and their milliseconds.
+    #[must_use]
+    pub fn describe_with(
+        &self,
+        show_time: &dyn Fn(i64) -> String,
+        command_time: &dyn Fn(i64) -> String,
+    ) -> String {
         let mut series = self.topic.as_deref().unwrap_or("one or more series").to_owned();
         series.extend(self.tags.iter().map(|(name, value)| format!(",{name}={value}")));
         let last = show_time(self.last_at_ms);
@@ -83,7 +94,7 @@ impl ReadingsNotice {
             Self::IRREGULAR_COUNTER => {
                 format!("the counter of {series} was irregular {when}; only its plausible steps are counted")
             }
-            Self::COUNTER_JUMP => self.describe_jump(&series, &when, show_time),
+            Self::COUNTER_JUMP => self.describe_jump(&series, &when, show_time, command_time),
             limit @ (Self::RETENTION | Self::BYTES_MAX) => {
                 format!(
                     "{limit} has removed readings of {series} {when}; the result covers those that are left"
@@ -96,7 +107,7 @@ impl ReadingsNotice {
             Self::ARCHIVE => format!("the values {when} come from the archive; each summary counts at its start"),
             Self::APPROXIMATE => format!(
                 "the result {when} is approximate: its summaries are older than what is declared about the point, \
-                 its sensor was replaced within one, or the reading that began a state is gone"
+                 they lack this figure, its sensor was replaced within one, or the reading that began a state is gone"
             ),
             Self::NOT_ARCHIVED => format!(
                 "the archive lacks the state {when}, so the result leaves that time out; a state is archived once it \
@@ -113,6 +124,9 @@ impl ReadingsNotice {
                  right for the modes of one device. If several devices share the series, make the field that names \
                  them a tag (tag_fields in the route); for time_avg you can also select one with --where"
             ),
+            Self::INVALID => {
+                format!("the result leaves out {} {when}", self.reason.as_deref().unwrap_or("invalid values"))
+            }
             Self::OTHER_TYPE => {
                 format!("a result is 0 because {}", self.reason.as_deref().unwrap_or("its value has another type"))
             }
@@ -122,20 +136,26 @@ impl ReadingsNotice {
         }
     }
 
-    fn describe_jump(&self, series: &str, when: &str, show_time: &dyn Fn(i64) -> String) -> String {
+    fn describe_jump(
+        &self,
+        series: &str,
+        when: &str,
+        show_time: &dyn Fn(i64) -> String,
+        command_time: &dyn Fn(i64) -> String,
+    ) -> String {
         let mut time = "TIME".to_owned();
         let mut what = when.to_owned();
         if let Some(CounterJump { at_ms, from, to }) = &self.jump {
-            time = show_time(*at_ms);
-            what = format!("from {from} to {to} at {time}");
+            time = command_time(*at_ms);
+            what = format!("from {from} to {to} at {}", show_time(*at_ms));
             if self.first_at_ms != Some(self.last_at_ms) {
                 what = format!("several times {when}, most of all {what}");
             }
         }
         format!(
             "the counter of {series} jumped {what}, which counts as consumption. To exclude it, record a meter change \
-             (gatewayd tile replace TILE --same-series --at {time}), or declare the largest possible rate \
-             (--rate-max AMOUNT/h, for query or caption set)"
+             (gatewayd point replace NAME --same-series --at {time}), or declare the largest possible rate \
+             (--rate-max AMOUNT/h, for query or point set)"
         )
     }
 }

@@ -11,8 +11,10 @@ documents! {
         pub group: Option<String>,
         /// Its field.
         pub field: String,
-        /// gauge, counter or state.
+        /// gauge, counter, amount or state.
         pub kind: String,
+        /// Only its unit or its name makes it a counter, so its consumption is a guess.
+        pub guessed: bool,
         /// Its unit.
         pub unit: Option<String>,
         /// The digits to show after the decimal sign.
@@ -53,7 +55,7 @@ documents! {
         pub mean: Option<f64>,
         /// The highest value.
         pub max: Option<f64>,
-        /// How many readings there were.
+        /// How many valid readings there were.
         pub readings: u64,
         /// How much of the day lies in gaps.
         pub missing_ms: i64,
@@ -62,7 +64,7 @@ documents! {
         /// One of those summaries reaches across midnight or across a change of sensor or offset, or is older than
         /// the declaration of the point's kind.
         pub approximate: bool,
-        /// The increase of a counter. Left out if there is none to tell.
+        /// The increase of a counter, or the sum of an amount. Left out if there is none to tell.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub consumption: Option<f64>,
         /// The time in each value of a state. Left out if the point is no state.
@@ -71,6 +73,12 @@ documents! {
         /// The seconds in none of these values: the state was unknown, or another. Left out if the point is no state.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub other_s: Option<f64>,
+        /// A gauge's mean over time, without the gaps; null without a valid reading, and for other kinds.
+        pub time_mean: Option<f64>,
+        /// The time over which that mean is taken.
+        pub covered_ms: i64,
+        /// How many values lay outside the valid range, and are left out.
+        pub invalid: u64,
     }
 
     /// How long and how often a state had one value.
@@ -113,8 +121,10 @@ documents! {
         pub field: String,
         /// What people call the field.
         pub field_name: String,
-        /// gauge, counter or state.
+        /// gauge, counter, amount or state.
         pub kind: String,
+        /// Only its unit or its name makes it a counter, so its consumption is a guess.
+        pub guessed: bool,
         /// Its unit.
         pub unit: Option<String>,
         /// The digits to show after the decimal sign.
@@ -129,7 +139,7 @@ documents! {
         pub notes: Vec<String> as private,
     }
 
-    /// The sum of the counters with one unit, or of the states with one word.
+    /// The sum of the counters and amounts with one unit, or of the states with one word.
     pub struct ReportTotal {
         /// The group; null for all points of the report.
         pub group: Option<String>,
@@ -145,6 +155,12 @@ documents! {
         pub points_with_gaps: usize,
         /// The figure of one of them is approximate.
         pub approximate: bool,
+        /// How many of them have no value in the whole month. If that is all, the time of `state` is unknown.
+        pub points_without_values: usize,
+        /// How many of them are only guessed to be counters.
+        pub points_guessed: usize,
+        /// The consumption without those; null if none is guessed, or if no other has any to tell.
+        pub declared_consumption: Option<f64>,
     }
 
     /// A time without values.
@@ -153,7 +169,7 @@ documents! {
         pub since_ms: i64,
         /// Its end.
         pub until_ms: i64,
-        /// `no_readings`, `not_archived`, `removed`, `hidden` or `damage`.
+        /// `no_readings`, `invalid`, `not_archived`, `removed`, `hidden` or `damage`.
         pub cause: String,
         /// The cause in words.
         pub text: String,
@@ -174,6 +190,7 @@ documents! {
 
 impl RecordGap {
     pub const NO_READINGS: &str = "no_readings";
+    pub const INVALID: &str = "invalid";
     pub const NOT_ARCHIVED: &str = "not_archived";
     pub const REMOVED: &str = "removed";
     pub const HIDDEN: &str = "hidden";
@@ -182,6 +199,7 @@ impl RecordGap {
     #[must_use]
     pub fn describe(cause: &str) -> &'static str {
         match cause {
+            Self::INVALID => "the sensor sent only invalid values",
             Self::NOT_ARCHIVED => "no readings in the archive",
             Self::REMOVED => "readings of this age are no longer kept",
             Self::HIDDEN => "hidden by the access rules",
@@ -189,6 +207,13 @@ impl RecordGap {
             _ => "no readings",
         }
     }
+}
+
+impl MonthlyRecord {
+    /// The note of a record that is [`Self::guessed`].
+    pub const GUESSED: &str = "the consumption is a guess, since only the unit or the name suggests a counter; \
+        declare a meter's total with gatewayd point set NAME --counter yes, an amount for each interval with \
+        --amount yes, or a level with --counter no";
 }
 
 impl MonthlyReport {
@@ -203,7 +228,16 @@ impl ReportTotal {
         let mut remark = format!("{} point{}", self.points, if self.points == 1 { "" } else { "s" });
         remark.extend((self.points_with_gaps > 0).then(|| format!(", {} with gaps", self.points_with_gaps)));
         remark.extend(self.approximate.then_some(", approximate"));
+        if self.points_guessed > 0 {
+            remark += &format!(", {} guessed", self.points_guessed);
+        }
         remark
+    }
+
+    /// Whether any of its points has measured anything.
+    #[must_use]
+    pub const fn has_values(&self) -> bool {
+        self.points_without_values < self.points
     }
 }
 

@@ -54,13 +54,35 @@ impl Catalog {
     /// # Errors
     /// There is none, or there are several.
     pub fn resolve(&self, id_or_name: &str) -> Result<Subject, Refused> {
-        let shown = self.tile(id_or_name)?;
-        if self.archive(&shown.collection).is_none() {
-            return Ok(Subject::of(shown));
+        let subject = self.find(id_or_name, None)?;
+        if self.archive(&subject.entry.collection).is_none() {
+            return Ok(subject);
         }
+
+        let shown = subject.entry;
         let why = "this tile shows summaries; ask for the tile of their readings";
         let entry = self.source_of(&shown).ok_or_else(|| Refused::BadRequest(why.to_owned()))?;
         Ok(Subject { shown, entry })
+    }
+
+    /// The tile with an id or a name, or else the point of that name of which only summaries are left.
+    pub(crate) fn find(&self, id_or_name: &str, collection: Option<&str>) -> Result<Subject, Refused> {
+        let is_within = |entry: &Entry| collection.is_none_or(|name| *entry.collection == *name);
+        let mut found = self.index.find(id_or_name, self.allowed());
+        found.retain(|entry| is_within(entry));
+        if !found.is_empty() {
+            return only(found, id_or_name).map(Subject::of);
+        }
+
+        let mut archived = self.archived_only(i64::MIN);
+        archived.retain(|Subject { entry, .. }| {
+            is_within(entry) && (entry.title == id_or_name || entry.id == id_or_name)
+        });
+        let entry = only(archived.iter().map(|subject| &subject.entry).collect(), id_or_name)?;
+        Ok(archived
+            .into_iter()
+            .find(|subject| Arc::ptr_eq(&subject.entry, &entry))
+            .expect("it is one of them"))
     }
 
     /// The tile that a tile of summaries stands for.

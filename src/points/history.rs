@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::Catalog;
 use crate::tiles::Entry;
 use gatewayd_base::sort::CollectTree;
-use gatewayd_gateway::Gateway;
+use gatewayd_gateway::{Gateway, tile_id};
 use gatewayd_rules::ArchiveRule;
 use gatewayd_series::captions::{Captions, field_in_query, field_key};
 use gatewayd_series::history::{Alias, Archive, History, HistoryOf, time_in_service};
@@ -97,6 +97,7 @@ pub(super) fn expired_source(rule: &ArchiveRule, summaries: &Entry, captions: &C
     let mut entry = summaries.clone();
     entry.origin = rule.source_of(&summaries.origin)?;
     entry.collection = rule.source_collection().into();
+    entry.id = tile_id(&entry.collection, &entry.origin, entry.point.as_deref());
     entry.caption = captions.of(&entry.origin).into();
     entry.title = entry.caption.title(&entry.origin.topic, entry.origin.tags.iter());
     entry.earlier.clear();

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::excerpt;
 use gatewayd_gateway::Gateway;
-use gatewayd_rules::ArchiveRule;
 use gatewayd_series::captions::{DEFAULT_FIELD, field_in_query};
 use gatewayd_series::history::Reach;
 use gatewayd_series::{
@@ -15,7 +14,7 @@ use gatewayd_series::{
     Source, State, Succession,
 };
 
-use crate::tiles::{Entry, Recent, Wanted, only};
+use crate::tiles::{Entry, Recent, Wanted};
 use crate::{Catalog, Refused, Subject, history};
 
 /// The reach of a query that is not for a point. With `wants_means`, the extremes of summaries are those of their means.
@@ -47,16 +46,18 @@ impl<'q> TileQuery<'q> {
     /// # Errors
     /// The query's collection has no tile with this id or name, or several.
     pub fn new(catalog: &'q Catalog, tile: &str, query: &'q mut Query) -> Result<Self, Refused> {
-        let found = catalog.index.find(tile, catalog.allowed());
-        let within = |collection: &str| -> Vec<&Arc<Entry>> {
-            found.iter().copied().filter(|entry| *entry.collection == *collection).collect()
-        };
+        let (subject, by_source) =
+            match (catalog.find(tile, Some(&query.collection)), catalog.archive(&query.collection)) {
+                // In a collection of summaries, a name also stands for the summaries of that tile.
+                (Err(Refused::NotFound(_)), Some(rule)) => {
+                    (catalog.find(tile, Some(rule.source_collection()))?, Some(rule))
+                }
+                (found, _) => (found?, None),
+            };
 
-        // In a collection of summaries, a name also stands for the summaries of that tile.
-        let by_source = catalog.archive(&query.collection).filter(|_| within(&query.collection).is_empty());
-        let entry = only(within(by_source.map_or(&query.collection, ArchiveRule::source_collection)), tile)?;
+        let entry = &subject.entry;
         let origins: BTreeSet<Origin> = match by_source {
-            Some(rule) => history::summaries_of(rule, &entry).collect_tree(),
+            Some(rule) => history::summaries_of(rule, entry).collect_tree(),
             None => entry
                 .sensors(entry.main().unwrap_or_default(), None)
                 .into_iter()
@@ -72,7 +73,7 @@ impl<'q> TileQuery<'q> {
                 });
             }
         }
-        Ok(Self { catalog, query, subject: Subject::of(entry) })
+        Ok(Self { catalog, query, subject })
     }
 
     /// The series whose last values [`TileQuery::finish`] takes: none, unless a calculation or a state names no field.

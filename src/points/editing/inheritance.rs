@@ -97,6 +97,7 @@ pub(super) fn hand_back(caption: &mut Caption, key: &str, meant: &str) {
         unit: own.unit.filter(|unit| differs(unit, &source.unit)),
         decimals: own.decimals.filter(|decimals| Some(*decimals) != source.decimals),
         counter: own.counter.filter(|counter| Some(*counter) != source.counter),
+        amount: own.amount.filter(|amount| Some(*amount) != source.amount),
         ..own
     };
     if field.states == source.states {

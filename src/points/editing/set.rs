@@ -146,6 +146,17 @@ impl Draft<'_> {
         let field = self.caption.fields.entry(key.to_owned()).or_default();
         let stood_for = field.stands_for.clone();
         given.apply(OF_FIELD, field)?;
+        if field.counter == Some(true) && field.amount == Some(true) {
+            // The new kind takes the place of the old one.
+            match (given.has("counter"), given.has("amount")) {
+                (true, true) => {
+                    return invalid("give either counter, for a running total, or amount, not both");
+                }
+                (false, true) => field.counter = None,
+                (_, false) => field.amount = None,
+            }
+        }
+
         let ended = stood_for.filter(|meant| field.stands_for.as_ref() != Some(meant));
         if field.point.is_none() {
             (field.group, field.exempt) = (None, None);

@@ -76,6 +76,7 @@ pub const OF_FIELD: &[Setting<FieldCaption>] = &[
     setting!("unit", unit, parse_unit, "Unit of the field, such as kWh"),
     setting!("decimals", decimals, parse_decimals, "Decimal places to show: 0 to 9"),
     setting!("counter", counter, parse_answer, "Whether the field is a cumulative meter reading: yes or no"),
+    setting!("amount", amount, parse_answer, "Whether each reading is the amount of its interval: yes or no"),
     setting!(
         "rate_max",
         rate_max,
@@ -252,6 +253,7 @@ pub fn field_text(field: &FieldCaption) -> String {
         field.unit.clone(),
         field.decimals.map(|decimals| format!("decimals {decimals}")),
         flag(field.counter, "counter", "no counter"),
+        flag(field.amount, "amount", "no amount"),
         field.rate_max.as_ref().map(|rate| format!("at most {rate}")),
         (!states.is_empty()).then(|| states.join(",")),
         field.offsets.last().map(|last| format!("offset {}", last.offset)),

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use gatewayd_base::text::excerpt;
-use gatewayd_base::time::Wall;
+use gatewayd_base::time::{Wall, calendar};
 use gatewayd_documents::{MonthlyRecord, TileAlarms};
 use gatewayd_gateway::Gateway;
 use gatewayd_rules::DeclaredMeters;
@@ -102,6 +102,7 @@ impl RecordJob {
             group: entry.caption.point_group(field).map(str::to_owned),
             field: field.to_owned(),
             kind: kind.name().to_owned(),
+            guessed: kind == PointKind::Counter && PointKind::declared(&caption).is_none(),
             unit: caption.unit,
             decimals: caption.decimals,
             zone: zone_name,
@@ -153,10 +154,19 @@ impl RecordJob {
 
         let total = month_total(&record.month, &days);
         let show_time = |time_ms| record_time(time_ms, &zone).unwrap_or_default();
-        let mut notes: Vec<String> = notices.iter().map(|notice| notice.describe(&show_time)).collect();
+        let mut notes: Vec<String> =
+            notices.iter().map(|notice| notice.describe_with(&show_time, &calendar::show)).collect();
         // A state that the archive lacks has no time either, and its own note.
         if notes.is_empty() {
             notes.extend(unused_words_note(&total, &words));
+        }
+        match total.invalid {
+            0 => {}
+            1 => notes.push("1 invalid value is left out".to_owned()),
+            count => notes.push(format!("{count} invalid values are left out")),
+        }
+        if record.guessed {
+            notes.push(MonthlyRecord::GUESSED.to_owned());
         }
         Ok(MonthlyRecord { days, total, notes, gaps, ..record })
     }
@@ -172,7 +182,7 @@ fn no_numbers(field: &str, point: &Point) -> Refused {
     let number = point.values.iter().find(|value| value.value.is_number());
     let example = number.map(|value| format!(", such as {}", value.field)).unwrap_or_default();
     Refused::BadRequest(format!(
-        "`{}` has no numbers; a record needs a numeric field{example}, or a state whose values have words (caption set --states)",
+        "`{}` has no numbers; a record needs a numeric field{example}, or a state whose values have words (point set --states)",
         excerpt(field)
     ))
 }

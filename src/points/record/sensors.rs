@@ -74,10 +74,14 @@ pub(super) fn alarms(
         let own = gateway.rules().alarms_of(gateway.broker(), &history.collection, &[&sensor.origin], &span);
         all.limits = own.limits;
         if !span.is_empty() {
-            // A sensor of another make had its alarms under another field name.
-            let is_other = others.iter().any(|other| other.in_service == in_service);
-            all.spans
-                .extend(own.spans.into_iter().filter(|alarm| is_other || concerns(alarm, field, &rules)));
+            // A sensor of another make had its alarms under another field name. Unless that is declared, all count.
+            let aliases = history.aliases.iter().filter(|alias| alias.origin == sensor.origin);
+            let mut keys: Vec<String> = aliases.map(|alias| field_key(&alias.field.to_string())).collect();
+            keys.push(field.to_owned());
+            let is_other = others.iter().any(|other| other.in_service == in_service && !other.is_continued);
+            let is_own = |alarm: &AlarmSpan| is_other || keys.iter().any(|key| concerns(alarm, key, &rules));
+
+            all.spans.extend(own.spans.into_iter().filter(is_own));
             all.known_since_ms = all.known_since_ms.max(own.known_since_ms);
         }
     }

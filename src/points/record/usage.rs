@@ -1,4 +1,4 @@
-//! What a record shows of a counter or a state: each day's consumption, or its time and starts in each value.
+//! What a record shows of a counter, an amount or a state: each day's consumption, or its time and starts in each value.
 //!
 //! The figures are those of a daily query for the tile, so that record, chart and query cannot disagree.
 
@@ -20,7 +20,8 @@ const DAY_MS: i64 = 86_400_000;
 /// The figures that a point has because of its kind.
 #[derive(Clone, Debug)]
 pub enum Usage {
-    Consumption,
+    /// The result of this aggregate.
+    Consumption(Function),
     /// The values and their words, without any time yet.
     States(Vec<RecordState>),
 }
@@ -31,7 +32,8 @@ impl Usage {
     pub fn of(kind: PointKind, words: &BTreeMap<String, String>, seen: &[State]) -> Option<Self> {
         match kind {
             PointKind::Gauge => None,
-            PointKind::Counter => Some(Self::Consumption),
+            PointKind::Counter => Some(Self::Consumption(Function::Increase)),
+            PointKind::Amount => Some(Self::Consumption(Function::Sum)),
             PointKind::State => Some(Self::States(states_of(words, seen))),
         }
     }
@@ -73,7 +75,7 @@ impl Usage {
     fn aggregates(&self, field: &FieldRef) -> Vec<Aggregate> {
         let of_field = |function| Aggregate::of(function, Some(field.clone()));
         match self {
-            Self::Consumption => vec![of_field(Function::Increase)],
+            Self::Consumption(function) => vec![of_field(*function)],
             Self::States(states) => {
                 let both = |state: &RecordState| {
                     let argument = Argument::State(State::of_text(&state.value));
@@ -145,7 +147,7 @@ pub fn unused_words_note(month: &RecordDay, words: &BTreeMap<String, String>) ->
         let values: Vec<&str> = declared.iter().map(|state| state.value.as_str()).collect();
         format!(
             "no reading has a value with a word ({}); if the device sends other values, declare those \
-             (gatewayd caption set --states)",
+             (gatewayd point set --states)",
             values.join(", ")
         )
     })
@@ -231,6 +233,11 @@ pub fn month_total(month: &str, days: &[RecordDay]) -> RecordDay {
     let weights: f64 = days.iter().filter(|day| day.mean.is_some()).map(weight).sum();
     let weighted_means = days.iter().filter_map(|day| Some(day.mean? * (weight(day) / weights)));
 
+    let covered_ms = |day: &RecordDay| f64::from(u32::try_from(day.covered_ms).unwrap_or(u32::MAX));
+    let timed = || days.iter().filter(|day| day.time_mean.is_some() && day.covered_ms > 0);
+    let all_covered_ms: f64 = timed().map(covered_ms).sum();
+    let time_means = timed().filter_map(|day| Some(day.time_mean? * (covered_ms(day) / all_covered_ms)));
+
     let mut states = days.first().map(|day| day.states.clone()).unwrap_or_default();
     for day in days.iter().skip(1) {
         for (total, state) in states.iter_mut().zip(&day.states) {
@@ -251,5 +258,8 @@ pub fn month_total(month: &str, days: &[RecordDay]) -> RecordDay {
         consumption: all(|day| day.consumption).reduce(decimal_sum),
         states,
         other_s: all(|day| day.other_s).reduce(decimal_sum),
+        time_mean: time_means.reduce(decimal_sum).or_else(|| all(|day| day.time_mean).next()),
+        covered_ms: timed().map(|day| day.covered_ms).sum(),
+        invalid: days.iter().map(|day| day.invalid).sum(),
     }
 }

@@ -51,7 +51,7 @@ impl ReportWriter {
             return csv.point(&record, self.with_days);
         }
 
-        let MonthlyRecord { name, group, field, kind, unit, decimals, total, notes, .. } = record;
+        let MonthlyRecord { name, group, field, kind, guessed, unit, decimals, total, notes, .. } = record;
         let (alarms, alarms_known_since_ms) = (record.alarms.len(), record.alarms_known_since_ms);
         let point = ReportPoint {
             name,
@@ -59,6 +59,7 @@ impl ReportWriter {
             field,
             field_name,
             kind,
+            guessed,
             unit,
             decimals,
             total,
@@ -72,7 +73,11 @@ impl ReportWriter {
 
     /// The last piece.
     #[must_use]
-    pub fn finish(self) -> Vec<u8> {
+    pub fn finish(mut self) -> Vec<u8> {
+        for total in self.totals.values_mut().filter(|total| total.points_guessed == 0) {
+            total.declared_consumption = None;
+        }
+
         let report = MonthlyReport { totals: self.totals.into_values().collect(), ..self.report };
         if let Some(csv) = self.csv {
             return csv.finish(&report);
@@ -85,11 +90,11 @@ impl ReportWriter {
     fn add_to_totals(&mut self, record: &mut MonthlyRecord, words: &BTreeMap<String, String>) {
         let month = &record.total;
         let mut parts: BTreeMap<Measure, Vec<&RecordState>> = BTreeMap::new();
-        if PointKind::of_name(&record.kind) == PointKind::Counter {
+        if PointKind::of_name(&record.kind).has_consumption() {
             // `m3` and `m³` are one unit. Nothing is converted, so Wh and kWh have a total each.
             let Some(unit) = record.unit.as_ref().map(|unit| unit_sign(unit).unwrap_or_else(|| unit.clone()))
             else {
-                record.notes.push("this counter has no unit, so it is in no total".to_owned());
+                record.notes.push(format!("this {} has no unit, so it is in no total", record.kind));
                 return;
             };
             parts.insert(Measure::Unit(unit), Vec::new());
@@ -106,12 +111,19 @@ impl ReportWriter {
                 total.group.clone_from(&group);
                 total.points += 1;
                 total.points_with_gaps += usize::from(month.missing_ms > 0);
+                total.points_without_values += usize::from(!month.has_values());
                 total.approximate |= month.approximate;
                 match measure {
                     Measure::Unit(unit) => {
                         total.unit = Some(unit.clone());
-                        total.consumption =
-                            total.consumption.into_iter().chain(month.consumption).reduce(decimal_sum);
+                        let plus_month =
+                            |sum: Option<f64>| sum.into_iter().chain(month.consumption).reduce(decimal_sum);
+                        total.consumption = plus_month(total.consumption);
+                        if record.guessed {
+                            total.points_guessed += 1;
+                        } else {
+                            total.declared_consumption = plus_month(total.declared_consumption);
+                        }
                     }
                     Measure::Word(word) => {
                         let sum = total.state.get_or_insert_default();

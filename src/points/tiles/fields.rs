@@ -40,6 +40,7 @@ fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileV
     };
     let kind = PointKind::shown(&field, value, seems_counter);
     let counter = kind == PointKind::Counter && matches!(value, Value::Number(_));
+    let guessed = counter && PointKind::declared(&field).is_none();
     let word = caption.state_word(key, value).map(str::to_owned);
     let offset = Some(caption.offset_at(key, *time_ms)).filter(|offset| *offset != 0.0);
     let value = match value {
@@ -59,6 +60,7 @@ fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileV
         decimals,
         kind: kind.name().to_owned(),
         counter,
+        guessed,
         time_ms: *time_ms,
         word,
         offset,

@@ -25,9 +25,11 @@ const COLUMNS: [&str; 15] = [
     "note",
     "zone",
 ];
+const GAUGE_COLUMNS: [&str; 2] = ["time_mean", "invalid"];
 const COUNTER_COLUMNS: [&str; 1] = ["consumption"];
 const STATE_COLUMNS: [&str; 4] = ["state", "hours", "starts", "other_hours"];
 const REPORT_COLUMNS: [&str; 2] = ["group", "alarms"];
+const TOTAL_COLUMNS: [&str; 1] = ["declared_consumption"];
 const MEAN_DECIMALS_MIN: u8 = 3;
 /// Enough to tell single seconds apart.
 const HOURS_DECIMALS: u8 = 4;
@@ -40,8 +42,8 @@ type Cell = (&'static str, Option<String>);
 pub fn record_csv(record: &MonthlyRecord, zone: &TimeZone, dialect: Dialect) -> String {
     let kind = PointKind::of_name(&record.kind);
     let own_columns: &[&str] = match kind {
-        PointKind::Gauge => &[],
-        PointKind::Counter => &COUNTER_COLUMNS,
+        PointKind::Gauge => &GAUGE_COLUMNS,
+        PointKind::Counter | PointKind::Amount => &COUNTER_COLUMNS,
         PointKind::State => &STATE_COLUMNS,
     };
     let mut table = Table::new([&COLUMNS, own_columns].concat(), zone, dialect);
@@ -62,7 +64,8 @@ impl ReportCsv {
     #[must_use]
     pub fn new(zone: &TimeZone, dialect: Dialect) -> Self {
         Self(Table::new(
-            [&COLUMNS[..], &COUNTER_COLUMNS, &STATE_COLUMNS, &REPORT_COLUMNS].concat(),
+            [&COLUMNS[..], &COUNTER_COLUMNS, &STATE_COLUMNS, &REPORT_COLUMNS, &GAUGE_COLUMNS, &TOTAL_COLUMNS]
+                .concat(),
             zone,
             dialect,
         ))
@@ -94,9 +97,14 @@ impl ReportCsv {
                 ("group", total.group.clone().or_else(|| report.group.clone())),
                 ("unit", total.unit.clone()),
                 table.number("consumption", total.consumption),
+                table.number("declared_consumption", total.declared_consumption),
                 text(&total.remark()),
             ];
-            cells.extend(total.state.iter().flat_map(|state| table.state(state)));
+            match &total.state {
+                Some(state) if total.has_values() => cells.extend(table.state(state)),
+                Some(state) => cells.push(("state", Some(state.word.clone()))),
+                None => {}
+            }
             table.row(if total.group.is_some() { "group_total" } else { "total" }, &cells);
         }
         if report.hidden_tiles > 0 {
@@ -186,8 +194,10 @@ impl Table {
     }
 
     fn month(&mut self, record: &MonthlyRecord, more: &[Cell]) {
-        self.period("month", record, &record.total, more);
-        for note in &record.notes {
+        // A guess stands in the row of its figure, where a filter by kind does not hide it.
+        let guess = ("note", record.guessed.then(|| MonthlyRecord::GUESSED.to_owned()));
+        self.period("month", record, &record.total, &[more, &[guess]].concat());
+        for note in record.notes.iter().filter(|note| *note != MonthlyRecord::GUESSED) {
             self.row("notice", &[text(note)]);
         }
     }
@@ -195,10 +205,13 @@ impl Table {
     /// The row of a day or a month, and one for each value of a state.
     fn period(&mut self, kind: &str, record: &MonthlyRecord, period: &RecordDay, more: &[Cell]) {
         let mean_decimals = record.decimals.unwrap_or_default().max(MEAN_DECIMALS_MIN);
+        let rounded = |mean| self.dialect.number(&with_decimals(mean, mean_decimals));
         let common = [("from", Some(period.date.clone())), text(period.remark())];
         let figures = [
             self.number("min", period.min),
-            ("mean", period.mean.map(|mean| self.dialect.number(&with_decimals(mean, mean_decimals)))),
+            ("mean", period.mean.map(rounded)),
+            ("time_mean", period.time_mean.map(rounded)),
+            ("invalid", Some(period.invalid.to_string())),
             self.number("max", period.max),
             ("unit", record.unit.clone()),
             ("readings", Some(period.readings.to_string())),

@@ -37,6 +37,9 @@ pub(super) fn caption_of(declared: &DeclaredCaption) -> Caption {
     for field in &declared.counters {
         caption.fields.entry(field.clone()).or_default().counter = Some(true);
     }
+    for field in &declared.amounts {
+        caption.fields.entry(field.clone()).or_default().amount = Some(true);
+    }
     add_points(&mut caption, declared);
     add_meters(&mut caption, declared);
 
@@ -127,6 +130,7 @@ fn declared_of(caption: Caption) -> DeclaredCaption {
         declared.exempt_points.extend((field.exempt == Some(true)).then(|| key.clone()));
         declared.decimals.extend(field.decimals.map(|decimals| (key.clone(), decimals)));
         declared.counters.extend((field.counter == Some(true)).then(|| key.clone()));
+        declared.amounts.extend((field.amount == Some(true)).then(|| key.clone()));
         let rate = field.rate_max.and_then(|text| RateMax::parse(&text).ok());
         declared.rate_max.extend(rate.map(|rate| (key.clone(), rate)));
         declared.states.extend((!field.states.is_empty()).then(|| (key.clone(), field.states)));
@@ -157,6 +161,9 @@ pub fn caption_as_toml(caption: Caption) -> String {
     }
     if caption.exempt == Some(false) || caption.fields.values().any(|field| field.exempt == Some(false)) {
         text.push_str("# Left out, since no key says it: --exempt no.\n");
+    }
+    if caption.fields.values().any(|field| field.amount == Some(false)) {
+        text.push_str("# Left out, since no key says it: --amount no.\n");
     }
     let keys = entries(&declared_of(caption)).into_iter().zip(entries(&DeclaredCaption::default()));
     text.extend(

@@ -277,7 +277,7 @@ impl Page<'_> {
             _ if span.is_empty() => Ok(()),
             PointKind::Counter => self.add_consumption(source, plan, segment, &span, column),
             PointKind::State => self.add_states(source, plan, segment, &span, column),
-            PointKind::Gauge => self.add_levels(source, plan, segment, &span, column),
+            PointKind::Gauge | PointKind::Amount => self.add_levels(source, plan, segment, &span, column),
         }
     }
 

@@ -13,17 +13,20 @@ pub enum PointKind {
     Gauge,
     /// The running total of a meter. It has a consumption.
     Counter,
+    /// What was used or has fallen since the reading before, as a rain gauge sends. It has a sum.
+    Amount,
     /// One of a few values, such as on and off. It has a time in each value, and a number of starts.
     State,
 }
 
 impl PointKind {
-    /// The kind that `--counter` or `--states` has declared, if any. Only a declared kind adds fields to an archive.
+    /// The kind that `--counter`, `--amount` or `--states` has declared, if any. Only a declared kind adds fields to an archive.
     #[must_use]
     pub fn declared(field: &FieldCaption) -> Option<Self> {
         match field.counter {
             // A meter may have words for its error codes.
             Some(true) => Some(Self::Counter),
+            _ if field.amount == Some(true) => Some(Self::Amount),
             _ if !field.states.is_empty() && !is_measured(field) => Some(Self::State),
             Some(false) => Some(Self::Gauge),
             None => None,
@@ -42,12 +45,19 @@ impl PointKind {
         }
     }
 
+    /// Whether its days add up to a consumption.
+    #[must_use]
+    pub const fn has_consumption(self) -> bool {
+        matches!(self, Self::Counter | Self::Amount)
+    }
+
     /// Its name in documents.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Gauge => "gauge",
             Self::Counter => "counter",
+            Self::Amount => "amount",
             Self::State => "state",
         }
     }
@@ -55,7 +65,10 @@ impl PointKind {
     /// The reverse of [`Self::name`]. Any other text is a gauge.
     #[must_use]
     pub fn of_name(name: &str) -> Self {
-        [Self::Counter, Self::State].into_iter().find(|kind| kind.name() == name).unwrap_or_default()
+        [Self::Counter, Self::Amount, Self::State]
+            .into_iter()
+            .find(|kind| kind.name() == name)
+            .unwrap_or_default()
     }
 }
 
@@ -82,7 +95,7 @@ impl SeriesCaption {
         self.limits_of(&field_key(field))?.no_data_ms
     }
 
-    /// The keys of the fields that may be declared as a counter or a state. A key may come twice.
+    /// The keys of the fields that may be declared as a counter, an amount or a state. A key may come twice.
     pub fn keys_with_kind(&self) -> impl Iterator<Item = &str> {
         let fields = self.layers.iter().flat_map(|caption| &caption.fields);
         fields.filter(|(_, field)| PointKind::declared(field).is_some()).map(|(key, _)| key.as_str())
@@ -91,7 +104,7 @@ impl SeriesCaption {
 
 #[cfg(test)]
 mod tests {
-    use super::PointKind::{Counter, Gauge, State};
+    use super::PointKind::{Amount, Counter, Gauge, State};
     use super::*;
 
     #[test]
@@ -105,6 +118,8 @@ mod tests {
             (r#"{"counter": false}"#, &number, true, Gauge),
             (r#"{"counter": true}"#, &text, false, Counter),
             (r#"{"counter": true, "states": {"65535": "fault"}}"#, &number, false, Counter),
+            (r#"{"amount": true, "counter": false}"#, &number, true, Amount),
+            (r#"{"amount": false}"#, &number, true, Counter),
             (r#"{"states": {"1": "on"}}"#, &number, true, State),
             (r#"{"counter": false, "states": {"-127": "fault"}}"#, &number, true, Gauge),
             (r#"{"counter": false, "states": {"off": "stopped"}}"#, &text, false, State),

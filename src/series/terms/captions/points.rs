@@ -66,7 +66,15 @@ pub fn fill_field(field: &mut FieldCaption, from: &FieldCaption, unless: &FieldC
             })+
         };
     }
-    fill!(name, unit, decimals, counter, rate_max, point, group, stands_for, exempt);
+
+    // A counter is no amount, so a field that is one of them inherits neither setting.
+    let own_kind = (field.counter, field.amount);
+    let has_kind = [field.counter, field.amount, unless.counter, unless.amount].contains(&Some(true));
+    fill!(name, unit, decimals, counter, amount, rate_max, point, group, stands_for, exempt);
+    if has_kind {
+        (field.counter, field.amount) = own_kind;
+    }
+
     if field.states.is_empty() && unless.states.is_empty() {
         field.states.clone_from(&from.states);
     }
