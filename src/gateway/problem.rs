@@ -50,6 +50,7 @@ problem_kinds! {
 
     Loss: "loss", "loss", Critical;
     QueueFilling: "queue_filling", "queue", Warning;
+    QueueUnreadable: "queue_unreadable", "queue", Warning;
 
     ListenerClosed: "listener_closed", "listener", Critical;
     ClockUntrusted: "clock_untrusted", "clock", Warning;

@@ -44,7 +44,7 @@ pub(super) fn redact_status(status: &mut Status) {
         problem.what = format!("{} {}: {summary}; {WITHHELD}", problem.subject, problem.about);
         if problem.name == ProblemKind::TileUnwatched.name() {
             // Its commands name the topic.
-            "gatewayd tile ls --state unwatched lists those that you may read"
+            "gatewayd point ls --state unwatched lists those that you may read"
                 .clone_into(&mut problem.advice);
         }
     }
@@ -130,6 +130,7 @@ pub(super) fn redact_uplink_test(test: &mut UplinkTest) {
 /// What stands in for the sentence of a problem that quotes devices.
 const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
     match kind {
+        ProblemKind::QueueUnreadable => Some("its consumers may read none of its messages"),
         ProblemKind::SitesMerged => Some("several gateways feed one series"),
         ProblemKind::DeviceClock => Some("a device sends wrong timestamps"),
         ProblemKind::RuleFault => Some("some readings or messages were not handled"),

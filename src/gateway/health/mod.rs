@@ -184,6 +184,8 @@ impl Health {
             Some(ProblemKind::QueueFilling | ProblemKind::SpoolFilling) => Duration::from_secs(60),
             // It comes and goes with the load, and with each reconnect.
             Some(ProblemKind::UplinkBehind) => self.clear_after,
+            // A worker that gets nothing may reconnect, or poll rarely.
+            Some(ProblemKind::QueueUnreadable) => self.clear_after,
             Some(kind) if is_often_transient(kind) => self.clear_after,
             _ => Duration::ZERO,
         }

@@ -24,6 +24,7 @@ mod system_figures;
 pub(crate) mod topics;
 mod topology;
 pub(crate) mod trace;
+mod unreadable;
 pub(crate) mod unstored;
 mod users;
 

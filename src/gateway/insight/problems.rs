@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT};
+use gatewayd_broker::{
+    LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT, unreadable_queues,
+};
 use gatewayd_documents::Problem;
 use gatewayd_uplink::{Diagnosis, diagnoses};
 
@@ -89,6 +91,9 @@ impl View<'_> {
             let what = "the flash budget is overspent: commits are delayed".to_owned();
             let advice = "publish less with QoS 1, or raise storage.bytes_per_day_budget";
             problems.push(ProblemKind::BudgetOverspent.of_gateway(what, advice));
+        }
+        for queue in unreadable_queues(self.broker, now.mono) {
+            problems.push(super::unreadable::problem(&queue, self.acl));
         }
         let is_filling = |queue: &QueueStatus| queue.messages > 0 && fill(queue) >= FILL_WARNING;
         let mut queues: Vec<_> = self.broker.queue_status().filter(is_filling).collect();

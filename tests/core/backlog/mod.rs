@@ -15,4 +15,5 @@ mod shares;
 mod shares_property;
 mod trickles;
 mod unloading;
+mod unreadable;
 mod world;
