@@ -233,11 +233,16 @@ impl Reloader {
         let removals = removals.ok().and_then(Result::ok).unwrap_or_default();
         let settings = self.current.borrow();
         core.request_round();
+        let overridden = {
+            let gateway = core.gateway();
+            let captions: Vec<_> = gateway.captions().written().map(|caption| &**caption).collect();
+            gatewayd_gateway::overridden_settings(&settings.config, &settings.places, &captions)
+        };
         Reloaded {
             changed: changed(&old, &settings),
             warnings: [settings.warnings.clone(), undeclared, removals, self.parts.dialer.removal_warnings()]
                 .concat(),
-            overridden: gatewayd_config::overridden_by_files(&settings.places).to_vec(),
+            overridden,
             restart: needs_restart(&old.config, &settings.config),
             ended,
         }

@@ -83,7 +83,7 @@ pub use protocols::topology::{Undeclared, check_topology};
 pub use reconfigure::apply_settings;
 pub use refusal::Refusal;
 use services::Setup;
-pub use services::captions::{CaptionService, NotKept, caption_as_toml, tile_id};
+pub use services::captions::{CaptionService, NotKept, caption_as_toml, overridden_settings, tile_id};
 pub use services::displays::{DisplayChoice, Displays};
 pub use services::drivers::DriverCalls;
 pub use services::readings::collections::{

@@ -2,6 +2,7 @@
 //! that other settings imply.
 
 mod declared;
+mod overrides;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,6 +24,7 @@ use super::{Service, ServiceContext, Services, Setup};
 use crate::{Gateway, SiteSettings};
 pub use declared::caption_as_toml;
 use declared::caption_of;
+pub use overrides::overridden_settings;
 
 const MEMOS: RangeInclusive<u64> = MemoGroup::Captions.memos();
 /// Begins the memo of a group's limits, so that 0.5.0 skips it and does not take it for the caption of its topic.

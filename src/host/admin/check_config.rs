@@ -3,9 +3,16 @@
 use std::io;
 use std::path::Path;
 
+use crate::client::Client;
+use crate::display::printable;
 use crate::service::{Service, Verdict};
 use crate::terminal::{Exit, Io};
 use gatewayd_config::{SiteConfig, files};
+use gatewayd_documents::Caption;
+use gatewayd_gateway::overridden_settings;
+use gatewayd_series::captions::CAPTIONS_MAX;
+
+const CAPTIONS_PER_PAGE: usize = 1000;
 
 /// Prints the errors in the configuration and the files that it names, or that there are none. With
 /// `show_effective`, a sound configuration is printed in full. The files of the installed service's
@@ -19,8 +26,8 @@ pub fn check_config(path: Option<&Path>, show_effective: bool, io: &mut Io<'_>) 
     for note in &notes {
         writeln!(io.err, "note: {note}")?;
     }
-    let config = match SiteConfig::load(path, &service) {
-        Ok(config) if errors.is_empty() => config,
+    let (config, places) = match SiteConfig::load_with_locations(path, &service) {
+        Ok(loaded) if errors.is_empty() => loaded,
         _ => {
             for error in &errors {
                 writeln!(io.err, "{error}")?;
@@ -36,6 +43,11 @@ pub fn check_config(path: Option<&Path>, show_effective: bool, io: &mut Io<'_>) 
     for doubt in service.doubts(&config) {
         writeln!(io.err, "warning: {doubt}")?;
     }
+    let captions =
+        if config.captions.iter().next().is_some() { captions_in_use(&config) } else { Vec::new() };
+    for note in overridden_settings(&config, &places, &captions.iter().collect::<Vec<_>>()) {
+        writeln!(io.err, "note: {}", printable(&note))?;
+    }
     if show_effective {
         io.out.write_all(config.show_effective().as_bytes())?;
         return Ok(Exit::Ok);
@@ -47,6 +59,21 @@ pub fn check_config(path: Option<&Path>, show_effective: bool, io: &mut Io<'_>) 
         writeln!(io.out, "ok: {}", names.join(", "))?;
     }
     Ok(Exit::Ok)
+}
+
+/// The captions of the running gateway, if it answers. Those that operators have set come first, and are complete.
+fn captions_in_use(config: &SiteConfig) -> Vec<Caption> {
+    let client = Client::local(config.control_socket());
+    let mut captions = Vec::new();
+    for offset in (0..CAPTIONS_MAX).step_by(CAPTIONS_PER_PAGE) {
+        let target = format!("/api/v1/captions?offset={offset}&limit={CAPTIONS_PER_PAGE}");
+        let Ok((200, body)) = client.get(&target) else { break };
+        captions.extend(serde_json::from_slice::<Vec<Caption>>(body.as_bytes()).unwrap_or_default());
+        if captions.len() < offset + CAPTIONS_PER_PAGE {
+            break;
+        }
+    }
+    captions
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ fn add_points(caption: &mut Caption, declared: &DeclaredCaption) {
     }
 }
 
-fn declared_of(caption: Caption) -> DeclaredCaption {
+pub(super) fn declared_of(caption: Caption) -> DeclaredCaption {
     let Caption {
         topic,
         tags,
