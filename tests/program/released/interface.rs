@@ -17,6 +17,12 @@ type Names = BTreeSet<String>;
 pub fn names(daemon: &Daemon) -> Names {
     let mut names = Names::new();
     add_verbs(&mut names, &[]);
+    // The help lists `point` in place of these two. The oldest releases lack them.
+    for unlisted in ["tile", "caption"] {
+        if Command::new(program()).args([unlisted, "--help"]).output().unwrap().status.success() {
+            add_verbs(&mut names, &[unlisted]);
+        }
+    }
     add_keys(&mut names, daemon);
     add_routes(&mut names, daemon);
     // The fields of a client show only while one is connected.
