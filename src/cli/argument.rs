@@ -84,6 +84,11 @@ pub(super) const fn parameter(name: &'static str) -> Argument {
     option(name, Kind::OfRoute, "")
 }
 
+/// The argument for a parameter that the route knows by an older name.
+pub(super) const fn renamed(name: &'static str, older: &'static str) -> Argument {
+    Argument { alias: Some(older), ..parameter(name) }
+}
+
 /// A word at its place, which must be there.
 pub(super) const fn word(name: &'static str, summary: &'static str) -> Argument {
     option(name, Kind::Word, summary)
@@ -113,6 +118,7 @@ pub(super) const ZONE_OF_SPAN: Argument = option(
     Kind::Zone,
     "Zone of times, such as Europe/Berlin [default: read as UTC, shown in local time on a terminal]",
 );
+pub(super) const POINT: Argument = renamed("point", "tile");
 pub(super) const JSON: Argument = option("json", Kind::Flag, "Print JSON");
 pub(super) const COLLECTION: Argument = word("COLLECTION", "Name of the collection");
 pub(super) const WATCH: Argument = option("watch", Kind::Flag, "Refresh every two seconds");

@@ -234,6 +234,7 @@ impl Request {
         let Self { method, target, show, watch, is_confirmed } = self.clone();
         ApiRequest {
             is_export: false,
+            point_topic: None,
             method,
             target,
             layout: show.layout(),

@@ -26,6 +26,7 @@ mod parser;
 mod peek;
 mod plant;
 mod plot;
+mod point;
 mod poll;
 mod printer;
 mod profile;

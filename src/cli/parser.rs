@@ -51,7 +51,7 @@ fn read_verb(verbs: &'static [Verb], before: &ArgMatches, args: &[OsString]) -> 
     else {
         return Command::misuse(&format!("unknown subcommand {name}")).into();
     };
-    let given = Given { verb, matches };
+    let given = Given { verb, matches, default_name: None };
     if let Some((option, next)) = given.option_without_value(args) {
         return Command::misuse(&format!(
             "{option} lacks its value; if that is {next}, write {option}={next}"
@@ -75,9 +75,10 @@ const VALUE_NAMES: &[(&str, &[&str])] = &[
     ("CLIENT_ID", &["client"]),
     ("CONDITION", &["where"]),
     ("DURATION", &["for", "every", "timeout"]),
+    ("GROUP", &["in-group"]),
     ("GROUPS", &["by"]),
     ("N", &["newest"]),
-    ("NAME", &["ack --by", "mute --by"]),
+    ("NAME", &["ack --by", "mute --by", "point"]),
     ("TARGET", &["move --to"]),
     ("TIME", &["since", "until"]),
     ("USER", &["admin"]),
@@ -95,16 +96,25 @@ pub(super) fn command() -> clap::Command {
 }
 
 /// The layout of the top-level help. Scripts read the list under `Commands:` as one subcommand a line up to the
-/// first empty line, so the groups stand above that list and are not headings inside it.
+/// first empty line, so the jobs are a column of that list and not headings inside it.
 fn help_template() -> String {
-    let width = JOBS.iter().map(|(job, _)| job.len()).max().unwrap_or_default();
-    let jobs: Vec<_> =
-        JOBS.iter().map(|(job, names)| format!("  {job:width$}  {}", names.join(", "))).collect();
+    let mut lines = Vec::new();
+    for (job, names) in JOBS {
+        for (at, name) in names.iter().enumerate() {
+            let job = if at == 0 { job.to_uppercase() } else { String::new() };
+            let about = VERBS.iter().find(|verb| verb.name == *name).map(Verb::about).unwrap_or_default();
+            lines.push(format!("  {name:12}  {job:11}  {about}"));
+        }
+    }
+    lines.push(format!("  {:25}  Print this message, or the options and examples of a subcommand", "help"));
+
+    let options = without_verbs().help_template("{all-args}").render_help().to_string();
     format!(
-        "{{about}}\n\n{{usage-heading}} {{usage}}\n\nCommands by job:\n{}\n\n\
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n\
          New here? Try `gatewayd demo`. For options and examples, run `gatewayd help COMMAND`.\n\n\
-         {{all-args}}{{after-help}}",
-        jobs.join("\n")
+         Commands:\n{}\n\n{}{{after-help}}",
+        lines.join("\n"),
+        options.trim_end()
     )
 }
 
@@ -172,7 +182,8 @@ fn argument(verb: &str, argument: &Argument) -> Arg {
         Kind::Required => named().allow_hyphen_values(true).required(true),
         Kind::Choice(words) => named().value_parser(words.to_vec()),
         Kind::Word => arg.required(true).allow_negative_numbers(true),
-        Kind::OptionalWord => arg,
+        // A word at its place has no other spelling.
+        Kind::OptionalWord => arg.visible_alias(None).allow_negative_numbers(true),
         Kind::OneOf(words) => arg.required(true).value_parser(words.to_vec()),
     }
 }
@@ -252,8 +263,16 @@ mod tests {
                 _ => {}
             }
         }
-        // `tile replace` needs exactly one of two options.
-        if words == ["tile", "replace"] && !more.contains(&"--same-series") && !more.contains(&"--with=7s") {
+        // These need a point or a rule, which can be named in several ways.
+        match words {
+            ["alarm", "ack" | "mute" | "unmute"] => line.push("x".into()),
+            ["point", "set" | "rm" | "replace" | "record"] if !more.contains(&"--topic=7s") => {
+                line.push("--topic=x".into())
+            }
+            _ => {}
+        }
+        // `replace` needs exactly one of two options.
+        if verb.name == "replace" && !more.contains(&"--same-series") && !more.contains(&"--with=7s") {
             line.push("--with=x".into());
         }
         line.extend(more.iter().map(Into::into));

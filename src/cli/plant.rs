@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use crate::argument::{Argument, parameter, word};
+use crate::argument::{Argument, parameter, renamed, word};
 use crate::command::Command;
 use crate::local_time;
 use crate::printer::Layout::{Count, Text, TextInZone, WiderOnTerminal};
@@ -23,6 +23,7 @@ use gatewayd_points::editing::field_text;
 use gatewayd_series::captions::with_decimals;
 
 const DISPLAY_NAME: Argument = word("NAME", "Name of the display");
+const POINTS: Argument = renamed("points", "tiles");
 
 pub(super) const TILE: Verb = group(
     "tile",
@@ -74,6 +75,8 @@ pub(super) const CAPTION: Verb = group(
         ask("export", Plant(PlantOperation::ExportCaptions), Text(exported_text))
             .examples(&["gatewayd caption export"]),
         ask("rm", Plant(RemoveCaption), Count("removed", "# removed"))
+            .summary("Remove a caption (display name, units and limits)")
+            .only(&[parameter("tile"), parameter("topic"), parameter("tags"), parameter("in-group")])
             .examples(&["gatewayd caption rm --topic sensors/0x15a2"]),
     ],
 );
@@ -84,19 +87,23 @@ pub(super) const DISPLAY: Verb = group(
     &[
         ask("ls", Plant(Displays), TextInZone(displays_text)).examples(&["gatewayd display ls"]),
         ask("add", Plant(AddDisplay), Text(key_text))
-            .with(&[DISPLAY_NAME])
+            .with(&[DISPLAY_NAME, POINTS])
             .examples(&["gatewayd display add Hall --groups 'Cold store'"]),
         ask("set", Plant(ChangeDisplay), TextInZone(display_text))
-            .with(&[DISPLAY_NAME])
-            .examples(&["gatewayd display set Hall --tiles 'Fish freezer,Hall:humidity'"]),
+            .with(&[DISPLAY_NAME, POINTS])
+            .examples(&["gatewayd display set Hall --points 'Fish freezer,Hall:humidity'"]),
         ask("rm", Plant(RemoveDisplay), Text(revoked_text))
             .with(&[DISPLAY_NAME])
             .examples(&["gatewayd display rm Hall"]),
     ],
 );
 
-fn list_tiles(given: Given<'_>) -> Command {
+pub(super) fn list_tiles(given: Given<'_>) -> Command {
     let mut parameters = given.parameters();
+    if let Some(words) = given.text("POINT") {
+        parameters.retain(|(name, _)| *name != "search");
+        parameters.push(("search", format!("{words} {}", given.word("search"))));
+    }
     parameters.push(("lines", "false".to_owned()));
     given.ask(
         parameters,
@@ -107,7 +114,7 @@ fn list_tiles(given: Given<'_>) -> Command {
     )
 }
 
-fn replace(given: Given<'_>) -> Command {
+pub(super) fn replace(given: Given<'_>) -> Command {
     let parameters = given.parameters();
     if parameters.iter().filter(|(name, _)| matches!(*name, "with" | "same_series")).count() != 1 {
         return Command::misuse(
@@ -237,15 +244,15 @@ fn caption_table(captions: &[Caption]) -> String {
     )
 }
 
-fn captions_text(answer: &[u8]) -> serde_json::Result<String> {
+pub(super) fn captions_text(answer: &[u8]) -> serde_json::Result<String> {
     Ok(caption_table(&serde_json::from_slice::<Vec<Caption>>(answer)?))
 }
 
-fn exported_text(answer: &[u8]) -> serde_json::Result<String> {
+pub(super) fn exported_text(answer: &[u8]) -> serde_json::Result<String> {
     Ok(serde_json::from_slice::<CaptionsExported>(answer)?.toml)
 }
 
-fn set_text(answer: &[u8]) -> serde_json::Result<String> {
+pub(super) fn set_text(answer: &[u8]) -> serde_json::Result<String> {
     let CaptionSet { caption, series, warning } = serde_json::from_slice(answer)?;
     let shown = if caption.is_some() {
         format!("{}it covers {series} series\n", caption_table(caption.as_slice()))

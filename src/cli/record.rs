@@ -29,7 +29,7 @@ pub(super) const RECORD: Verb = routed("record", Operation::MonthlyRecord, recor
         "gatewayd tile record 'Pump 1' --field running",
     ]);
 
-fn record(given: Given<'_>) -> Command {
+pub(super) fn record(given: Given<'_>) -> Command {
     ask_in_format(given, Layout::Text(record_text))
 }
 

@@ -27,6 +27,8 @@ pub struct ApiRequest {
     pub(crate) is_export: bool,
     /// `--zone`, unless it is a parameter of the route.
     pub(crate) zone: Option<TimeZone>,
+    /// The path is to name the main point of this topic, which must be looked up first.
+    pub(crate) point_topic: Option<String>,
 }
 
 impl ApiRequest {
@@ -47,6 +49,7 @@ impl ApiRequest {
             is_confirmed: false,
             is_export: false,
             zone: None,
+            point_topic: None,
         }
     }
 
@@ -82,6 +85,14 @@ impl ApiRequest {
         }
         let names: Vec<&str> = call.names.iter().map(String::as_str).collect();
         Ok(Self { target: call.route.target(&names, &parameters), ..self.clone() })
+    }
+
+    /// The same request with the id of a point in its path.
+    pub(crate) fn for_point(&self, id: &str) -> Self {
+        let (path, parameters) = self.target.split_once('?').unwrap_or((&self.target, ""));
+        let path = routes::find(self.method, path)
+            .map_or_else(|_| path.to_owned(), |(route, _)| route.target(&[id], &[]));
+        Self { target: format!("{path}?{parameters}"), point_topic: None, ..self.clone() }
     }
 
     /// The gateway's refusal with the options' names for the ends of a span, where the route has other ones.

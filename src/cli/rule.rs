@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use crate::argument::{Argument, Kind, parameter, word};
+use crate::argument::{Argument, Kind, POINT, ZONE, option, parameter, word};
+use crate::command::Command;
 use crate::local_time;
-use crate::printer::Layout::{Columns, Count, MoreOnTerminal, TextInZone};
+use crate::printer::Layout::{self, Columns, Count, MoreOnTerminal, TextInZone};
 use crate::table::render_table;
-use crate::verb::{Verb, ask, group};
+use crate::verb::{Given, Verb, ask, group, routed};
 use gatewayd_documents::{Alarm, Mute, RuleRun};
 use gatewayd_host::display::{about_bytes, printable};
 use gatewayd_http::routes::Operation::Rule;
@@ -18,6 +19,8 @@ use gatewayd_http::rules::RuleOperation::{
 };
 
 const NAME: Argument = word("NAME", "Name of the rule");
+const OPTIONAL_NAME: Argument =
+    option("NAME", Kind::OptionalWord, "Name of the rule; not needed for the limits of a --point");
 const ALARM_ARGUMENTS: &[Argument] =
     &[parameter("state").of(Kind::Text), parameter("offset").of(Kind::Number { min: 0, max: 100_000_000 })];
 const RULE_COLUMNS: &[&str] = &[
@@ -61,18 +64,32 @@ pub(super) const ALARM: Verb = group(
         ask("history", Rule(History), MoreOnTerminal { piped: alarms_text, terminal: text_with_notes })
             .with(ALARM_ARGUMENTS)
             .examples(&["gatewayd alarm history --rule warm --since yesterday --zone Europe/Berlin"]),
-        ask("ack", Rule(Acknowledge), Count("acknowledged", "# acknowledged"))
-            .with(&[NAME])
-            .examples(&["gatewayd alarm ack warm --topic sensors/fish/temp --by ann"]),
-        ask("mute", Rule(RuleOperation::Mute), TextInZone(mute_text))
-            .with(&[NAME])
-            .examples(&["gatewayd alarm mute warm --topic sensors/fish/temp --for 2h"]),
-        ask("unmute", Rule(Unmute), Count("ended", "# unmuted"))
-            .with(&[NAME])
-            .examples(&["gatewayd alarm unmute warm"]),
+        routed("ack", Rule(Acknowledge), |given| act(given, Count("acknowledged", "# acknowledged")))
+            .with(&[OPTIONAL_NAME, POINT])
+            .examples(&[
+                "gatewayd alarm ack --point 'Fish freezer' --note 'door was open'",
+                "gatewayd alarm ack warm --topic sensors/fish/temp --by ann",
+            ]),
+        routed("mute", Rule(RuleOperation::Mute), |given| act(given, TextInZone(mute_text)))
+            .with(&[OPTIONAL_NAME, POINT, ZONE])
+            .examples(&[
+                "gatewayd alarm mute --point 'Fish freezer' --for 2h",
+                "gatewayd alarm mute warm --topic sensors/fish/temp --for 2h",
+            ]),
+        routed("unmute", Rule(Unmute), |given| act(given, Count("ended", "# unmuted")))
+            .with(&[OPTIONAL_NAME, POINT])
+            .examples(&["gatewayd alarm unmute --point 'Fish freezer'", "gatewayd alarm unmute warm"]),
         ask("mutes", Rule(Mutes), TextInZone(mutes_text)).examples(&["gatewayd alarm mutes"]),
     ],
 );
+
+/// Acts on the alarms of the rule that is named, or else on those of a point's limits.
+fn act(given: Given<'_>, layout: Layout) -> Command {
+    if given.text("NAME").is_none() && given.text("point").is_none() {
+        return Command::misuse("give the name of a rule, or --point NAME for the limits of a point");
+    }
+    Given { default_name: Some("_limits"), ..given }.ask(given.parameters(), layout)
+}
 
 pub(super) fn alarms_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     Ok(alarm_table(&serde_json::from_slice::<Vec<Alarm>>(answer)?, zone))

@@ -16,7 +16,7 @@ use crate::reload::render_reload;
 use crate::request::ApiRequest;
 use crate::status::status_screen;
 use crate::support::{Subject, support};
-use crate::{local_time, remote, selection, storage};
+use crate::{local_time, point, remote, selection, storage};
 use gatewayd_base::time::zone;
 use gatewayd_config::Config;
 use gatewayd_documents::{Finding, Incomplete, Problem, ReloadRefused, Report, Status};
@@ -164,8 +164,15 @@ impl Target {
     pub fn reload(&self, json: bool, io: &mut Io<'_>) -> io::Result<Exit> {
         match self.send("POST", path(Operation::Reload), &[]) {
             Ok((200, body)) => match serde_json::from_str::<Map<String, Value>>(&body) {
-                Ok(_) if json => io.out.write_all(body.as_bytes()).map(|()| Exit::Ok),
-                Ok(_) => io.out.write_all(render_reload(body.as_bytes()).as_bytes()).map(|()| Exit::Ok),
+                Ok(answer) => {
+                    let text = if json { body } else { render_reload(body.as_bytes()) };
+                    io.out.write_all(text.as_bytes())?;
+                    let notes = answer.get("overridden").and_then(Value::as_array).into_iter().flatten();
+                    for note in notes.filter_map(Value::as_str) {
+                        writeln!(io.err, "note: {}", printable(note))?;
+                    }
+                    Ok(Exit::Ok)
+                }
                 Err(error) => writeln!(io.err, "{}", unreadable_answer(&error)).map(|()| Exit::Failed),
             },
             Ok((422, body)) => {
@@ -183,6 +190,13 @@ impl Target {
     }
 
     pub fn ask(&self, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
+        if let Some(topic) = &request.point_topic {
+            return point::ask_by_topic(self, request, topic, io);
+        }
+        if point::is_removal(request) {
+            return point::remove(self, request, io);
+        }
+
         let get = |target: &str| {
             self.client.get(target).ok().and_then(|(status, body)| (status == 200).then_some(body))
         };
@@ -283,7 +297,7 @@ impl Target {
     }
 
     /// Prints why an answer is not the one that the verb needs, and returns the exit status for that.
-    fn failed(&self, answer: Answer, io: &mut Io<'_>) -> io::Result<Exit> {
+    pub fn failed(&self, answer: Answer, io: &mut Io<'_>) -> io::Result<Exit> {
         let (why, exit) = self.failure(answer);
         writeln!(io.err, "{why}").map(|()| exit)
     }

@@ -110,11 +110,12 @@ fn the_help_groups_every_subcommand_under_one_job_and_lists_them_in_that_order()
     let Invocation::Help(text) = parsed("gatewayd --help") else { panic!() };
     let section =
         |heading: &str| text.split_once(heading).unwrap().1.lines().take_while(|line| !line.is_empty());
-    let grouped =
-        section("Commands by job:\n").flat_map(|line| line.rsplit("  ").next().unwrap().split(", "));
+    let grouped = verbs::JOBS.iter().flat_map(|(_, names)| names.iter().copied());
     let listed: Vec<_> = section("Commands:\n").map(|line| line.split_whitespace().next().unwrap()).collect();
 
-    assert_eq!(listed.len(), verbs::VERBS.len() + 1, "{text}");
+    let unlisted = verbs::VERBS.iter().map(|verb| verb.name).filter(|name| !listed.contains(name));
+    assert_eq!(unlisted.collect::<Vec<_>>(), ["tile", "caption"]);
+    assert_eq!(text.matches("check-config").count(), 1, "{text}");
     assert_eq!(grouped.chain(["help"]).collect::<Vec<_>>(), listed);
 }
 

@@ -133,7 +133,8 @@ impl Verb {
                 let mut all: Vec<_> = parameters.iter().map(|one| parameter(option_name(one))).collect();
 
                 for argument in own {
-                    match all.iter_mut().find(|known| known.name.eq_ignore_ascii_case(argument.name)) {
+                    let name = argument.alias.unwrap_or(argument.name);
+                    match all.iter_mut().find(|known| known.name.eq_ignore_ascii_case(name)) {
                         Some(known) => *known = *argument,
                         None => all.push(*argument),
                     }
@@ -175,6 +176,8 @@ impl Verb {
 pub(super) struct Given<'a> {
     pub verb: &'static Verb,
     pub matches: &'a ArgMatches,
+    /// Stands in the route's path for an optional word that was left out.
+    pub default_name: Option<&'a str>,
 }
 
 impl<'a> Given<'a> {
@@ -204,11 +207,14 @@ impl<'a> Given<'a> {
     /// one. The parser lets this through, because values such as `-5` may begin with a hyphen.
     pub fn option_without_value(self, args: &[OsString]) -> Option<(&str, &str)> {
         let own = self.verb.arguments();
+        let find = |name: &str| own.iter().find(|one| one.name == name || one.alias == Some(name));
         args.windows(2).find_map(|pair| {
             let (option, next) = (pair[0].to_str()?, pair[1].to_str()?);
             let name = next.strip_prefix("--")?.split('=').next()?;
-            let is_option = ["config", "help"].contains(&name) || own.iter().any(|one| one.name == name);
-            (is_option && self.text(option.strip_prefix("--")?) == Some(next)).then_some((option, next))
+            let is_option = ["config", "help"].contains(&name) || find(name).is_some();
+            let taker = option.strip_prefix("--")?;
+            (is_option && self.text(find(taker).map_or(taker, |one| one.name)) == Some(next))
+                .then_some((option, next))
         })
     }
 
@@ -235,8 +241,11 @@ impl<'a> Given<'a> {
             return Command::misuse("this subcommand does not contact a gateway");
         };
         let mut places = self.verb.arguments();
-        places.retain(|one| matches!(one.kind, Kind::Word) && one.parameter(route.parameters).is_none());
-        let names: Vec<&str> = places.iter().filter_map(|place| self.text(place.name)).collect();
+        places.retain(|one| {
+            matches!(one.kind, Kind::Word | Kind::OptionalWord) && one.parameter(route.parameters).is_none()
+        });
+        let names: Vec<&str> =
+            places.iter().filter_map(|place| self.text(place.name).or(self.default_name)).collect();
         let is_export = matches!(layout, Layout::Export);
         let layout = if self.flag("json") { Layout::Raw } else { layout };
         let request = ApiRequest::new(route.operation, &names, &parameters, layout);

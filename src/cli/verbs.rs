@@ -17,19 +17,19 @@ use crate::verb::Verb;
 pub(super) const JOBS: &[(&str, &[&str])] = &[
     ("Get started", &["run", "demo", "setup", "import"]),
     ("Configure", &["check-config", "reload", "trial"]),
-    ("Monitor and diagnose", &["status", "doctor", "trace", "losses", "support"]),
-    ("Read and manage data", &["query", "tail", "export", "delete", "collection"]),
-    ("Read and write devices", &["ingest", "poll", "profile", "driver", "setpoint"]),
-    ("Alarms and dashboards", &["alarm", "rule", "tile", "caption", "display"]),
-    ("Inspect the broker", &["client", "session", "subscription", "topic", "retained"]),
-    ("Queues and routing", &["queue", "exchange", "binding"]),
-    ("Forward to other sites", &["uplink", "replay", "site"]),
-    ("Control access", &["user", "cert", "acl", "denial", "ban"]),
-    ("Back up and repair", &["backup", "restore", "transfer", "storage"]),
-    ("About this program", &["version", "manual", "openapi", "completions"]),
+    ("Diagnose", &["status", "doctor", "trace", "losses", "support"]),
+    ("Readings", &["query", "tail", "export", "delete", "collection"]),
+    ("Devices", &["ingest", "poll", "profile", "driver", "setpoint"]),
+    ("Monitor", &["point", "alarm", "rule", "display"]),
+    ("Broker", &["client", "session", "subscription", "topic", "retained"]),
+    ("Queues", &["queue", "exchange", "binding"]),
+    ("Forward", &["uplink", "replay", "site"]),
+    ("Access", &["user", "cert", "acl", "denial", "ban"]),
+    ("Maintain", &["backup", "restore", "transfer", "storage"]),
+    ("About", &["version", "manual", "openapi", "completions"]),
 ];
 
-/// All verbs. Each is also named once in [`JOBS`].
+/// All verbs. The help lists those that [`JOBS`] names.
 pub(super) static VERBS: &[Verb] = &[
     gateway::RUN,
     gateway::DEMO,
@@ -60,6 +60,7 @@ pub(super) static VERBS: &[Verb] = &[
     inventory::BINDING,
     gateway::RELOAD,
     crate::trial::TRIAL,
+    crate::point::POINT,
     crate::plant::TILE,
     crate::plant::CAPTION,
     crate::plant::DISPLAY,

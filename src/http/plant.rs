@@ -11,7 +11,7 @@ use gatewayd_points::editing::settings::split_list;
 
 use super::collections::tag_pairs;
 use super::console::{LIMIT, OFFSET, SEARCH};
-use super::points::{PARAMETERS, SELECTORS};
+use super::points::{PARAMETERS, REMOVAL};
 use super::routes::{
     Access, BAD_PARAMETER, Call, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text,
 };
@@ -37,8 +37,8 @@ pub enum PlantOperation {
 
 pub(crate) const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
 const CHOICE: &[Parameter] = &[
-    text("tiles", "Tiles by name or id, comma-separated; NAME:FIELD shows another field than the main one"),
-    text("groups", "Groups of which all tiles are shown, comma-separated"),
+    text("tiles", "Points by name or id, comma-separated; NAME:FIELD shows another field than the main one"),
+    text("groups", "Groups of which all points are shown, comma-separated"),
 ];
 const CAPTIONS: &str = "/api/v1/captions";
 const DISPLAY: &str = "/api/v1/displays/{display}";
@@ -67,20 +67,20 @@ pub(super) static ROUTES: &[Route] = &[
             text("collection", "Only those of this collection"),
             text("topic", "Topics, as an MQTT filter"),
             TAGS,
-            text("hidden", "Include hidden tiles").of(Kind::Flag),
+            text("hidden", "Include hidden points").of(Kind::Flag),
             text("order", "By group and name, alarms first, or by the newest reading [default: group]")
                 .of(Kind::OneOf(&["group", "attention", "oldest", "newest"])),
             text("lines", "Include each tile's values of the last day [default: true]").of(Kind::Flag),
             SEARCH,
             OFFSET,
-            text("limit", "Maximum number of tiles [default: 60]").of(Kind::Integer { min: 1, max: 200 }),
+            text("limit", "Maximum number of points [default: 60]").of(Kind::Integer { min: 1, max: 200 }),
         ],
         errors: &[BAD_PARAMETER, UNREADABLE],
         ..get::<Tiles>(
             PlantOperation::Tiles,
             "/api/v1/tiles",
             "tiles",
-            "List the series by name, each with its main value",
+            "List the points, each with its latest value",
         )
     },
     Route {
@@ -108,12 +108,20 @@ pub(super) static ROUTES: &[Route] = &[
         "List the conditions of each rule",
     ),
     Route {
-        parameters: &[SEARCH, OFFSET, LIMIT],
+        parameters: &[
+            text("tile", "Only what applies to the point of this name or id"),
+            text("topic", "Only what is set for this topic, or for those of an MQTT filter"),
+            text("in_group", "Only what names this group"),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
+        errors: &[BAD_PARAMETER, NOT_FOUND, AMBIGUOUS, UNREADABLE],
         ..get::<Vec<Caption>>(
             PlantOperation::Captions,
             CAPTIONS,
             "captions",
-            "List the names, groups and units of series",
+            "List the names, groups, units and limits that are set",
         )
     },
     Route {
@@ -136,13 +144,13 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         method: "DELETE",
         access: Access::Operator,
-        parameters: SELECTORS,
+        parameters: REMOVAL,
         errors: &[BAD_PARAMETER, NOT_FOUND, AMBIGUOUS, FLASH],
         ..get::<CaptionsRemoved>(
             PlantOperation::RemoveCaption,
             CAPTIONS,
             "removeCaption",
-            "Remove a caption (display name, units and limits)",
+            "Remove the name, units and limits of a point, but no readings",
         )
     },
     get::<CaptionsExported>(
@@ -155,7 +163,7 @@ pub(super) static ROUTES: &[Route] = &[
         method: "POST",
         access: Access::Operator,
         parameters: &[
-            text("with", "The new sensor, by its topic or by the name or id of its tile"),
+            text("with", "The new sensor, by its topic or by the name or id of its point"),
             text(
                 "same_series",
                 "Instead of with: a new meter reports in the same series, with its own total",
@@ -175,7 +183,7 @@ pub(super) static ROUTES: &[Route] = &[
             PlantOperation::ReplaceSensor,
             "/api/v1/tiles/{tile}/replace",
             "replaceSensor",
-            "Record that a tile has a new sensor, which takes over its name, limits and alarms, or a new meter",
+            "Record that a point has a new sensor, which takes over its name, limits and alarms, or a new meter",
         )
     },
     Route {
@@ -213,7 +221,7 @@ pub(super) static ROUTES: &[Route] = &[
             PlantOperation::ChangeDisplay,
             DISPLAY,
             "changeDisplay",
-            "Choose other tiles for a wall display, at the same address",
+            "Choose other points for a wall display, at the same address",
         )
     },
     Route {

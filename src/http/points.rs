@@ -10,22 +10,36 @@ use gatewayd_points::Refused;
 use gatewayd_points::editing::settings::{
     Given, OF_FIELD, OF_FIELD_BY_HAND, OF_LIMITS, OF_SERIES, is_field_setting,
 };
-use gatewayd_points::editing::{Edit, Form, Series, Target};
+use gatewayd_points::editing::{Edit, Form, Removal, RemovalScope, Series, Target};
 use gatewayd_series::captions::{FIELDS_MAX, parse_field, parse_name};
 use serde_json::Value;
 
 use crate::plant::{self, PlantOperation, TAGS};
-use crate::routes::{Call, Operation, Parameter, text};
+use crate::routes::{Call, Kind, Operation, Parameter, text};
 
 /// The parameters that say which series are meant.
-pub(crate) const SELECTORS: &[Parameter] = &[
-    text("tile", "The series of this tile, by its name or id"),
+const SELECTORS: &[Parameter] = &[
+    text("tile", "The point of this name or id"),
     text("topic", "The series of this topic, or of a filter such as sensors/+room/temp"),
     TAGS,
-    text("in_group", "Select this group of tiles, to set its alarm limits"),
+    text("in_group", "The alarm limits of this group of points"),
+];
+/// The parameters of `removeCaption`.
+pub(crate) const REMOVAL: &[Parameter] = &[
+    SELECTORS[0],
+    SELECTORS[1],
+    SELECTORS[2],
+    SELECTORS[3],
+    text("field", "Only the settings of this field"),
+    text(
+        "scope",
+        "One point, or all of its device [default: the device, unless tile names the point of a field]",
+    )
+    .of(Kind::OneOf(&["point", "device"])),
+    text("explain", "Name what is removed, in notes").of(Kind::Flag),
 ];
 const BEFORE_FIELD: &[Parameter] = &[
-    text("exempt", "It is no problem that limits cannot apply to the tiles: yes or no"),
+    text("exempt", "It is no problem that limits cannot apply to the point: yes or no"),
     text("field", "The field that the following options apply to [default: the main one]"),
 ];
 const LAST: &[Parameter] = &[
@@ -75,10 +89,24 @@ pub(crate) const PARAMETERS: &[Parameter] = &{
 pub fn parse_edit(call: &Call, now: Wall) -> Result<Edit, Refused> {
     let edit = match call.route.operation {
         Operation::Plant(PlantOperation::ReplaceSensor) => replacement(call, now),
-        Operation::Plant(PlantOperation::RemoveCaption) => target(call).map(Edit::Remove),
+        Operation::Plant(PlantOperation::RemoveCaption) => removal(call),
         _ => target(call).and_then(|target| Ok(Edit::Set(target, form(call)?))),
     };
     edit.map_err(Refused::BadRequest)
+}
+
+fn removal(call: &Call) -> Result<Edit, String> {
+    let field = call.parameter("field").map(|text| key_of("field", text)).transpose()?;
+    let scope = match call.parameter("scope") {
+        None => RemovalScope::Caption,
+        Some("point") => RemovalScope::Point,
+        Some(_) if field.is_some() => return Err("remove either one field, or all of the device".to_owned()),
+        Some(_) => RemovalScope::Device,
+    };
+    Ok(Edit::Remove(
+        target(call)?,
+        Removal { scope, field, explains: call.parameter("explain") == Some("true") },
+    ))
 }
 
 fn replacement(call: &Call, now: Wall) -> Result<Edit, String> {

@@ -56,7 +56,7 @@ pub(super) static ROUTES: &[Route] = &[
             WHERE,
             text(
                 "tile",
-                "Only the series of this tile, by its name or id, with the sensors that it has replaced",
+                "Only the readings of this point, by its name or id, with the sensors that it has replaced",
             ),
             text("every", "Aggregate for each window of this length: 1m, 1d, 1mo, 1y"),
             text(

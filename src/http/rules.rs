@@ -28,6 +28,7 @@ const RULE: Parameter = text("rule", "Only those of this rule");
 const TOPICS: Parameter = text("topic", "Topics of the readings, as an MQTT filter [default: all]");
 const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
 const EXACT: Parameter = text("exact", "Only series that have no other tags than these").of(Kind::Flag);
+const POINT: Parameter = text("tile", "Instead of topic and tags: the point of this name or id");
 const BY: Parameter = text("by", "The name of the person [default: the user]");
 const NOTE: Parameter = text("note", "A note for the history, such as the cause or what was done");
 const NO_ALARMS: (u16, &str) = (409, "The rule has no alarms");
@@ -94,7 +95,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[TOPICS, TAGS, EXACT, BY, NOTE],
+        parameters: &[POINT, TOPICS, TAGS, EXACT, BY, NOTE],
         errors: &[BAD_PARAMETER, NOT_FOUND, NO_ALARMS, FLASH],
         ..control::<AlarmsAcknowledged>(
             RuleOperation::Acknowledge,
@@ -108,6 +109,7 @@ pub(super) static ROUTES: &[Route] = &[
             text("for", "For how long, such as 2h")
                 .of(Kind::Duration { min_ms: 1000, max_ms: MUTE_MS_MAX })
                 .required(),
+            POINT,
             TOPICS,
             TAGS,
             EXACT,
@@ -123,7 +125,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[TOPICS, TAGS, EXACT],
+        parameters: &[POINT, TOPICS, TAGS, EXACT],
         errors: &[BAD_PARAMETER, NOT_FOUND, NO_ALARMS, FLASH],
         ..control::<Unmuted>(
             RuleOperation::Unmute,

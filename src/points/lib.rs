@@ -27,6 +27,7 @@ pub mod query;
 pub mod record;
 mod refused;
 pub mod report;
+pub mod selection;
 pub mod tiles;
 
 pub use catalog::{Catalog, has_tile_of_readings};

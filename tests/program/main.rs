@@ -24,6 +24,7 @@ mod listeners;
 mod logins;
 mod manual;
 mod newcomer;
+mod no_effect;
 mod parsers;
 mod polls;
 mod queue_warnings;

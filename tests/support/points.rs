@@ -121,7 +121,7 @@ pub fn unwatched(world: &World) -> Vec<Problem> {
 /// The first command in the advice of a problem, as a target for [`edit`].
 pub fn advised_edit(problem: &Problem) -> String {
     let command = problem.advice.split('`').nth(1).expect("the advice has a command");
-    let flags = command.strip_prefix("gatewayd caption set --").expect("it sets a caption");
+    let flags = command.strip_prefix("gatewayd point set --").expect("it sets a caption");
     let parameter = |flag: &str| {
         let (name, value) = flag.split_once(' ').expect("each flag has a value");
         format!("{}={value}", name.replace('-', "_"))

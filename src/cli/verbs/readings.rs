@@ -1,6 +1,6 @@
 //! The verbs about readings and ingest routes.
 
-use crate::argument::{COLLECTION, Kind, option, parameter, word};
+use crate::argument::{COLLECTION, Kind, POINT, option, parameter, word};
 use crate::collection;
 use crate::printer::Layout;
 use crate::verb::{Verb, ask, group, routed};
@@ -16,6 +16,7 @@ pub(super) const COLLECTIONS: Verb = group(
 pub(super) const QUERY: Verb = routed("query", Operation::QueryCollection, collection::query)
     .with(&[
         COLLECTION,
+        POINT,
         parameter("limit").of(Kind::Number { min: 1, max: u32::MAX as i64 }),
         option(
             "format",
@@ -47,7 +48,7 @@ pub(super) const EXPORT: Verb = routed("export", Operation::QueryCollection, col
         parameter("topic"),
         parameter("tags"),
         parameter("where"),
-        parameter("tile"),
+        POINT,
         parameter("format").of(Kind::Choice(&["jsonl", "csv", "line-protocol"])),
         parameter("timeout"),
         parameter("separator"),

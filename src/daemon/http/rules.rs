@@ -10,6 +10,7 @@ use super::error::ApiError;
 use super::gaps::with_gaps;
 use super::response::{HttpResponse, ok, whole};
 use super::state::HttpState;
+use super::tiles::catalog_with;
 use super::workers::once_kept;
 use crate::core::Core;
 use crate::spawn::spawn_blocking;
@@ -20,13 +21,14 @@ use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicFilter;
 use gatewayd_broker::Broker;
 use gatewayd_documents::{
-    Alarm, AlarmsAcknowledged, Document, Forgotten, Page, ReadingsNotice, ReadingsNotices, RuleMessage,
+    Alarm, AlarmsAcknowledged, Document, Forgotten, Mute, Page, ReadingsNotice, ReadingsNotices, RuleMessage,
     RuleRun, Selection, Unmuted,
 };
 use gatewayd_http::Response;
 use gatewayd_http::collections::tag_pairs;
 use gatewayd_http::routes::Call;
 use gatewayd_http::rules::RuleOperation;
+use gatewayd_points::selection::alarm_filters;
 use gatewayd_rules::{
     ActionRefused, Actor, AlarmFilter, Output, ReplayRefused, Rules, SeriesFilter, history_complete_after_ms,
     run_trial,
@@ -75,29 +77,44 @@ pub(super) async fn answer(
             .await?
         }
         RuleOperation::Acknowledge => {
-            let series = series_of(call)?;
+            let filters = alarms_of(state, call, caller).await?;
             let by = Actor { name: &person(call, caller)?, note: note(call)? };
             act(core, |rules, now, broker| {
-                let meant = (&series, caller.allowed.as_ref());
-                Ok(AlarmsAcknowledged {
-                    acknowledged: rules.acknowledge(now, broker, call.name(), meant, by)?,
-                })
+                let mut acknowledged = 0;
+                for series in &filters {
+                    acknowledged +=
+                        rules.acknowledge(now, broker, call.name(), (series, caller.allowed.as_ref()), by)?;
+                }
+                Ok(AlarmsAcknowledged { acknowledged })
             })
-            .await?
+            .await
+            .map_err(suggest_point)?
         }
         RuleOperation::Mute => {
-            let series = series_to_mute(core, call, caller)?;
+            let filters = alarms_to_mute(state, call, caller).await?;
             let by = Actor { name: &person(call, caller)?, note: note(call)? };
             let length = Duration::from_millis(call.duration_ms("for").unwrap_or_default());
-            act(core, |rules, now, broker| rules.mute(now, broker, call.name(), (&series, length), by))
-                .await?
+            act(core, |rules, now, broker| {
+                let mut last = Mute::default();
+                for series in &filters {
+                    last = rules.mute(now, broker, call.name(), (series, length), by)?;
+                }
+                Ok(last)
+            })
+            .await
+            .map_err(suggest_point)?
         }
         RuleOperation::Unmute => {
-            let series = series_to_mute(core, call, caller)?;
+            let filters = alarms_to_mute(state, call, caller).await?;
             act(core, |rules, now, broker| {
-                Ok(Unmuted { ended: rules.unmute(now, broker, call.name(), &series)? })
+                let mut ended = 0;
+                for series in &filters {
+                    ended += rules.unmute(now, broker, call.name(), series)?;
+                }
+                Ok(Unmuted { ended })
             })
-            .await?
+            .await
+            .map_err(suggest_point)?
         }
         RuleOperation::Test => return test(state, call, caller).await,
         RuleOperation::Replay => return replay(state, call, caller).await,
@@ -184,15 +201,46 @@ fn series_of(call: &Call) -> Result<SeriesFilter, ApiError> {
     Ok(SeriesFilter { topics: topics.to_owned(), tags, is_exact: call.parameter("exact") == Some("true") })
 }
 
-/// As [`series_of`], but refused if that is more than the caller may read.
-fn series_to_mute(core: &Core, call: &Call, caller: &Caller) -> Result<SeriesFilter, ApiError> {
-    let series = series_of(call)?;
-    if !core.gateway().rules().may_mute(call.name(), &series, caller.allowed.as_ref()) {
+/// The series whose alarms a request means: those of a point, or else those of [`series_of`]. The list is not empty.
+async fn alarms_of(state: &HttpState, call: &Call, caller: &Caller) -> Result<Vec<SeriesFilter>, ApiError> {
+    let Some(name) = call.parameter("tile") else { return Ok(vec![series_of(call)?]) };
+    if ["topic", "tags", "exact"].iter().any(|other| call.parameter(other).is_some()) {
+        return Err(ApiError::BadRequest("name either a point, or a topic and tags".to_owned()));
+    }
+
+    let point = catalog_with(state, name, caller.allowed.as_ref()).await?.tile(name)?;
+    let filters = alarm_filters(&point, call.name());
+    if filters.is_empty() {
+        let why = "this point has no limits; for the alarm of a rule, name that rule too, as gatewayd alarm ls shows it";
+        return Err(ApiError::Conflict(why.to_owned()));
+    }
+    Ok(filters)
+}
+
+/// As [`alarms_of`], but refused if that is more than the caller may read.
+async fn alarms_to_mute(
+    state: &HttpState,
+    call: &Call,
+    caller: &Caller,
+) -> Result<Vec<SeriesFilter>, ApiError> {
+    let filters = alarms_of(state, call, caller).await?;
+    let gateway = state.core().gateway();
+    if !filters.iter().all(|series| gateway.rules().may_mute(call.name(), series, caller.allowed.as_ref())) {
         return Err(ApiError::forbidden(
             "topic: the access rules do not let you read all of it; name a narrower one",
         ));
     }
-    Ok(series)
+    Ok(filters)
+}
+
+/// The name that is no rule's may be that of a point.
+fn suggest_point(error: ApiError) -> ApiError {
+    match error {
+        ApiError::NotFound(why) => {
+            ApiError::NotFound(format!("{why}; for the limits of a point, give only --point NAME"))
+        }
+        other => other,
+    }
 }
 
 /// Who acts. A user who gives another name, as a chat bot does, is named beside it.

@@ -35,7 +35,7 @@ pub(super) async fn answer(
         PlantOperation::Tile => ok(&one(state, call.name(), caller.allowed.as_ref()).await?),
         PlantOperation::TileAlarms => alarms(state, call, caller.allowed.as_ref()).await?,
         PlantOperation::Conditions => ok(&core.gateway().rules().conditions()),
-        PlantOperation::Captions => captions::list(core, call, caller),
+        PlantOperation::Captions => captions::list(state, call, caller).await?,
         PlantOperation::ExportCaptions => captions::export(core, caller),
         PlantOperation::SetCaption | PlantOperation::RemoveCaption | PlantOperation::ReplaceSensor => {
             points::edit(state, call, caller).await?
@@ -77,7 +77,7 @@ async fn list(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Resu
 }
 
 /// The smallest catalog in which to find a tile.
-async fn catalog_with(
+pub(super) async fn catalog_with(
     state: &HttpState,
     id_or_name: &str,
     allowed: Option<&Allowed>,

@@ -30,7 +30,7 @@ pub(super) fn problems(rules: &Rules) -> Vec<Problem> {
         problems.push(ProblemKind::TileUnwatched.about(
             REST,
             what,
-            "gatewayd tile ls --state unwatched lists them",
+            "gatewayd point ls --state unwatched lists them",
         ));
     }
     problems
@@ -78,6 +78,6 @@ fn caption_command(sensor: &Origin) -> String {
     let named = sensor.tags.iter().filter(|(_, value)| !value.trim().is_empty());
     let tags: Vec<String> =
         named.map(|(name, value)| format!("{name}={value}").replace(',', "\\,")).collect();
-    let command = format!("gatewayd caption set --topic {}", shell_word(&sensor.topic));
+    let command = format!("gatewayd point set --topic {}", shell_word(&sensor.topic));
     if tags.is_empty() { command } else { format!("{command} --tags {}", shell_word(&tags.join(","))) }
 }

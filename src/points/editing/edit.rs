@@ -8,7 +8,7 @@ use super::settings::Given;
 #[derive(Debug)]
 pub enum Edit {
     Set(Target, Form),
-    Remove(Target),
+    Remove(Target, Removal),
     Replace { tile: String, with: String, at_ms: Option<i64> },
     ChangeMeter { tile: String, at_ms: Option<i64>, undo: bool },
 }
@@ -24,6 +24,26 @@ pub struct Target {
 pub enum Series {
     Tile(String),
     Topic { topic: String, tags: BTreeMap<String, String> },
+}
+
+/// What a request removes of its target.
+#[derive(Debug)]
+pub struct Removal {
+    pub scope: RemovalScope,
+    /// The key of the only field whose settings go.
+    pub field: Option<String>,
+    /// The answer names what is gone.
+    pub explains: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RemovalScope {
+    /// The field of a point that has its own tile, and else the whole caption.
+    Caption,
+    /// One point. The others of its device stay as they are.
+    Point,
+    /// All points of the device.
+    Device,
 }
 
 /// All that one request sets.
@@ -43,7 +63,7 @@ impl Edit {
     pub fn uses_lookup(&self) -> bool {
         match self {
             Self::Set(_, form) if form.is_naming() => true,
-            Self::Set(target, _) | Self::Remove(target) => matches!(target.series, Series::Tile(_)),
+            Self::Set(target, _) | Self::Remove(target, _) => matches!(target.series, Series::Tile(_)),
             Self::Replace { .. } | Self::ChangeMeter { .. } => false,
         }
     }

@@ -13,12 +13,13 @@
 //! | `edit` | what a request asks for |
 //! | `settings` | the table of settings: the parameter, the parser and the text of each |
 //! | `subject` | which series and which field it means |
-//! | `set`, `replace` | the new caption |
+//! | `set`, `remove`, `replace` | the new caption |
 //! | `inheritance` | what a sensor or a field takes over from another |
 //! | `warnings` | what the answer says of the result |
 
 mod edit;
 mod inheritance;
+mod remove;
 mod replace;
 mod set;
 pub mod settings;
@@ -37,7 +38,7 @@ use gatewayd_series::captions::{Captions, LISTED_FIELDS_MAX, SentField, is_patte
 
 use crate::Refused;
 use crate::tiles::{Entry, Index, Lookup, Recent, Wanted};
-pub use edit::{Edit, Form, Series, Target};
+pub use edit::{Edit, Form, Removal, RemovalScope, Series, Target};
 pub use settings::{field_text, limits_text};
 use subject::Subject;
 
@@ -179,7 +180,7 @@ pub struct Change {
 #[derive(Debug)]
 enum Outcome {
     Set { series: usize, warning: Option<String> },
-    Removed { removed: usize },
+    Removed { removed: usize, notes: Vec<String> },
 }
 
 /// Decides an edit.
@@ -189,7 +190,7 @@ enum Outcome {
 pub fn apply(known: &Known<'_>, edit: &Edit) -> Result<Change, Stop> {
     let change = match edit {
         Edit::Set(target, form) => set::set(known, &Subject::of(known, target)?, form)?,
-        Edit::Remove(target) => set::remove(known, &Subject::of(known, target)?)?,
+        Edit::Remove(target, removal) => remove::remove(known, &Subject::of(known, target)?, removal)?,
         Edit::Replace { tile, with, at_ms } => replace::replace(known, tile, with, *at_ms)?,
         Edit::ChangeMeter { tile, at_ms, undo } => replace::change_meter(known, tile, *at_ms, *undo)?,
     };
@@ -236,7 +237,7 @@ impl Change {
                 let caption = kept.map(|caption| visible_part(caption, allowed));
                 CaptionSet { caption, series, warning }.to_json()
             }
-            Outcome::Removed { removed } => CaptionsRemoved { removed, notes: Vec::new() }.to_json(),
+            Outcome::Removed { removed, notes } => CaptionsRemoved { removed, notes }.to_json(),
         })
     }
 }

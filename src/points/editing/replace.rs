@@ -78,7 +78,7 @@ pub(super) fn change_meter(
     {
         Some(recorded) if undo => at_ms = changes.remove(recorded).at_ms,
         None if undo => {
-            let why = "no such meter change was recorded: see gatewayd caption ls, and the configuration";
+            let why = "no such meter change was recorded: see gatewayd point settings, and the configuration";
             return Err(Refused::NotFound(why.to_owned()).into());
         }
         Some(_) => {}

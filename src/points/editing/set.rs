@@ -1,4 +1,4 @@
-//! Lays a form over a caption, or removes one.
+//! Lays a form over a caption.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::settings::{
     Given, OF_FIELD, OF_LIMITS, OF_POINT, OF_SERIES, parse_answer, parse_number, parse_states,
 };
 use super::subject::Subject;
-use super::{Change, IndexKind, Known, Outcome, Stop, invalid, may_read, warnings};
+use super::{Change, IndexKind, Known, Outcome, Stop, invalid, warnings};
 use crate::Refused;
 use crate::tiles::Entry;
 
@@ -332,18 +332,4 @@ fn joinable_topics<'e>(
     }
     topics.truncate(NAMESAKES_MAX);
     needs_list.then_some(topics)
-}
-
-pub(super) fn remove(known: &Known<'_>, subject: &Subject) -> Result<Change, Stop> {
-    let stored = known.gateway.captions().stored(&subject.empty_caption()).cloned();
-    let (was_there, rest) = match (stored, &subject.point) {
-        // The other points of the sensor stay.
-        (Some(mut stored), Some(key)) => (stored.fields.remove(key).is_some(), stored),
-        (Some(stored), None) if stored.replaces.iter().any(|old| !may_read(known.allowed, &old.topic)) => {
-            let why = "this would undo the replacement of a sensor that you may not read; ask an admin";
-            return Err(Refused::Forbidden(why.to_owned()).into());
-        }
-        (stored, _) => (stored.is_some(), subject.empty_caption()),
-    };
-    Ok(Change::new(rest, Outcome::Removed { removed: usize::from(was_there) }))
 }

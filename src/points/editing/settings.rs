@@ -62,9 +62,9 @@ pub const OF_SERIES: &[Setting<Caption>] = &[
         parse_name,
         "Display name of the series; {room} stands for a named level or a tag"
     ),
-    setting!("group", group, parse_name, "The group of their tiles"),
-    setting!("main", main, parse_field, "The field that their tiles show"),
-    setting!("tile_hidden", hidden, parse_answer, "Hide the tiles: yes or no"),
+    setting!("group", group, parse_name, "The group of the point"),
+    setting!("main", main, parse_field, "The field that the device's main point shows"),
+    setting!("tile_hidden", hidden, parse_answer, "Hide the device's main point: yes or no"),
 ];
 
 /// What the name and the group are on the tile of a point.
@@ -83,7 +83,7 @@ pub const OF_FIELD: &[Setting<FieldCaption>] = &[
         parse_rate,
         "The most that the counter can count in a time, in its own unit: 22/h"
     ),
-    setting!("point", point, parse_name, "Gives the field a tile of its own, with this name"),
+    setting!("point", point, parse_name, "Makes the field a point of its own, with this name"),
     setting!(
         "stands_for",
         stands_for,

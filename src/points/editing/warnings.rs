@@ -134,7 +134,7 @@ pub(super) fn about_namesake(known: &Known<'_>, old: &Entry, topic: &str) -> Str
     }
     let names: Vec<String> = left_behind.into_iter().map(|rule| rule.rule).collect();
     format!(
-        "{warning}. These rules do not watch {topic}: {}. They follow after gatewayd tile replace {} --with '{topic}'",
+        "{warning}. These rules do not watch {topic}: {}. They follow after gatewayd point replace {} --with '{topic}'",
         names.join(", "),
         old.id
     )
@@ -212,7 +212,7 @@ pub(super) fn about_limits(
     let mut warnings = findings.into_warnings();
     if !is_complete {
         warnings.push(format!(
-            "only the first {EXAMINED_MAX} tiles were checked: gatewayd tile ls --state unwatched lists all that are missed"
+            "only the first {EXAMINED_MAX} tiles were checked: gatewayd point ls --state unwatched lists all that are missed"
         ));
     }
     Ok(warnings)

@@ -15,6 +15,7 @@ mod monitoring;
 mod operations;
 mod page;
 mod plant;
+mod point_command;
 mod points;
 mod publication;
 mod reference;

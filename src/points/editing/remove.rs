@@ -1,0 +1,136 @@
+//! Removes what operators have set for a point, a device or a group, and says what that was.
+
+use gatewayd_documents::{Caption, FieldCaption};
+use gatewayd_series::captions::is_pattern;
+
+use super::edit::{Removal, RemovalScope};
+use super::subject::Subject;
+use super::{Change, IndexKind, Known, Outcome, Stop, field_text, may_read};
+use crate::Refused;
+
+pub(super) fn remove(known: &Known<'_>, subject: &Subject, removal: &Removal) -> Result<Change, Stop> {
+    let empty = selected_caption(known, subject, removal.scope)?;
+    let stored = known.stored_or(empty.clone());
+    let field =
+        removal.field.as_ref().or(subject.point.as_ref()).filter(|_| removal.scope != RemovalScope::Device);
+    let is_one_device = !is_pattern(&stored.topic) && stored.in_group.is_none();
+
+    let rest = if let Some(key) = field {
+        let mut rest = stored.clone();
+        rest.fields.remove(key);
+        rest
+    } else if removal.scope == RemovalScope::Point && is_one_device {
+        without_main_point(known, subject, &stored)
+    } else if stored.replaces.iter().any(|old| !may_read(known.allowed, &old.topic)) {
+        let why = "this would undo the replacement of a sensor that you may not read; ask an admin";
+        return Err(Refused::Forbidden(why.to_owned()).into());
+    } else {
+        empty
+    };
+
+    let mut notes = Vec::new();
+    if removal.explains {
+        notes = removed_parts(&stored, &rest);
+        if field.is_none() && !(rest.replaces.is_empty() && rest.meter_changes.is_empty()) {
+            notes.push("kept the device's changes of sensor and meter; --all removes them too".to_owned());
+        }
+        let has_settings = |one: &Caption| field.is_none_or(|key| one.fields.contains_key(key));
+        if same_device(known, &stored).any(|one| one.declared && has_settings(one)) {
+            notes.push(format!("kept what the configuration sets for {}", stored.topic));
+        }
+    }
+    let removed = usize::from(rest != stored);
+    Ok(Change::new(rest, Outcome::Removed { removed, notes }))
+}
+
+/// The caption to change, without settings. A point's name selects all tags of its series, but the only series of a topic
+/// has usually been named by that topic alone.
+fn selected_caption(known: &Known<'_>, subject: &Subject, scope: RemovalScope) -> Result<Caption, Stop> {
+    let mut empty = subject.empty_caption();
+    if scope != RemovalScope::Caption && known.gateway.captions().stored(&empty).is_none() {
+        let of_topic = known.index(IndexKind::OfSeries)?.of_topic(&subject.topic);
+        if !of_topic.is_empty() && of_topic.len() == subject.covered.len() {
+            empty.tags.clear();
+        }
+    }
+    Ok(empty)
+}
+
+/// The captions for the very topic of `stored` that apply wherever it does.
+fn same_device<'k>(known: &Known<'k>, stored: &'k Caption) -> impl Iterator<Item = &'k Caption> + use<'k> {
+    known.gateway.captions().written().map(|one| &**one).filter(move |one| {
+        (&one.topic, &one.in_group) == (&stored.topic, &stored.in_group)
+            && one.tags.iter().all(|(tag, value)| stored.tags.get(tag) == Some(value))
+    })
+}
+
+/// What the other points of a device need of its caption. That includes the changes of its sensor and meter, without
+/// which their history would differ, and a replaced sensor would raise alarms again.
+fn without_main_point(known: &Known<'_>, subject: &Subject, stored: &Caption) -> Caption {
+    let mut rest =
+        Caption { name: None, group: None, main: None, hidden: None, exempt: None, ..stored.clone() };
+    rest.fields.clear();
+
+    // A point's own group has no placeholders.
+    let group = stored.group.as_ref().map(|written| match subject.own() {
+        Some(own) if written.contains('{') => own.group().to_owned(),
+        _ => written.clone(),
+    });
+    let all_settings = |key| same_device(known, stored).filter_map(move |one| one.fields.get::<String>(key));
+    for (key, named) in
+        same_device(known, stored).flat_map(|one| &one.fields).filter(|(_, one)| one.point.is_some())
+    {
+        let mut point = rest.fields.get(key).or_else(|| stored.fields.get(key)).cloned().unwrap_or_default();
+
+        // What it had from the device becomes its own. That is stored only beside a name.
+        if all_settings(key).all(|one| one.group.is_none()) {
+            point.group.clone_from(&group);
+        }
+        if all_settings(key).all(|one| one.exempt.is_none()) {
+            point.exempt = stored.exempt;
+        }
+        if point.point.is_none() && (point.group.is_some() || point.exempt.is_some()) {
+            point.point.clone_from(&named.point);
+        }
+        rest.fields.insert(key.clone(), point);
+
+        let meant = all_settings(key).find_map(|one| one.stands_for.as_ref());
+        if let Some((meant, limits)) = meant.and_then(|meant| stored.fields.get_key_value(meant)) {
+            rest.fields.entry(meant.clone()).or_insert_with(|| limits.clone());
+        }
+    }
+    rest.fields.retain(|_, field| *field != FieldCaption::default());
+    rest
+}
+
+/// A sentence for the device's own settings, and one for each field, that `rest` lacks.
+fn removed_parts(stored: &Caption, rest: &Caption) -> Vec<String> {
+    let kept = device_parts(rest);
+    let mut of_device = device_parts(stored);
+    of_device.retain(|part| !kept.contains(part));
+
+    let owner = stored.in_group.as_ref().unwrap_or(&stored.topic);
+    let mut notes = Vec::new();
+    if !of_device.is_empty() {
+        notes.push(format!("removed from {owner}: {}", of_device.join(", ")));
+    }
+    for (key, field) in stored.fields.iter().filter(|(key, _)| !rest.fields.contains_key(*key)) {
+        notes.push(format!("removed from {owner}, field {key}: {}", field_text(field)));
+    }
+    notes
+}
+
+fn device_parts(caption: &Caption) -> Vec<String> {
+    let mut parts = Vec::new();
+    for (what, text) in [("point", &caption.name), ("in", &caption.group), ("main field", &caption.main)] {
+        parts.extend(text.as_ref().map(|text| format!("{what} {text}")));
+    }
+    for (what, flag) in [("hidden", caption.hidden), ("exempt", caption.exempt)] {
+        parts.extend(flag.map(|is_set| format!("{}{what}", if is_set { "" } else { "not " })));
+    }
+    parts.extend(caption.replaces.iter().map(|old| format!("the replacement of {}", old.topic)));
+    for change in &caption.meter_changes {
+        parts.push(format!("the meter change of {}", gatewayd_base::time::calendar::show(change.at_ms)));
+    }
+    parts
+}
