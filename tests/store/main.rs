@@ -15,6 +15,7 @@ mod series;
 mod series_copy;
 mod series_counters;
 mod series_damage;
+mod series_kept;
 mod series_limits;
 mod series_model;
 mod series_queries;
