@@ -68,7 +68,7 @@ impl Extractors {
         }
 
         // A pattern gives thousands of sensors the same points, unless they are calibrated.
-        if extractors.iter().all(|one| one.offsets.is_empty()) {
+        if extractors.iter().all(|one| one.sampler.offsets.is_empty()) {
             let shared = self.shared.entry(keys_hash).or_insert_with(|| Arc::clone(&extractors));
             if *shared == extractors {
                 extractors = Arc::clone(shared);

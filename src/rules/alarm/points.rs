@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use gatewayd_base::freshness::Freshness;
+use gatewayd_documents::PointLimits;
 use gatewayd_documents::json::Object;
-use gatewayd_documents::{Calibration, PointLimits};
 use gatewayd_series::captions::{
-    DEFAULT_FIELD, SeriesCaption, can_compare, has_tags, has_valid_range, is_housekeeping, offset_at,
-    with_offset,
+    DEFAULT_FIELD, Sample, Sampler, SeriesCaption, can_compare, has_tags, has_valid_range, is_housekeeping,
 };
 use gatewayd_series::{FieldRef, Item, Origin, Path, Value, sparkplug};
 
@@ -32,7 +31,7 @@ const LAPSE_MS: i64 = 86_400_000;
 pub(super) struct Extractor {
     pub key: String,
     field: FieldRef,
-    pub offsets: Vec<Calibration>,
+    pub sampler: Sampler,
 }
 
 /// The limits that the captions give the series of a point.
@@ -94,7 +93,9 @@ pub(crate) fn comparisons(limits: &PointLimits) -> impl Iterator<Item = (&'stati
 
 impl Extractor {
     pub fn new(caption: &SeriesCaption, key: String) -> Self {
-        Self { field: field_of(&key), offsets: caption.offsets(&key).to_vec(), key }
+        // The point's shared limits check the valid range, so sensors that differ in it can share an extractor.
+        let sampler = Sampler { offsets: caption.offsets(&key).to_vec(), ..Sampler::default() };
+        Self { field: field_of(&key), sampler, key }
     }
 
     /// The series of its point on this sensor.
@@ -104,9 +105,12 @@ impl Extractor {
 
     /// The point's calibrated value; `None` if the reading of the sensor lacks its field.
     pub fn value(&self, item: &Item<'_>) -> Option<Value> {
-        let raw = Some(self.field.value(item)).filter(|value| *value != Value::Missing)?;
-        let calibrated = raw.number().map(|raw| with_offset(raw, offset_at(&self.offsets, item.time)));
-        Some(calibrated.map_or(raw, Value::Number))
+        match self.sampler.sample(item.time, self.field.value(item)) {
+            Sample::Absent => None,
+            Sample::Invalid(value) | Sample::Valid(value) => {
+                Some(value.number().map_or(value, Value::Number))
+            }
+        }
     }
 
     /// The same as a reading of the point.

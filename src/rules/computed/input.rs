@@ -4,7 +4,7 @@ use std::fmt;
 
 use gatewayd_base::topic::matches_text;
 use gatewayd_config::rules::{Combine, ERRORS_FIELD, Input};
-use gatewayd_series::captions::{SeriesCaption, field_key, has_tags, has_valid_range, is_valid};
+use gatewayd_series::captions::{Sample, SeriesCaption, field_key, has_tags};
 use gatewayd_series::condition::Arithmetic;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{FieldRef, Item, Origin, Path, Value, members};
@@ -127,14 +127,10 @@ impl Selector {
 
     /// The calibrated value in a reading; `Null` if the reading ends the value, and `None` if it says nothing of it.
     pub fn value_in(&self, plan: &Plan, item: &Item<'_>) -> Option<Value> {
-        let mut caption = plan.captions.of(item.origin);
-        // The sensor had its place at the time of this reading, so its valid range applies.
-        caption.is_retired = false;
-
+        let caption = plan.captions.of(item.origin);
         let named = self.settings.field.as_str();
         let of_named = || point_value(&caption, named, &self.field, item);
-        let stands_in = |key: &&str| caption.field(key).stands_for.as_deref() == Some(named);
-        let Some(key) = caption.field_keys().find(stands_in) else { return of_named() };
+        let Some(key) = caption.stand_in(named) else { return of_named() };
         let of_stand_in = || point_value(&caption, key, &field_of(key), item);
 
         // A pattern may also cover devices that do send the named field.
@@ -233,19 +229,13 @@ fn point_value(caption: &SeriesCaption, key: &str, field: &FieldRef, item: &Item
     if has_failed(key, item) {
         return Some(Value::Null);
     }
-    let raw = field.value(item);
-    let number = raw.number().filter(|_| caption.offset_at(key, item.time) != 0.0);
-    let value = number.map_or(raw, |number| Value::of(caption.calibrated(key, number, item.time)));
-    let is_invalid = || {
-        caption
-            .active_limits(key)
-            .is_some_and(|limits| has_valid_range(&limits) && !is_valid(&limits, &value))
-    };
-    match value {
-        Value::Missing => None,
-        Value::Text(ref text) | Value::Large(ref text) if text.len() > TEXT_BYTES_MAX => Some(Value::Null),
-        _ if value.is_scalar() && !is_invalid() => Some(value),
-        _ => Some(Value::Null),
+    match caption.sampler(key).sample(item.time, field.value(item)) {
+        Sample::Absent => None,
+        Sample::Valid(Value::Text(text) | Value::Large(text)) if text.len() > TEXT_BYTES_MAX => {
+            Some(Value::Null)
+        }
+        Sample::Valid(value) => Some(value),
+        Sample::Invalid(_) => Some(Value::Null),
     }
 }
 

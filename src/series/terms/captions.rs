@@ -7,6 +7,7 @@ mod limits;
 mod meters;
 mod points;
 mod ranking;
+mod samples;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +33,7 @@ pub use limits::{
 pub use meters::{Meter, RateMax};
 pub use points::{Sensor, fill_field, offset_at, origin_of, parse_time_ms, quantity_of, with_offset};
 pub use ranking::{LISTED_FIELDS_MAX, UNIT_FIELD, is_housekeeping, is_named_like_counter, ranked_keys};
+pub use samples::{Declarations, Sample, Sampler, ValidRange};
 
 /// The most captions, and the most among them whose topic is a pattern. Every series is tried against each pattern.
 pub const CAPTIONS_MAX: usize = 4096;

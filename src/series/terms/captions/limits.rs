@@ -8,7 +8,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{Caption, PointLimits};
 
 use super::points::{quantity_of, with_offset};
-use super::{SeriesCaption, field_key, is_pattern};
+use super::{SeriesCaption, ValidRange, field_key, is_pattern};
 use crate::terms::value::Value;
 
 /// The longest time that any setting of a limit may have.
@@ -50,7 +50,7 @@ pub fn can_compare(limits: &PointLimits, value: &Value) -> bool {
 /// Whether a value is a measurement, and not the way in which a sensor reports its fault.
 #[must_use]
 pub fn is_valid(limits: &PointLimits, value: &Value) -> bool {
-    can_compare(limits, value) && !is_outside(value, limits.valid_min, limits.valid_max)
+    can_compare(limits, value) && ValidRange::of(limits).admits(value)
 }
 
 /// Whether a value raises the alarm.
@@ -222,7 +222,7 @@ impl SeriesCaption {
         })
     }
 
-    fn stands_for(&self, key: &str) -> Option<&str> {
+    pub(super) fn stands_for(&self, key: &str) -> Option<&str> {
         self.layers.iter().find_map(|caption| caption.fields.get(key)?.stands_for.as_deref())
     }
 
