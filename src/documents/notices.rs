@@ -104,20 +104,25 @@ impl ReadingsNotice {
             Self::SITE_ALARMS => format!(
                 "other gateways have open alarms, which this list leaves out, as on {series}; see gatewayd site ls"
             ),
-            Self::ARCHIVE => format!("the values {when} come from the archive; each summary counts at its start"),
+            Self::ARCHIVE => {
+                format!("the values {when} come from the archive; each summary counts at its start")
+            }
             Self::APPROXIMATE => format!(
                 "the result {when} is approximate: its summaries are older than what is declared about the point, \
                  they lack this figure, its sensor was replaced within one, or the reading that began a state is gone"
             ),
             Self::NOT_ARCHIVED => format!(
                 "the archive lacks the state {when}, so the result leaves that time out; a state is archived once it \
-                 has words (gatewayd caption set --states)"
+                 has words (gatewayd point set --states)"
             ),
             Self::NO_VALUE => {
                 // A total may have a span without ends.
                 let has_ends = self.first_at_ms.is_some() && self.last_at_ms < i64::MAX - 1;
                 let when = if has_ends { format!(", {when}") } else { String::new() };
-                format!("a result is null where {}{when}", self.reason.as_deref().unwrap_or("it has no readings"))
+                format!(
+                    "a result is null where {}{when}",
+                    self.reason.as_deref().unwrap_or("it has no readings")
+                )
             }
             Self::INTERRUPTED => format!(
                 "values of {series} were ended {when} by readings of another group or outside the condition. That is \
@@ -128,7 +133,10 @@ impl ReadingsNotice {
                 format!("the result leaves out {} {when}", self.reason.as_deref().unwrap_or("invalid values"))
             }
             Self::OTHER_TYPE => {
-                format!("a result is 0 because {}", self.reason.as_deref().unwrap_or("its value has another type"))
+                format!(
+                    "a result is 0 because {}",
+                    self.reason.as_deref().unwrap_or("its value has another type")
+                )
             }
             Self::HIDDEN => format!("the access rules hide readings {when}"),
             Self::UNCALIBRATED => "the result lacks the calibration offset, which applies to avg, sum, min, max, spread, first and last without where and by".to_owned(),
