@@ -2,7 +2,7 @@
 
 import { get, hasRole, roleButton, send } from "./api.js";
 import { closeDetails, Details } from "./details.js";
-import { button, byId, confirmed, dim, element, keepingFocus, notify, onSubmit, topicText, typedById, update } from "./dom.js";
+import { button, byId, confirmed, dim, element, keepingFocus, notify, onSubmit, toggleChip, topicText, typedById, update } from "./dom.js";
 import { age, isPlainField } from "./format.js";
 import { momentColumn, PagedTable, Table, textColumn } from "./table.js";
 
@@ -56,7 +56,7 @@ function toggleTile(tile) {
 /** @param {Api.Tile} tile @param {Api.TileValue} value */
 function valueChip({ id, name, main }, value) {
   const tile = { id, name, field: value.field === main?.field ? null : value.field };
-  return button({ class: "chip tick", "aria-label": `Show ${tileLabel(tile)}`, "aria-pressed": String(placeOf(tile) >= 0) }, () => toggleTile(tile), value.name);
+  return toggleChip(`Show ${tileLabel(tile)}`, placeOf(tile) >= 0 ? "✓" : null, () => toggleTile(tile), value.name);
 }
 
 async function showChoices() {

@@ -124,6 +124,15 @@ export function button(attributes, action, ...children) {
   return made;
 }
 
+/**
+ * A chip that is on while it has a mark. Its text stands beside the button, whose label would hide it from a screen reader.
+ * @param {string} label @param {Child} mark @param {() => unknown} action @param {Child[]} text
+ */
+export function toggleChip(label, mark, action, ...text) {
+  const toggle = button({ "aria-label": label, "aria-pressed": String(mark !== null) }, action, mark);
+  return element("label", { class: "chip" }, toggle, element("span", {}, ...text));
+}
+
 /** A button that looks like a link, and opens details. @param {string} object @param {() => unknown} action @param {Child} text */
 export const opener = (object, action, text) => button({ class: "link", "aria-label": `Open ${object}` }, action, text);
 
@@ -186,6 +195,20 @@ export const dim = text => element("span", { class: "dim" }, text);
 
 /** A sentence of the gateway, which puts commands and keys between backticks. @param {string} text */
 export const prose = text => element("span", {}, ...text.split(/`([^`]+)`/u).map((part, at) => (at % 2 ? element("code", {}, part) : part)));
+
+/** Lines for a terminal or a file, with a button that copies them. @param {string} text @param {string} object what they are */
+export function copyBlock(text, object) {
+  const copy = element("button", { type: "button", "aria-label": `Copy ${object}` }, "Copy");
+  copy.onclick = ({ currentTarget }) => {
+    // A refresh gives this handler to the button that is already in the page.
+    const lines = currentTarget instanceof Element && currentTarget.previousElementSibling;
+    if (lines) getSelection()?.selectAllChildren(lines);
+    // Unlike navigator.clipboard, this also works on a page that came over plain HTTP.
+    if (document.execCommand("copy")) notify("Copied.");
+    else notify("The browser refuses to copy. The text is selected, so you can copy it yourself.", "warn");
+  };
+  return element("div", { class: "copy" }, element("pre", {}, text), copy);
+}
 
 /** A topic that breaks after its slashes. @param {string} topic */
 export const topicText = topic =>

@@ -1,11 +1,11 @@
 // The views of collections, users, denials and health.
 
 import { download, get, hasRole, roleButton, send } from "./api.js";
-import { byId, dim, notify, pill, update } from "./dom.js";
+import { byId, copyBlock, dim, element, notify, pill, prose, update } from "./dom.js";
 import { bytes, count, localTime, MINUTE, total, words } from "./format.js";
 import { acknowledgeLosses } from "./jobs.js";
 import {
-  ageColumn, bytesColumn, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, proseColumn, Table,
+  ageColumn, bytesColumn, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, Table,
   textColumn, topicColumn, userColumn, wordColumn,
 } from "./table.js";
 import { uplinkPill } from "./uplinks.js";
@@ -60,10 +60,11 @@ const lossTable = new Table("losses", "Loss", [
   momentColumn("to", "last_received_at_ms"),
   { label: "still missing from", member: "missed", kind: "number", format: missed => localTime(missed?.[0]?.from_ms ?? null) },
 ]);
+const INDENT = "  ";
 const LEVELS = ["problem", "note", "ok"];
 const doctorTable = new Table("doctor", "Finding", [
   { label: "level", member: "level", kind: "word", format: level => pill(level === "problem" ? "bad" : level === "note" ? "warn" : "good", level) },
-  proseColumn("finding", "text"),
+  { label: "finding", member: "text", kind: "text", format: findingText },
 ]);
 const listenerTable = new Table("listeners", "Listener", [
   textColumn("name", "name"),
@@ -127,16 +128,35 @@ async function acknowledgeAll() {
 
 async function reloadConfiguration() {
   /** @type {Api.Reloaded} */
-  const { changed, needs_restart: restart, warnings } = await send("POST", ["reload"]);
+  const { changed, needs_restart: restart, warnings, overridden } = await send("POST", ["reload"]);
   const outcome = `Reloaded: ${changed.join(", ") || "nothing was different"}.${restart.length > 0 ? ` Needs a restart: ${restart.join(", ")}.` : ""}`;
-  notify([outcome, ...warnings].join("\n").replaceAll("`", ""), warnings.length + restart.length > 0 ? "warn" : "good");
+  const notes = [...warnings, ...(overridden ?? [])];
+  notify([outcome, ...notes].join("\n").replaceAll("`", ""), notes.length + restart.length > 0 ? "warn" : "good");
   examinedAt = -Infinity;
+}
+
+/** Doctor reports line by line, and indents the lines of a suggested setting. They join the finding before them. @param {Api.Finding[]} lines */
+function joinedFindings(lines) {
+  /** @type {Api.Finding[]} */
+  const findings = [];
+  for (const { level, text } of lines) {
+    const last = findings.at(-1);
+    if (last && text.startsWith(INDENT)) last.text += `\n${text}`;
+    else findings.push({ level, text });
+  }
+  return findings;
+}
+
+/** @param {string} text */
+function findingText(text) {
+  const [sentence, ...lines] = text.split(`\n${INDENT}`);
+  return element("div", {}, prose(sentence), lines.length > 0 ? copyBlock(lines.join("\n"), "settings") : null);
 }
 
 async function examine() {
   /** @type {Api.Finding[]} */
   const findings = hasRole("operator") ? await get(["doctor"], { incidents: true }) : [];
-  doctorTable.show(findings.toSorted((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level)), "Needs the role operator.");
+  doctorTable.show(joinedFindings(findings).toSorted((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level)), "Needs the role operator.");
   const toml = hasRole("admin") ? (await get(["config"])).toml : "Needs the role admin.";
   update(byId("configuration"), [new Text(toml)]);
 }

@@ -99,7 +99,7 @@ const queueTable = new PagedTable("queue-list", "Queue", [queueKind, queueOrder]
 export const showQueues = () => queueTable.load(["queues"], { kind: queueKind.value, order: queueOrder.value }, "There is no such queue or session.");
 
 const exchangeTable = new PagedTable("exchange-list", "Exchange", [], [
-  { label: "name", member: "name", kind: "text", format: name => opener(`exchange ${name}`, () => openExchange(name), exchangeName(name)) },
+  { label: "name", member: "name", kind: "text", format: name => opener(name ? `exchange ${name}` : "the default exchange", () => openExchange(name), exchangeName(name)) },
   wordColumn("kind", "kind"),
   countColumn("bindings", "bindings"),
   flagColumn("durable", "durable"),

@@ -13,6 +13,7 @@ import { PAGE_ROWS, position } from "./table.js";
 import { tileElement } from "./tile.js";
 import { showUnstored } from "./unstored.js";
 import { watchLine } from "./watching.js";
+import { showWelcome } from "./welcome.js";
 
 /** @import { Query } from "./api.js" */
 
@@ -81,7 +82,7 @@ function showGroups(answer) {
   const isGrouped = groups.some(group => group.name);
   const sections = [...new Set(tiles.map(tile => tile.group))].map(name => {
     const own = tiles.filter(tile => tile.group === name);
-    const heading = isGrouped ? element("div", { class: "heading" }, element("h2", {}, name || "Without a group"), groupLimitsButton(name)) : null;
+    const heading = isGrouped ? element("div", { class: "heading" }, element("h2", {}, name || "Without a group"), groupLimitsButton(name)) : element("h2", { class: "spoken" }, "Points");
     return element("div", { class: "group", style: `--tiles: ${own.length}` }, heading, element("ul", {}, ...own.map(tile => linkedTile(tile, answer))));
   });
   keepingFocus(byId("tiles"), () => update(byId("tiles"), sections));
@@ -138,6 +139,7 @@ export async function showPlant(state) {
   const answer = await loadTiles().catch(error => (error instanceof Refusal && !needsLogin(error) ? error : Promise.reject(error)));
   if (answer instanceof Refusal) {
     byId("tiles").replaceChildren();
+    byId("welcome").hidden = true;
     byId("no-tiles").hidden = false;
     byId("no-tiles").textContent = `The gateway gives no values: ${answer.message}`;
     return;
@@ -148,16 +150,16 @@ export async function showPlant(state) {
   const isFiltered = Boolean(search.value || groupChoice.value || wantedState);
   byId("no-tiles").textContent = absenceText(answer, isFiltered);
   byId("no-tiles").hidden = !byId("no-tiles").textContent;
+  const isEmpty = answer.total + answer.denied === 0 && !isFiltered;
+  showWelcome(isEmpty, state.listeners);
   // The tiles are up to date even if this hint cannot be had.
-  await showUnstored(answer.total + answer.denied === 0 && !isFiltered).catch(() => {});
+  await showUnstored(isEmpty).catch(() => {});
 }
 
 /** Why tiles are missing, if any are. @param {{total: number, denied: number}} tiles @param {boolean} isFiltered */
 function absenceText({ total, denied }, isFiltered) {
   const hidden = denied > 0 ? `The access rules hide ${counted(denied, "tile")} from you.` : "";
-  if (total > 0) return hidden;
-  if (isFiltered) return `Nothing matches. ${hidden}`.trim();
-  return hidden || "No readings yet. Publish a value to a topic of an ingest route, such as sensors/room, and its tile appears here.";
+  return total === 0 && isFiltered ? `Nothing matches. ${hidden}`.trim() : hidden;
 }
 
 /** Arrow keys move between the tiles as they stand on the screen. @param {KeyboardEvent} event */

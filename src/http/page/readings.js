@@ -4,7 +4,7 @@ import { alarmPill } from "./alarms.js";
 import { editButton } from "./captions.js";
 import { Chart } from "./chart.js";
 import { Charted, forgetTiles } from "./charted.js";
-import { attempt, button, byId, dim, element, keepingFocus, pill, reason, swatch, topicText, typedById, update } from "./dom.js";
+import { attempt, button, byId, dim, element, keepingFocus, pill, reason, swatch, toggleChip, topicText, typedById, update } from "./dom.js";
 import { age, counted, DAY, duration, HOUR, isPlainField, localTime, now, parseDuration, quantity, SECOND, sensorText, shortened, total } from "./format.js";
 import { SERIES_MAX } from "./plot.js";
 import { openRecord } from "./record.js";
@@ -52,16 +52,28 @@ function seriesName(tile) {
 /** @param {Charted} wanted */
 const placeInChart = wanted => charted?.findIndex(one => one.tile?.id === wanted.id && one.field === wanted.field) ?? -1;
 
+/** Every point of a sensor has all its fields. The list shows each once: with its own point, or else with the sensor. @param {Api.Tile} tile */
+function listedFields(tile) {
+  /** @type {Api.Tile[]} */
+  const listed = latestTable.answer.tiles;
+  const siblings = listed.filter(other => sensorText(other) === sensorText(tile));
+  const sensor = siblings.find(other => !other.point) ?? siblings[0];
+  return tile.fields.filter(({ field }) => {
+    const owner = siblings.find(other => other.point && other.main?.field === field) ?? sensor;
+    return owner.id === tile.id;
+  });
+}
+
 /** @param {Api.Tile} tile */
 function valueChips(tile) {
   if (tile.fields.length === 0) return dim("no value to chart");
-  return element("span", {}, ...tile.fields.map(field => {
+  return element("span", {}, ...listedFields(tile).map(field => {
     const series = Charted.of(tile, field);
     const place = placeInChart(series);
-    const attributes = { class: "chip", "aria-label": `Chart ${series.label}`, "aria-pressed": String(place >= 0) };
+    const toggle = () => toggleSeries(charted?.[placeInChart(series)] ?? series);
     const name = isPlainField(field.name) ? null : dim(`${shortened(field.name, 40)} `);
     const text = field.word ?? (typeof field.value === "number" ? quantity(field.value, field) : shortened(String(field.value), 80));
-    return button(attributes, () => toggleSeries(charted?.[placeInChart(series)] ?? series), place >= 0 ? swatch(place) : null, name, text);
+    return toggleChip(`Chart ${series.label}`, place >= 0 ? swatch(place) : null, toggle, name, text);
   }));
 }
 
@@ -170,10 +182,10 @@ function panelButton(series, all) {
   const isShared = others.some(other => other.panel === series.panel);
   const above = others.findLast(other => all.indexOf(other) < all.indexOf(series));
   if (!above || series.panel === null) return null;
-  return button({ class: "link", "aria-label": `Move ${series.label} to another panel` }, () => {
+  return button({ class: "link", "aria-label": `Move ${series.label} to another panel`, title: isShared ? "Give it a panel of its own" : "Join the panel above" }, () => {
     series.panel = isShared ? freePanel(all) : above.panel;
     rememberChart();
-  }, isShared ? "own panel" : "join");
+  }, "to another panel");
 }
 
 /** @param {Charted} series */
@@ -280,7 +292,7 @@ export async function showReadings({ collections, alarms }) {
   knownAlarms = openAlarms;
   // A chart whose series cannot be found says so itself, below.
   for (const series of charted ?? []) await series.describe().catch(() => {});
-  const whenEmpty = "No readings yet. Publish to a topic of an ingest route, such as sensors/room.";
+  const whenEmpty = "No readings yet. The view Plant has a command that sends the first one.";
   const query = { collection: collectionChoice.value, order: latestOrder.value, hidden: true, lines: false };
   const tiles = await latestTable.load(["tiles"], query, whenEmpty);
   if (charted === null) {

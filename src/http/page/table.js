@@ -84,6 +84,10 @@ export const figuresOf = (schema, part) => (label, member, format) => ({ label, 
 /** @param {Element} parent */
 const enabledButtons = parent => [...parent.querySelectorAll("button")].filter(one => !one.disabled);
 
+/** A column without a label holds buttons. @param {{label: string, kind: CellKind, meaning: string}} term */
+const columnHeading = term =>
+  element("th", { scope: "col", class: term.kind, title: term.label ? term.meaning : "What you can do with this row" }, term.label || "actions");
+
 /** @template {keyof Api.Documents} Schema */
 export class Table {
   #head = element("tr");
@@ -119,7 +123,7 @@ export class Table {
   /** @param {Api.Documents[Schema][]} rows @param {string} whenEmpty */
   show(rows, whenEmpty) {
     const terms = this.columns.map(({ label, member, kind }) => ({ label, kind, meaning: label && meaning(this.schema, member) }));
-    update(this.#head, terms.map(term => element("th", { scope: "col", class: term.kind, title: term.meaning }, term.label)));
+    update(this.#head, terms.map(columnHeading));
     /** @param {Api.Documents[Schema]} row */
     const cells = row => this.columns.map(({ label, member, kind, format }, at) =>
       element("td", { class: kind, "data-label": label, title: terms[at].meaning }, format(row[member], row)));

@@ -1,7 +1,7 @@
 // The hint below the tiles about topics on which readings arrive that no route stores.
 
 import { get } from "./api.js";
-import { byId, typedById, update } from "./dom.js";
+import { byId, copyBlock, typedById, update } from "./dom.js";
 import { counted, MINUTE, SECOND, withoutOverrides } from "./format.js";
 
 /** The gateway walks all its topics for an answer, so only a user who waits for the first tile gets one soon. */
@@ -27,5 +27,5 @@ export async function showUnstored(isEmpty) {
   const leftOut = binary.length > 0 ? ` The route leaves out binary payloads, as on ${withoutOverrides(binary[0])}.` : "";
   byId("unstored-topics").textContent = `Messages arrive on ${withoutOverrides(groups[0].example)}${more}, but are not stored.${leftOut}`;
   // Unlike a new text, this keeps the selection of a user who is copying the lines.
-  update(byId("unstored-config"), [new Text(config)]);
+  update(byId("unstored-config"), [copyBlock(config, "route")]);
 }
