@@ -37,7 +37,7 @@ pub(super) struct Extractor {
 /// The limits that the captions give the series of a point.
 pub(super) fn limits_of(plan: &Plan, shared: &mut SharedLimits, origin: &Origin) -> Option<Arc<Limits>> {
     let (sensor, field) = sensor_and_field(origin);
-    Some(shared.of(plan, plan.captions.of(&sensor).active_limits(&field)?))
+    shared.of(plan, &plan.captions.of(&sensor), &field)
 }
 
 /// Takes the series of a point apart.

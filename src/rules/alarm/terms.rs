@@ -10,7 +10,7 @@ use gatewayd_config::RuleSettings;
 use gatewayd_config::rules::{Hours, Severity};
 use gatewayd_documents::{Document, PointLimits};
 use gatewayd_series::Value;
-use gatewayd_series::captions::{comparable_number, is_beyond, is_valid, normal_range};
+use gatewayd_series::captions::{SeriesCaption, comparable_number, is_beyond, is_valid, normal_range};
 
 use super::hours::WeeklyHours;
 use super::judgement::Verdict;
@@ -81,21 +81,28 @@ pub(crate) struct Limits {
     pub values: PointLimits,
     pub terms: Terms,
     normal: RangeInclusive<f64>,
+    /// The numbers that have a declared word.
+    states: Vec<f64>,
 }
 
 impl Limits {
     pub(super) fn new(plan: &Plan, values: PointLimits) -> Self {
-        Self { terms: Terms::of_limits(plan, &values), normal: normal_range(&values), values }
+        Self {
+            terms: Terms::of_limits(plan, &values),
+            normal: normal_range(&values),
+            states: Vec::new(),
+            values,
+        }
     }
 
     /// `None` for a value that is invalid, or that the limits cannot be compared with.
     pub(super) fn verdict(&self, value: &Value) -> Option<Verdict> {
-        if comparable_number(value).is_some_and(|number| !self.normal.contains(&number)) {
+        if let Some(number) = comparable_number(value).filter(|number| !self.normal.contains(number)) {
             if is_beyond(&self.values, value) {
                 return Some(Verdict::Raises);
             }
-            // A boolean has no values in between, so a hysteresis would keep its alarm open for ever.
-            if !matches!(value, Value::Truth(_)) {
+            // Booleans and states have no values in between, so a hysteresis would keep their alarms open for ever.
+            if !matches!(value, Value::Truth(_)) && !self.states.contains(&number) {
                 return is_valid(&self.values, value).then_some(Verdict::Neither);
             }
         }
@@ -108,18 +115,29 @@ impl Limits {
 pub(super) struct SharedLimits(BTreeMap<u32, Arc<Limits>>);
 
 impl SharedLimits {
-    pub fn of(&mut self, plan: &Plan, values: PointLimits) -> Arc<Limits> {
-        let key = crc32fast::hash(values.to_json().as_bytes());
-        if let Some(known) = self.0.get(&key).filter(|known| known.values == values) {
-            return Arc::clone(known);
+    /// The limits of the field with this key, if it is to be watched.
+    pub fn of(&mut self, plan: &Plan, caption: &SeriesCaption, field: &str) -> Option<Arc<Limits>> {
+        let values = caption.active_limits(field)?;
+        let mut states = Vec::new();
+        if values.hysteresis.is_some() {
+            // A word is for the value as it is sent, and limits see it calibrated.
+            let words = caption.field(field).states;
+            let numbers = words.keys().filter_map(|value| value.parse().ok());
+            states.extend(numbers.map(|number| caption.calibrated(field, number, i64::MAX)));
+        }
+
+        let key = crc32fast::hash(format!("{}{states:?}", values.to_json()).as_bytes());
+        if let Some(known) = self.0.get(&key).filter(|known| known.values == values && known.states == states)
+        {
+            return Some(Arc::clone(known));
         }
         if self.0.len().is_power_of_two() {
             self.0.retain(|_, limits| Arc::strong_count(limits) > 1);
         }
 
-        let limits = Arc::new(Limits::new(plan, values));
+        let limits = Arc::new(Limits { states, ..Limits::new(plan, values) });
         self.0.insert(key, Arc::clone(&limits));
-        limits
+        Some(limits)
     }
 }
 

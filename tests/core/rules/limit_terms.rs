@@ -58,6 +58,41 @@ fn a_hysteresis_does_not_keep_the_alarm_of_a_boolean_open() {
 }
 
 #[test]
+fn a_value_with_a_word_ends_the_alarm_whatever_the_hysteresis() {
+    let words = "topic=sensors/door&field=value&states=0=closed,1=open";
+    let group = "in_group=Cold&field=value&high=-15&hysteresis=2";
+    let own = "topic=sensors/door&field=value&hysteresis=1";
+    for settings in [[words, group], [group, words], [words, own], [own, words]] {
+        let mut site = Site::new("");
+        site.caption("topic=sensors/door&group=Cold&field=value&high=0");
+        site.publish("sensors/door", "0");
+        for parameters in settings {
+            site.caption(parameters);
+        }
+        for closed in ["0", "0.0", r#"{"value": "0"}"#] {
+            site.publish("sensors/door", "1");
+            site.publish("sensors/door", "-0.5");
+            assert_eq!(states(&mut site), ["raised"], "a value without a word has the hysteresis");
+            site.publish("sensors/door", closed);
+            assert_eq!(states(&mut site), ["ok"], "{settings:?} {closed}");
+            site.power_off(0);
+        }
+    }
+}
+
+#[test]
+fn equal_limits_do_not_share_the_words_of_their_points() {
+    let mut site = Site::new("");
+    site.caption("topic=sensors/door/temp&field=value&high=0&hysteresis=1&states=0=ok,1=fault");
+    site.caption("topic=sensors/pipe/temp&field=value&high=0&hysteresis=1");
+    for (room, expected) in [("door", &["raised", "ok"][..]), ("pipe", &["raised"])] {
+        site.temperature(room, 1);
+        site.temperature(room, 0);
+        assert_eq!(states(&mut site), expected);
+    }
+}
+
+#[test]
 fn a_limit_reminds_with_its_severity_until_it_is_acknowledged() {
     let mut site = freezer("remind=1h&severity=warning");
     site.hold("a", -14, 150);
