@@ -95,7 +95,7 @@ pub use status::{
 pub use step::{Output, arrival_hash};
 pub use trial::{ReplayRefused, Trial, joins_series, run_trial};
 use turn::Turn;
-pub use watchers::{UnwatchedTile, Watcher, unwatched_tiles, watchers};
+pub use watchers::{UnwatchedTile, Watcher, keep_policy, unwatched_tiles, watchers};
 
 /// Brings the readings of collections, a page at a time and in the order of their offsets.
 pub trait Feed {

@@ -1,12 +1,35 @@
 //! What watches a series: which alarm rules take it, and which of its tiles their limits cannot apply to.
 
-use gatewayd_series::Origin;
-use gatewayd_series::captions::{Unwatched, field_key};
+use std::sync::Arc;
+
+use gatewayd_series::captions::{Captions, Unwatched, field_key};
+use gatewayd_series::{KeepPolicy, Origin};
 
 use crate::Rules;
 use crate::alarm::{Alarms, name_of};
 use crate::plan::Plan;
 use crate::rule::Machine;
+
+/// The series whose last values must outlive their readings.
+#[must_use]
+pub fn keep_policy(rules: &Rules, captions: &Arc<Captions>) -> KeepPolicy {
+    let (mut alarmed, mut timed) = (Vec::new(), Vec::new());
+    for (_, rule) in rules.rules() {
+        let Machine::Alarms(alarms) = &rule.machine else { continue };
+        for (_, origin, watch) in alarms.table.rows_from(0) {
+            let series = || KeepPolicy::fingerprint(&rule.plan.settings.collection, &watch.sensor(origin));
+            if watch.is_open() {
+                alarmed.push(series());
+            } else if watch.may_open_by_time(&rule.plan) {
+                timed.push(series());
+            }
+        }
+    }
+
+    alarmed.sort_unstable();
+    timed.sort_unstable();
+    KeepPolicy { captions: Arc::clone(captions), alarmed: alarmed.into(), timed: timed.into() }
+}
 
 /// An alarm rule that takes the readings of a series.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Edits the points of a simulated gateway with the function that the daemon's routes use.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gatewayd_documents::Problem;
@@ -61,12 +61,16 @@ fn fetch(world: &World, need: Need, fetched: &mut Fetched) {
 
 /// The terms of a complete index.
 pub fn index_terms(world: &World) -> IndexTerms {
+    let mut alarmed: BTreeMap<String, BTreeSet<_>> = BTreeMap::new();
+    for alarm in world.gateway.rules().alarms_by_series() {
+        alarmed.entry(alarm.collection.to_owned()).or_default().insert(alarm.origin.into_owned());
+    }
     IndexTerms {
         scope: IndexScope::Complete,
         captions: Arc::clone(world.gateway.captions().in_force()),
         summaries: world.gateway.captions().summaries().clone(),
         paces: BTreeMap::new(),
-        alarmed: BTreeMap::new(),
+        alarmed,
         now_ms: world.now.wall.0.cast_signed(),
     }
 }
@@ -89,6 +93,19 @@ pub fn update_index(world: &World, index: Index) -> Index {
         );
     }
     updated
+}
+
+/// The documents of all tiles that are shown, with their lines. `cache` is what the daemon keeps between requests.
+pub fn shown_tiles(
+    world: &World,
+    cache: &mut BTreeMap<String, tiles::Recent>,
+) -> Vec<gatewayd_documents::Tile> {
+    let (store, terms) = (&mut world.workers.series_store(), index_terms(world));
+    let index = Index::read(store, &terms).expect("the series can be listed");
+    let shown = index.entries.iter().filter(|entry| !entry.is_hidden);
+    let wanted: Vec<_> = shown.map(|entry| tiles::Wanted::new(Arc::clone(entry), true, None)).collect();
+    tiles::refresh(store, &wanted, cache, world.now).expect("the readings can be read");
+    wanted.iter().map(|one| tiles::tile(one, &cache[&one.entry.id], None, None, terms.now_ms)).collect()
 }
 
 /// What the index has found out about a tile.

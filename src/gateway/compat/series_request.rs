@@ -42,6 +42,7 @@ impl SeriesRequest {
             crate::SeriesRequest::Trim { now_ms } => Self::Trim { now_ms },
             crate::SeriesRequest::Correct { ahead_ms } => Self::Correct { ahead_ms },
             crate::SeriesRequest::EndWaits { .. }
+            | crate::SeriesRequest::Keep(_)
             | crate::SeriesRequest::FindNewest { .. }
             | crate::SeriesRequest::Drop { .. } => return None,
         })

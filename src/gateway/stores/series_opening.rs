@@ -119,7 +119,12 @@ impl SeriesOpener {
                 found.watermarks = watermarks.unwrap_or_default();
                 let notice = Notice::error("the collections do not open; readings wait in the message store");
                 notices.push(notice.with("error", &error));
-                SeriesState::Standby(Box::new(Standby { opener: self, error, readings: BTreeMap::new() }))
+                SeriesState::Standby(Box::new(Standby {
+                    opener: self,
+                    error,
+                    readings: BTreeMap::new(),
+                    keep_policy: None,
+                }))
             }
         };
         // An earlier start during this boot may have stored estimated times.

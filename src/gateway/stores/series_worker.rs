@@ -16,7 +16,7 @@ use gatewayd_base::units::DAY;
 use gatewayd_config::SiteConfig;
 use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks};
 use gatewayd_series::{
-    DefaultLimits, DroppedReadings, FlushTo, Margins, Notes, Origin, Query, QueryError, Reading,
+    DefaultLimits, DroppedReadings, FlushTo, KeepPolicy, Margins, Notes, Origin, Query, QueryError, Reading,
     ReadingsLost, Removal, Rules, Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
 };
 use gatewayd_store::StoreError;
@@ -89,7 +89,10 @@ impl SeriesRequest {
     /// Whether the request may write to the flash, and so may take long.
     #[must_use]
     pub const fn may_write(&self) -> bool {
-        !matches!(self, Self::Take(_) | Self::Forget { .. } | Self::FindNewest { .. } | Self::Drop { .. })
+        !matches!(
+            self,
+            Self::Take(_) | Self::Keep(_) | Self::Forget { .. } | Self::FindNewest { .. } | Self::Drop { .. }
+        )
     }
 }
 
@@ -127,6 +130,7 @@ pub(super) struct Standby {
     pub error: StoreError,
     /// The readings of each collection, oldest first.
     pub readings: BTreeMap<Arc<str>, VecDeque<Taken>>,
+    pub keep_policy: Option<KeepPolicy>,
 }
 
 /// The series store, the collector that makes its readings, and what is to be tried again.
@@ -276,6 +280,10 @@ impl SeriesWorker {
                 let sequences = store.map(|store| store.newest_messages(&collection)).unwrap_or_default();
                 let stream_end = store.map_or(0, |store| store.stream_end(&collection));
                 self.answers.push_back(SeriesAnswer::Newest { collection, sequences, stream_end });
+            }
+            (SeriesRequest::Keep(policy), SeriesState::Serving(store)) => policy.apply_to(store),
+            (SeriesRequest::Keep(policy), SeriesState::Standby(standby)) => {
+                standby.keep_policy = Some(policy)
             }
             (SeriesRequest::Flush { parts, now_ms }, _) => self.flush(now_ms, &parts),
             (SeriesRequest::EndWaits { deadline_ms }, _) => self.end_waits(deadline_ms, show),
@@ -462,7 +470,10 @@ impl SeriesWorker {
         let SeriesState::Standby(standby) = &mut self.state else { return };
         let (store, found) = standby.opener.attempt();
         let readings = match store {
-            Ok(store) => {
+            Ok(mut store) => {
+                if let Some(policy) = &standby.keep_policy {
+                    policy.apply_to(&mut store);
+                }
                 let mut readings = std::mem::take(&mut standby.readings);
                 for (collection, waiting) in &mut readings {
                     let stored_end = standby.opener.stored_end(collection, &found);

@@ -8,7 +8,8 @@ use gatewayd_base::text::excerpt;
 use gatewayd_gateway::tile_id;
 use gatewayd_series::captions::{Captions, Sensor, SeriesCaption, origin_of};
 use gatewayd_series::{
-    Allowed, Extent, LastFields, MEASUREMENT_TAG, Member, Origin, Query, QueryError, Source, sparkplug,
+    Allowed, Extent, KeptValues, LastFields, MEASUREMENT_TAG, Member, Origin, Query, QueryError, Snapshot,
+    Source, sparkplug,
 };
 
 use super::succession;
@@ -50,6 +51,12 @@ pub struct IndexTerms {
     pub now_ms: i64,
 }
 
+impl IndexTerms {
+    pub(super) fn has_alarm(&self, collection: &str, origin: &Origin) -> bool {
+        self.alarmed.get(collection).is_some_and(|all| all.contains(origin))
+    }
+}
+
 /// One series. There are tens of thousands, so what most have in common is shared, and what few have is boxed.
 #[derive(Clone, Debug)]
 pub struct Entry {
@@ -65,6 +72,7 @@ pub struct Entry {
     pub caption: Arc<SeriesCaption>,
     /// All captions, which know the sensors whose readings have expired too.
     pub(super) captions: Arc<Captions>,
+    /// If all its readings have expired, it counts none, and has the time of the last.
     pub extent: Extent,
     pub is_hidden: bool,
     /// It was silent for too long when the list was made.
@@ -184,6 +192,9 @@ impl Entry {
     /// Without the interval of its last reports it goes by the mean. A lone burst has none, and is stale after a day.
     pub(super) fn stale_after_ms(&self, recent_interval_ms: Option<i64>) -> i64 {
         let Extent { first, last, readings, .. } = self.extent;
+        if readings == 0 {
+            return STALE_MS_MIN;
+        }
         let span_ms = Some(last.saturating_sub(first)).filter(|span_ms| *span_ms >= LastFields::BURST_MS);
         let interval_ms = recent_interval_ms.or_else(|| span_ms?.checked_div(readings.cast_signed() - 1));
         interval_ms.map_or(DAY_MS, |interval_ms| interval_ms.saturating_mul(MISSED_MAX).max(STALE_MS_MIN))
@@ -440,7 +451,8 @@ pub fn only(mut found: Vec<&Arc<Entry>>, id_or_name: &str) -> Result<Arc<Entry>,
     }
 }
 
-/// An entry with the present extent for each series that has readings. `known` is in the order of [`Index::series`].
+/// An entry with the present extent for each series that has readings or outlives them. `known` is in the order of
+/// [`Index::series`].
 fn present_series(
     mut known: Vec<Arc<Entry>>,
     source: &mut dyn Source,
@@ -451,12 +463,11 @@ fn present_series(
     let scope = scope_for(members, terms);
 
     let mut present: Vec<Arc<Entry>> = Vec::with_capacity(known.len());
-    for member in members {
-        if scope == IndexScope::Shown && terms.summaries.contains(member.collection()) {
+    let expired = snapshot.iter().flat_map(|snapshot| expired_series(snapshot, terms));
+    for (collection, origin, extent) in stored_series(members).chain(expired) {
+        if scope == IndexScope::Shown && terms.summaries.contains(collection) {
             continue;
         }
-        let (collection, extent) = (member.collection(), member.extent());
-        let Some(origin) = member.origin().filter(|_| extent.readings > 0) else { continue };
 
         match known.binary_search_by(|one| (&one.origin, &*one.collection).cmp(&(origin, collection))) {
             Ok(at) => {
@@ -473,6 +484,34 @@ fn present_series(
         }
     }
     Ok((present, scope))
+}
+
+/// The collection, the origin and the extent of each series that has readings.
+fn stored_series(members: &[Member]) -> impl Iterator<Item = (&str, &Origin, Extent)> {
+    let all =
+        members.iter().filter_map(|member| Some((member.collection(), member.origin()?, member.extent())));
+    all.filter(|(.., extent)| extent.readings > 0)
+}
+
+/// The same for the series of which only the last values are left.
+fn expired_series<'s>(snapshot: &'s Snapshot, terms: &IndexTerms) -> Vec<(&'s str, &'s Origin, Extent)> {
+    // The store drops values up to an hour after their caption or alarm has gone, but the tile goes at once.
+    let mut kept = BTreeMap::new();
+    for (collection, origin, values) in KeptValues::all(snapshot) {
+        let data = sparkplug::data_of(origin);
+        if terms.captions.has_own(origin) || terms.has_alarm(collection, data.as_ref().unwrap_or(origin)) {
+            kept.insert((collection, origin), values.last_ms());
+        }
+    }
+    if kept.is_empty() {
+        return Vec::new();
+    }
+
+    for (collection, origin, _) in stored_series(snapshot.members()) {
+        kept.remove(&(collection, origin));
+    }
+    let extent_at = |last| Extent { first: last, last, ..Extent::default() };
+    kept.into_iter().map(|((collection, origin), last_ms)| (collection, origin, extent_at(last_ms))).collect()
 }
 
 /// Summaries are left out all together or not at all, since titles and successions depend on a series' neighbours.

@@ -15,8 +15,8 @@ use gatewayd_series::captions::{
 use gatewayd_series::document::Payload;
 use gatewayd_series::history::condition_in_service;
 use gatewayd_series::{
-    Aggregate, Allowed, ExactTime, FieldRef, Function, Gaps, LastFields, Member, Origin, Query, QueryError,
-    Scan, Source, Succession, Value, sparkplug,
+    Aggregate, Allowed, ExactTime, FieldRef, Function, Gaps, KeptValues, LastFields, Member, Origin, Query,
+    QueryError, Scan, Source, Succession, Value, sparkplug,
 };
 
 use super::fields::chosen_value;
@@ -304,6 +304,20 @@ impl Recent {
         birth.or_else(|| own.filter(|_| is_birth)).map_or(Ok(()), |birth| self.read_birth(scan, birth))
     }
 
+    /// Adds the values that have outlived their readings. While a device reports, a field that it has given up must
+    /// not stay for ever, so only those count that somebody has asked for or declared, or that may be in alarm.
+    fn add_kept(&mut self, kept: &KeptValues, wanted: &Wanted) {
+        let caption = &wanted.entry.caption;
+        let is_shown = |key: &str| {
+            let is_declared = caption.own_layers().any(|own| own.fields.contains_key(key));
+            let is_renamed =
+                caption.field_keys().any(|new| caption.field(new).stands_for.as_deref() == Some(key));
+            self.searched.iter().any(|one| one == key)
+                || (is_declared || wanted.alarm_since_ms.is_some()) && !is_renamed
+        };
+        self.fields.note_kept(kept, &wanted.entry.origin, &self.searched, &is_shown);
+    }
+
     /// A birth has the units, and the values that have not changed since.
     fn read_birth(&mut self, scan: &mut Scan<'_>, birth: &Member) -> Result<(), QueryError> {
         scan.readings(&[birth], &Query { newest_first: true, ..Query::default() }, &mut |item| {
@@ -443,6 +457,9 @@ pub fn refresh(
                 [member_of(&one.entry.origin), one.entry.birth.as_deref().and_then(member_of)];
             gaps.clear();
             recent.read_values(&mut scan, own_and_birth, one, now.wall.0.cast_signed())?;
+            if let Some(kept) = KeptValues::of(&snapshot, &one.entry.collection, &one.entry.origin) {
+                recent.add_kept(kept, one);
+            }
             recent.gap_end_ms = gaps.list().iter().map(|gap| gap.times.1).chain(recent.gap_end_ms).max();
             let entry = &one.entry;
             recent.order = recent.fields.ranked_keys(&entry.origin, &entry.caption, entry.main());

@@ -12,9 +12,7 @@ use super::index::{Entry, IndexTerms};
 pub(super) fn join(entries: Vec<Arc<Entry>>, terms: &IndexTerms) -> Vec<Arc<Entry>> {
     let mut entries = join_namesakes(join_recorded(entries));
     // No open alarm loses its tile.
-    entries.retain(|one| {
-        !one.is_replaced || terms.alarmed.get(&*one.collection).is_some_and(|all| all.contains(&one.origin))
-    });
+    entries.retain(|one| !one.is_replaced || terms.has_alarm(&one.collection, &one.origin));
     entries
 }
 

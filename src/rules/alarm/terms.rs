@@ -14,7 +14,7 @@ use gatewayd_series::captions::{SeriesCaption, comparable_number, is_beyond, is_
 
 use super::hours::WeeklyHours;
 use super::judgement::Verdict;
-use super::watch::Watch;
+use super::watch::{Phase, Watch};
 use crate::plan::{Plan, millis};
 
 /// A point without a no-data time gets that alarm when its values have been invalid for this long.
@@ -144,6 +144,11 @@ impl SharedLimits {
 impl Watch {
     pub(super) fn terms<'t>(&'t self, plan: &'t Plan) -> &'t Terms {
         self.limits().map_or(&plan.terms, |limits| &limits.terms)
+    }
+
+    /// Whether its alarm can open without a further reading.
+    pub(crate) fn may_open_by_time(&self, plan: &Plan) -> bool {
+        self.phase != Phase::Normal || self.silent_ms(plan).is_some()
     }
 
     /// The time without a usable reading that raises an alarm.

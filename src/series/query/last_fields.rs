@@ -269,12 +269,14 @@ impl LastFields {
             expired.note(&item, wanted);
         }
         if self.newest_ms.is_none() {
-            *self = expired;
+            *self = Self { whole_since_ms: i64::MIN, ..expired };
             return;
         }
 
         for (key, value) in expired.values {
-            if value.1 >= self.whole_since_ms && is_shown(&key) {
+            let is_last =
+                self.values.get(&key).map_or(value.1 >= self.whole_since_ms, |known| known.1 < value.1);
+            if is_last && is_shown(&key) {
                 self.add_if_newer(key, value, wanted);
             }
         }

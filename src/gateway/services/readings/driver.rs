@@ -7,7 +7,7 @@ use gatewayd_broker::{LossReason, Service, take_recovered_readings};
 use gatewayd_protocols::stream::has_consumers;
 use gatewayd_series::{Cause, ReadingsLost, Removal};
 
-use super::{SeriesBatch, unflushed};
+use super::{SeriesBatch, SeriesRequest, unflushed};
 use crate::{Gateway, SeriesWorker};
 
 /// The recovered readings that are on their way to the series store at one time.
@@ -61,7 +61,15 @@ impl Gateway {
         if is_idle && gatewayd_uplink::backfill_awaits_flush(&services.uplinks, context.broker) {
             services.readings.want_flush();
         }
-        services.readings.requests(context, &services.rules.rules)
+
+        let rules = &services.rules.rules;
+        let mut requests = services.readings.requests(context, rules);
+        if let Some(policy) =
+            services.readings.keeping.take_due(now.mono, rules, services.captions.in_force())
+        {
+            requests.push_front(SeriesRequest::Keep(policy));
+        }
+        requests
     }
 
     /// The flush that was asked for is synced.

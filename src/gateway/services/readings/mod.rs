@@ -8,6 +8,7 @@
 mod batch;
 pub(crate) mod collections;
 mod driver;
+mod keeping;
 mod outage;
 mod unsynced;
 mod writes;
@@ -26,11 +27,12 @@ use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
 use gatewayd_rules::Rules;
 use gatewayd_series::document::Payload;
-use gatewayd_series::{EstimatedBy, FlushTo};
+use gatewayd_series::{EstimatedBy, FlushTo, KeepPolicy};
 
 pub use self::batch::SeriesBatch;
 use self::batch::{Arrival, Lent};
 pub use self::driver::ReadingsAudience;
+use self::keeping::Keeping;
 use self::outage::Outage;
 use self::unsynced::UnsyncedReadings;
 use super::{Service, ServiceContext, ServiceEvent, Setup};
@@ -89,6 +91,8 @@ pub enum SeriesRequest {
         /// The wall clock, if it is trusted.
         now_ms: Option<i64>,
     },
+    /// Which series keep their last values when the following requests remove readings.
+    Keep(KeepPolicy),
     /// Remove the readings that are older than their retention.
     Trim {
         now_ms: i64,
@@ -134,6 +138,7 @@ pub struct Readings {
     /// Collections with dropped readings that the series store is still to forget.
     dropped: BTreeSet<QueueIndex>,
     outage: Outage,
+    keeping: Keeping,
     /// The flush under way: each of its collections, with the last sequence that it stores.
     flushing: Option<Vec<(QueueIndex, u64)>>,
     /// After a failed flush, the time of the next try.
@@ -277,6 +282,7 @@ impl Readings {
             self.forget_dropped(context.broker, index, &mut requests);
         }
         if let Some((_, deadline_ms)) = self.waits_end.take_if(|(at, _)| *at <= context.now.mono) {
+            self.keeping.is_due = true;
             requests.push(SeriesRequest::EndWaits { deadline_ms });
         }
         self.follow_outage(context, rules, &mut requests);
@@ -286,6 +292,7 @@ impl Readings {
         }
         if context.now.wall_trusted && context.now.mono >= self.trim_due {
             self.trim_due = context.now.mono + TRIM_INTERVAL;
+            self.keeping.is_due = true;
             requests
                 .push(SeriesRequest::Trim { now_ms: i64::try_from(context.now.wall.0).unwrap_or(i64::MAX) });
         }
@@ -485,6 +492,7 @@ impl Readings {
         // The flush may store any of its readings, so none of them may get a loss receipt from now on.
         context.broker.set_storing_readings(true);
         let now_ms = context.now.wall_trusted.then(|| i64::try_from(context.now.wall.0).unwrap_or(i64::MAX));
+        self.keeping.is_due = true;
         requests.push(SeriesRequest::Flush { parts, now_ms });
     }
 

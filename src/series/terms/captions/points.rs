@@ -129,10 +129,16 @@ impl Captions {
         self.shards.values().flat_map(|shard| shard.keys()).flat_map(|topic| self.exact_for(topic))
     }
 
-    /// Whether somebody has written a caption for the very topic of a series.
+    /// Whether somebody has written a caption for the very topic of a series. One that makes its names from a tag,
+    /// such as `Radio {id}`, is a pattern for whichever devices appear.
     #[must_use]
     pub fn has_own(&self, origin: &Origin) -> bool {
-        self.exact_for(&origin.topic).any(|caption| has_tags(origin, &caption.tags))
+        self.exact_for(&origin.topic).filter(|caption| has_tags(origin, &caption.tags)).any(|caption| {
+            let name = caption.name.as_deref().unwrap_or_default();
+            let is_wildcard =
+                |tag: &str| !caption.tags.contains_key(tag) && name.contains(&format!("{{{tag}}}"));
+            !origin.tags.iter().any(|(tag, _)| is_wildcard(tag))
+        })
     }
 
     /// The captions with wildcards, and those of groups.
