@@ -28,6 +28,9 @@ const NOT_INHERITED: [&str; 5] =
 /// How many of a log's last lines an error shows.
 const LOG_LINES_SHOWN: usize = 5;
 
+/// A freezer that is too warm, or says nothing, raises an alarm. A real store would wait for minutes.
+const FREEZER_LIMITS: &str = "field=celsius&high=-10&hysteresis=5&delay=3s&no_data=12s&remind=1m";
+
 /// In a gateway that a demo has started, has the kernel kill this process when the demo ends, in whatever
 /// way. In any other gateway it does nothing.
 ///
@@ -159,11 +162,21 @@ impl Gateway {
         let text =
             fs::read_to_string(&path)?.replace(TABLE, &format!("{TABLE}messages_max = {messages_max}\n"));
         fs::write(path, text)?;
-        match self.client().send("POST", "/api/v1/reload", &[])? {
+        self.post("/api/v1/reload", "the reload")
+    }
+
+    /// Sets the limits as an operator would, since the console cannot remove those of a file.
+    pub fn set_freezer_limits(&self) -> io::Result<()> {
+        for topic in ["sensors/freezer1", "sensors/freezer2", "sensors/freezer3"] {
+            self.post(&format!("/api/v1/captions?topic={topic}&{FREEZER_LIMITS}"), "a limit")?;
+        }
+        Ok(())
+    }
+
+    fn post(&self, target: &str, what: &str) -> io::Result<()> {
+        match self.client().send("POST", target, &[])? {
             (200, _) => Ok(()),
-            (status, body) => {
-                Err(self.error(&format!("refuses the reload: {}", refusal(status, &body.text()?))))
-            }
+            (status, body) => Err(self.error(&format!("refuses {what}: {}", refusal(status, &body.text()?)))),
         }
     }
 
@@ -232,15 +245,6 @@ url = "amqp://{line}"
 source = ["sensors/#"]
 backfill = true
 backoff = {{ first = "200ms", max = "1s" }}
-
-# A freezer that is too warm, or says nothing, raises an alarm. A real store would wait for minutes.
-[rule.freezers]
-topics = ["sensors/freezer1", "sensors/freezer2", "sensors/freezer3"]
-raise = "celsius > -10"
-clear = "celsius < -15"
-for = "3s"
-silent = "12s"
-remind = "1m"
 
 # The mean, the minimum and the maximum of each hour stay for ten years.
 [rule.hourly]

@@ -25,7 +25,7 @@ pub(super) struct Device {
     fields: &'static [Field],
 }
 
-/// What goes wrong with a device once the live readings begin, so that the site's rule raises an alarm.
+/// What goes wrong with a device once the live readings begin, so that a limit raises an alarm.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     /// Its door is open for the first two of every ten minutes.

@@ -42,7 +42,7 @@ Try these in another terminal:
   {command} status
   {command} query readings --topic sensors/freezer1 --since 1d --every 20m --agg 'avg(celsius)' --plot
   {command} tail readings
-  {command} alarm ack freezers --topic sensors/freezer2
+  {command} alarm ack --point 'Meat freezer'
   {command} poll test chiller
   {command} setpoint set chiller 4.5
 ",

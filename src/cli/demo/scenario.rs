@@ -105,6 +105,7 @@ impl<'a> Scenario<'a> {
             return Err(scenario.site.error("does not acknowledge the history").into());
         }
         scenario.start_workers()?;
+        scenario.site.set_freezer_limits()?;
         Ok(scenario)
     }
 
