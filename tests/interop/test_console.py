@@ -1,11 +1,14 @@
-"""The console in Debian's Chromium, driven by programs/page*.cjs. `PAGE_SCREENSHOTS=FOLDER` keeps a picture of each view."""
+"""The console in Debian's Chromium, driven by programs/page*.cjs.
+
+`PAGE_SCREENSHOTS=FOLDER` keeps a picture of each view, and `PAGE_AXE=all` has axe-core check each one.
+"""
 
 import json
 import subprocess
 
 import pika
 import pytest
-from helpers.gateway import PROGRAMS, ROOT, Authority, run
+from helpers.gateway import PROGRAM, PROGRAMS, ROOT, Authority, run
 from helpers.smtp import MailServer
 
 
@@ -24,6 +27,21 @@ def test_a_browser_does_every_task_on_a_desktop_and_a_phone(gateway):
     gateway.set("uplink.hook.backoff", first="100ms", max="200ms").start()
     addresses = [f"https://{gateway.address('https')}", gateway.address("mqtt"), gateway.address("amqp"), gateway.address("wss")]
     run("node", PROGRAMS / "page.cjs", *addresses, cwd=ROOT, timeout=600)
+
+
+def test_an_empty_gateway_offers_a_command_and_a_route_to_copy(gateway):
+    gateway.start()
+    run("node", PROGRAMS / "page_first_visit.cjs", f"http://{gateway.address('http')}", "empty", cwd=ROOT, timeout=280)
+
+
+@pytest.mark.timeout(300)
+def test_the_demo_shows_limits_a_meter_and_each_field_once():
+    with subprocess.Popen([PROGRAM, "demo"], stdout=subprocess.PIPE, text=True) as demo:
+        try:
+            address = next(line.split()[1] for line in demo.stdout if line.startswith("  Console"))
+            run("node", PROGRAMS / "page_first_visit.cjs", address.rstrip("/"), "demo", cwd=ROOT, timeout=280)
+        finally:
+            demo.terminate()
 
 
 def test_a_line_breaks_at_an_outage_and_not_at_a_slower_pace():

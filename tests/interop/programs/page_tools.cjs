@@ -1,6 +1,7 @@
 // What the tasks of the other page*.cjs share: the addresses, a page that is logged in, and a user's moves on it.
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
+const axe = require("../../../.node/node_modules/axe-core");
 const plant = require("./plant.cjs");
 
 const [origin, mqttAddress, amqpAddress, webhookAddress] = process.argv.slice(2);
@@ -9,6 +10,8 @@ const SCREENS = {
   desktop: { viewport: { width: 1280, height: 860 } },
   phone: { viewport: { width: 390, height: 844 }, hasTouch: true, colorScheme: "dark" },
 };
+/** axe-core is slow, so it checks the other views only with PAGE_AXE=all. */
+const AXE_VIEWS = new Set(["empty", "suggested-route", "demo", "demo-limits", "demo-readings", "demo-alarms", "incident"]);
 const faults = [];
 const device = name => plant.device(mqttAddress, name, "ada", "secret");
 const range = length => Array.from({ length }, (_, n) => n);
@@ -71,9 +74,17 @@ async function statusOf(page, method, path, body, token) {
   return page.evaluate(async given => (await fetch(...given)).status, [path, options]);
 }
 
+/** What axe-core finds with all its rules, also those that are off by default. */
+async function accessibilityFindings(page) {
+  if (await page.evaluate(() => !window.axe)) await page.evaluate(axe.source);
+  const rules = Object.fromEntries(axe.getRules().map(({ ruleId }) => [ruleId, { enabled: true }]));
+  const violations = await page.evaluate(async options => (await window.axe.run(options)).violations, { rules, resultTypes: ["violations"], preload: false });
+  return violations.flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html} ${failureSummary}`));
+}
+
 /** What holds in every view. */
 async function inspect(page, name) {
-  const fullPage = ["health", "readings", "overview", "trace", "plant", "limit", "panels", "bars"].includes(name);
+  const fullPage = ["health", "readings", "overview", "trace", "plant", "limit", "panels", "bars", "demo", "demo-readings", "suggested-route"].includes(name);
   if (process.env.PAGE_SCREENSHOTS) await page.screenshot({ path: `${process.env.PAGE_SCREENSHOTS}/${page.screen}-${name}.png`, fullPage });
   const found = await page.evaluate(() => ({
     markup: document.querySelectorAll("img").length,
@@ -82,6 +93,7 @@ async function inspect(page, name) {
     backticks: document.body.innerText.match(/`gatewayd.*/)?.[0],
   }));
   assert.deepEqual({ ...found, faults }, { markup: 0, overflows: false, unexplained: "", backticks: undefined, faults: [] }, name);
+  if (process.env.PAGE_AXE === "all" || AXE_VIEWS.has(name)) assert.deepEqual(await accessibilityFindings(page), [], name);
 }
 
 module.exports = {

@@ -1,0 +1,72 @@
+// What a new user sees first: a gateway without readings, or the demo. See test_console.py.
+const assert = require("node:assert/strict");
+const { execSync } = require("node:child_process");
+const plant = require("./plant.cjs");
+const { charted, go, inspect, press, SCREENS, see, seeTile, watched } = require("./page_tools.cjs");
+
+const [origin, scene] = process.argv.slice(2);
+
+async function copied(page, object) {
+  await page.context().grantPermissions(["clipboard-read"]);
+  await press(page, `Copy ${object}`);
+  return page.evaluate(() => navigator.clipboard.readText());
+}
+
+async function empty(pages) {
+  for (const page of pages) {
+    await see(page, "#welcome", "on the gateway");
+    await inspect(page, "empty");
+  }
+
+  const command = await copied(pages[0], "command");
+  execSync(command);
+  execSync(command.replace("sensors/hall", "plant/press"));
+  for (const page of pages) {
+    await seeTile(page, "sensors/hall", "21.5");
+    assert.ok(await page.isHidden("#welcome"));
+
+    await go(page, "Health");
+    await see(page, "#doctor tr", /plant\/press are not stored.*\[ingest\./s);
+    assert.match(await copied(page, "settings"), /^\[ingest\..*^topics = \["plant\//ms);
+    await inspect(page, "suggested-route");
+  }
+}
+
+async function demo(pages) {
+  for (const page of pages) {
+    await seeTile(page, "Ice cream", "No data");
+    await seeTile(page, "Main meter", /kWh.*today/i);
+    await inspect(page, "demo");
+
+    await press(page, "Edit Meat freezer");
+    await see(page, "#caption", "Alarm above");
+    assert.equal(await page.getByLabel("Alarm above").first().inputValue(), "-10");
+    await inspect(page, "demo-limits");
+    await press(page, "Close");
+
+    await press(page, "Monthly report");
+    await see(page, "#record tr", /Main meter.*\d\skWh/);
+    await inspect(page, "demo-report");
+    await press(page, "Close");
+
+    await go(page, "Readings");
+    await charted(page, /point/);
+    const chiller = page.locator("#latest tr", { hasText: "meters/chiller" });
+    assert.deepEqual([await chiller.count(), await chiller.locator(".chip").count()], [2, 5]);
+    await chiller.getByText("volts").click();
+    await charted(page, /volts/);
+    await inspect(page, "demo-readings");
+
+    await go(page, "Alarms");
+    await see(page, "#alarm-list", "Ice cream");
+    await inspect(page, "demo-alarms");
+  }
+}
+
+async function main(browser) {
+  const pages = await Promise.all(Object.keys(SCREENS).map(screen => watched(browser, screen)));
+  for (const page of pages) await page.goto(origin);
+  await { empty, demo }[scene](pages);
+}
+
+plant.browser().then(browser => main(browser).finally(() => browser.close()));
