@@ -93,6 +93,7 @@ pub use status::{
     rule_statuses, waits_for_flash,
 };
 pub use step::{Output, arrival_hash};
+pub use summary::SummaryProperties;
 pub use trial::{ReplayRefused, Trial, joins_series, run_trial};
 use turn::Turn;
 pub use watchers::{UnwatchedTile, Watcher, keep_policy, unwatched_tiles, watchers};

@@ -24,6 +24,8 @@ pub struct Output {
     /// The mark that its readings get, here and on other gateways.
     pub(crate) freshness: Freshness,
     pub(crate) retain: bool,
+    /// What only the archive gets of a summary: the digests of its declared points, as a JSON object.
+    pub(crate) digests: Option<Box<str>>,
     /// The entry for the history of alarms. An output without a topic has nothing else.
     pub(crate) change: Option<Box<Alarm>>,
 }

@@ -11,6 +11,7 @@ use gatewayd_codec::mqtt::PropertyList;
 use crate::clock::wall;
 use crate::history;
 use crate::step::{Counters, Moment, Output};
+use crate::summary::SummaryProperties;
 
 /// The work of a turn, in which one rule's look at one reading counts 1. That is about 2 ms on a server.
 const WORK_MAX: u64 = 4096;
@@ -62,12 +63,18 @@ impl<'t> Turn<'t> {
             Ok(time_ms) if output.is_reading && now.wall_trusted => now.wall.min(Wall(time_ms)),
             _ => now.wall,
         };
+        let mut properties = output.freshness.header().map(properties_with).unwrap_or_default();
+        if let Some(digests) = &output.digests {
+            let headers = properties.strip_prefix(&[PROPERTIES_MQTT5]).unwrap_or_default();
+            properties =
+                SummaryProperties { headers, collection: name, digests: digests.as_bytes() }.to_stored();
+        }
         let message = Message {
             address: output.topic,
             body: output.payload,
             assurance: Assurance::AtLeastOnce,
             retain: output.retain,
-            properties: output.freshness.header().map(properties_with).unwrap_or_default(),
+            properties,
             received_at,
             received_trusted: now.wall_trusted,
             ..Message::default()

@@ -71,6 +71,7 @@ pub use storage::store::{
 };
 pub use storage::tail::Intake;
 pub use terms::captions;
+pub use terms::digests::{DIGESTS, with_digests};
 pub use terms::document;
 pub use terms::fields::{FieldType, field_types};
 pub use terms::hash_index::HashIndex;

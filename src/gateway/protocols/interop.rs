@@ -28,6 +28,7 @@ use gatewayd_codec::amqp091::{
 use gatewayd_codec::mqtt::{Properties, PropertyId, PropertyList};
 use gatewayd_protocols::amqp::PropertiesOf;
 use gatewayd_protocols::amqp091::{dead_letter_headers, neutral, with_number};
+use gatewayd_rules::SummaryProperties;
 
 use super::containers;
 
@@ -80,6 +81,7 @@ pub(crate) fn mqtt5_properties(message: &Message) -> Cow<'_, [u8]> {
         None => Cow::Borrowed(&[]),
         Some(_) => Container::read(&message.properties)
             .map(|container| containers::to_mqtt5(&container, message).into())
+            .or_else(|| Some(SummaryProperties::read(&message.properties)?.headers.into()))
             .unwrap_or_default(),
     }
 }
@@ -259,7 +261,7 @@ pub(super) fn amqp091_of(message: &Message) -> Option<BasicProperties<'_>> {
 pub(super) fn mqtt5_of(message: &Message) -> Option<Properties<'_>> {
     match message.properties.split_first() {
         Some((&PROPERTIES_MQTT5, properties)) => Some(Properties::from_checked(properties)),
-        _ => None,
+        _ => Some(Properties::from_checked(SummaryProperties::read(&message.properties)?.headers)),
     }
 }
 
@@ -284,6 +286,23 @@ mod tests {
         let mut properties = vec![PROPERTIES_AMQP091];
         encode_properties(&mut properties, basic).expect("they fit");
         Message { properties: properties.into(), ..Message::default() }
+    }
+
+    #[test]
+    fn no_protocol_shows_the_digests_of_a_summary() {
+        let mut replayed = PropertyList::from_encoded(vec![PROPERTIES_MQTT5]);
+        replayed.user_property("x-replayed", "true");
+        for own in [Vec::new(), replayed.into_bytes()] {
+            let headers = own.get(1..).unwrap_or_default();
+            let properties = SummaryProperties { headers, collection: "hourly", digests: b"{}" }.to_stored();
+            let plain =
+                Message { properties: own.into(), assurance: Assurance::AtLeastOnce, ..Message::default() };
+            let summary = Message { properties, ..plain.clone() };
+            for convert in [mqtt5_properties, amqp091_properties, containers::amqp10_container] {
+                assert_eq!(convert(&summary), convert(&plain));
+            }
+            assert_eq!(header(&summary, "x-replayed"), header(&plain, "x-replayed"));
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod declared;
 mod emptied;
 mod job;
 mod kept;
+mod properties;
 mod provisional;
 mod windows;
 
@@ -33,6 +34,7 @@ pub(crate) use emptied::Summarised;
 use job::Summary;
 pub(crate) use job::{Pass, Scope};
 pub(crate) use job::{SummaryJob, SummaryPage};
+pub use properties::SummaryProperties;
 use provisional::{Provisional, Review};
 use windows::Spans;
 pub(crate) use windows::Windows;

@@ -9,6 +9,7 @@ use crate::encoding::stamps::Stamps;
 use crate::query::Query;
 use crate::query::bound::Bound;
 use crate::query::condition::{Condition, FieldRef};
+use crate::terms::digests;
 use crate::terms::origin::Origin;
 use crate::terms::reading::Item;
 use crate::terms::time::ExactTime;
@@ -242,6 +243,7 @@ impl<'m> Batch<'m> {
         if parts.projection.payloads {
             let before = self.payloads.len();
             parts.chunk.payload(row, &mut self.payloads);
+            digests::remove(&mut self.payloads, before);
             self.payload_ends.push(self.payloads.len());
             self.bytes += size_of::<usize>() + self.payloads.len() - before;
         }

@@ -14,6 +14,7 @@ use crate::query::order::Order;
 use crate::query::snapshot::Member;
 use crate::query::walk::{Context, Walk};
 use crate::query::{Query, QueryError, Scan};
+use crate::terms::digests;
 use crate::terms::document::WHOLE;
 use crate::terms::fields::{FieldType, LongArrays, each_listed_field};
 use crate::terms::origin::Origin;
@@ -112,6 +113,7 @@ impl Search<'_> {
                 let mut null_names = Vec::new();
                 payload.clear();
                 chunk.payload(row, &mut payload);
+                digests::remove(&mut payload, 0);
                 self.work += payload.len();
                 if let Some(name) = self.inspect(chunk.skeleton(row), &payload, &mut null_names) {
                     let name: String = name.chars().take(NAME_CHARS_MAX).collect();

@@ -7,6 +7,7 @@ use crate::query::order::Order;
 use crate::query::snapshot::Member;
 use crate::query::walk::Walk;
 use crate::query::{Query, QueryError, Scan};
+use crate::terms::digests;
 use crate::terms::document::{WHOLE, split};
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
@@ -49,6 +50,7 @@ impl Scan<'_> {
                 if shapes.insert(chunk.shape(row)) {
                     payload.clear();
                     chunk.payload(row, &mut payload);
+                    digests::remove(&mut payload, 0);
                     each(&payload);
                 }
             }
@@ -85,7 +87,7 @@ impl Scan<'_> {
             };
             split(payload, &mut skeleton, &mut slots);
             if skeleton == [WHOLE] || !skeletons.contains(&skeleton) {
-                each(payload);
+                each(digests::without(payload).as_deref().unwrap_or(payload));
                 skeletons.extend((skeletons.len() < SKELETONS_MAX).then(|| skeleton.clone()));
             }
         }

@@ -14,6 +14,7 @@ use crate::encoding::chunk::Row;
 use crate::storage::registry::SeriesId;
 use crate::storage::repeats::{Arrival, Version};
 use crate::storage::store::SeriesStore;
+use crate::terms::digests;
 use crate::terms::document::Payload;
 use crate::terms::path::members;
 
@@ -56,7 +57,7 @@ impl SeriesStore {
         }
         self.counters.repeated += 1;
         let own_bytes = row.payload.len();
-        row.payload = overlaid(&earlier.payload, row.payload);
+        row.payload = revised(&earlier.payload, &row.payload);
         if row.payload == earlier.payload {
             return None;
         }
@@ -81,6 +82,12 @@ impl SeriesStore {
         }
         may
     }
+}
+
+/// The next version of a point. The digests of an earlier summary would contradict it, so only its own stay.
+fn revised(earlier: &Bytes, later: &Bytes) -> Bytes {
+    let plain = |payload: &Bytes| digests::without(payload).unwrap_or_else(|| payload.clone());
+    digests::with_those_of(overlaid(&plain(earlier), plain(later)), later)
 }
 
 /// `later` with the members that only `earlier` has, sorted by name. It stays as it is if there are none, or

@@ -12,6 +12,7 @@ use crate::storage::registry::SeriesId;
 use crate::storage::repeats::{Arrival, Lookup, TailIndex, Twins};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::store::{Rules, SeriesStore};
+use crate::terms::digests;
 use crate::terms::origin::{MEASUREMENT_TAG, Origin};
 use crate::terms::reading::{Reading, StreamReading, Timestamp};
 use crate::terms::time::ExactTime;
@@ -242,7 +243,7 @@ impl SeriesStore {
                 measured,
                 freshness: row.freshness,
                 origin: reading.origin,
-                payload: row.payload.clone(),
+                payload: digests::without(&row.payload).unwrap_or_else(|| row.payload.clone()),
             };
             let has_room = recent.push(RecentReading { series: id, estimated_by: estimated, reading: copy });
             if !has_room {

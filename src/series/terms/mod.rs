@@ -1,6 +1,7 @@
 //! The vocabulary of readings: where they come from, their documents, and the paths and values of their fields.
 
 pub mod captions;
+pub(crate) mod digests;
 pub mod document;
 pub(crate) mod fields;
 pub(crate) mod hash_index;

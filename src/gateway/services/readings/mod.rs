@@ -25,9 +25,9 @@ use gatewayd_broker::{
 };
 use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
-use gatewayd_rules::Rules;
+use gatewayd_rules::{Rules, SummaryProperties};
 use gatewayd_series::document::Payload;
-use gatewayd_series::{EstimatedBy, FlushTo, KeepPolicy};
+use gatewayd_series::{EstimatedBy, FlushTo, with_digests, KeepPolicy};
 
 pub use self::batch::SeriesBatch;
 use self::batch::{Arrival, Lent};
@@ -389,6 +389,10 @@ impl Readings {
         if let Some(forwarded) = &mut lent.arrival.forwarded {
             super::uplinks::mark_if_new(&mut self.forwarded_ids, collection, message, forwarded);
         }
+        let archived = SummaryProperties::read(&message.properties)
+            .filter(|summary| *summary.collection == **collection)
+            .map(|summary| with_digests(&message.body, summary.digests));
+        lent.payload = archived.as_ref().unwrap_or(lent.payload);
         self.delivered.push_message(collection, lent);
     }
 
