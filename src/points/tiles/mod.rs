@@ -10,7 +10,7 @@
 //! | `watching` | which limits and rules watch them | the core thread |
 //! | `fields` | which field is the main one, and its unit; the documents | both |
 //!
-//! docs/decisions/0056-captions-and-tiles.md says what is computed how often.
+//! docs/decisions/0074-measuring-points.md says what is computed how often.
 
 mod fields;
 mod index;
