@@ -13,7 +13,7 @@ documents! {
 
     /// A time span in which old readings were removed, or in which a counter was irregular or jumped.
     pub struct ReadingsNotice {
-        /// One of `retention`, `bytes_max`, `archive`, `approximate`, `not_archived`, `hidden`, `uncalibrated`, `alarm_history`, `site_alarms`, `no_value`, `interrupted`, `other_type`, `omitted_fields`, `irregular_counter` and `counter_jump`. Later versions may add others.
+        /// One of `retention`, `bytes_max`, `archive`, `approximate`, `not_archived`, `hidden`, `invalid`, `alarm_history`, `site_alarms`, `no_value`, `interrupted`, `other_type`, `omitted_fields`, `irregular_counter` and `counter_jump`. Later versions may add others.
         pub kind: String,
         /// The topic of the series; null if it may be any series of the answer.
         pub topic: Option<String>,
@@ -64,7 +64,6 @@ impl ReadingsNotice {
     pub const INTERRUPTED: &str = "interrupted";
     pub const OTHER_TYPE: &str = "other_type";
     pub const HIDDEN: &str = "hidden";
-    pub const UNCALIBRATED: &str = "uncalibrated";
     pub const BYTES_MAX: &str = "bytes_max";
     pub const IRREGULAR_COUNTER: &str = "irregular_counter";
     pub const COUNTER_JUMP: &str = "counter_jump";
@@ -139,7 +138,6 @@ impl ReadingsNotice {
                 )
             }
             Self::HIDDEN => format!("the access rules hide readings {when}"),
-            Self::UNCALIBRATED => "the result lacks the calibration offset, which applies to avg, sum, min, max, spread, first and last without where and by".to_owned(),
             other => format!("{other}: {series} {when}"),
         }
     }

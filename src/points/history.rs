@@ -22,45 +22,55 @@ pub(super) fn of_tile(catalog: &Catalog, entry: Arc<Entry>) -> HistoryOf {
     rules.retain(|rule| *rule.source_collection() == *entry.collection);
     Box::new(move |field: &FieldRef| {
         let may_read = |origin: &Origin| allowed.as_ref().is_none_or(|allowed| allowed.takes(&origin.topic));
-        let mut history = History {
-            collection: (*entry.collection).into(),
-            field: field.clone(),
-            sensors: Vec::new(),
-            aliases: Vec::new(),
-            no_data_ms: entry.caption.no_data_ms(&field.to_string()),
-            hidden: Vec::new(),
-            has_hidden_archive: false,
-        };
-        let key = field_key(&field.to_string());
-        for mut sensor in entry.sensors(&key, None) {
-            if may_read(&sensor.origin) {
-                let mut archives_of = |field: &FieldRef| {
-                    let archives = rules.iter().filter_map(|rule| rule.archive(&sensor.origin, field));
-                    let (readable, hidden): (Vec<Archive>, _) =
-                        archives.partition(|archive| may_read(&archive.origin));
-                    history.has_hidden_archive |= !hidden.is_empty();
-                    readable
-                };
-                let aliases = sensor.until_ms.map(|_| entry.aliases(&key, &sensor.origin));
-                for alias in aliases.unwrap_or_default() {
-                    let Some(field) = Path::parse(&field_in_query(&alias)).map(FieldRef::of_path) else {
-                        continue;
-                    };
-                    if sensor.offsets.is_empty() {
-                        sensor.offsets = entry.offsets_of(&sensor.origin, &alias);
-                    }
-                    let archives = archives_of(&field);
-                    history.aliases.push(Alias { origin: sensor.origin.clone(), field, archives });
-                }
-                let archives = archives_of(field);
-                history.sensors.push((sensor, archives));
-            } else if sensor.until_ms.is_some() {
-                // Only a recorded sensor is admitted to exist. A mere namesake may be somebody else's.
-                history.hidden.push(time_in_service(&sensor));
-            }
-        }
-        history
+        of_field(&entry, &rules, &may_read, field)
     })
+}
+
+/// The history of one field of a tile, with the summaries of `rules`.
+pub(super) fn of_field(
+    entry: &Entry,
+    rules: &[ArchiveRule],
+    may_read: &dyn Fn(&Origin) -> bool,
+    field: &FieldRef,
+) -> History {
+    let mut history = History {
+        collection: (*entry.collection).into(),
+        field: field.clone(),
+        sensors: Vec::new(),
+        aliases: Vec::new(),
+        declared: entry.caption.declarations(&field.to_string()),
+        hidden: Vec::new(),
+        has_hidden_archive: false,
+    };
+    let key = field_key(&field.to_string());
+    for mut sensor in entry.sensors(&key, None) {
+        if may_read(&sensor.origin) {
+            let mut archives_of = |field: &FieldRef| {
+                let archives = rules.iter().filter_map(|rule| rule.archive(&sensor.origin, field));
+                let (readable, hidden): (Vec<Archive>, _) =
+                    archives.partition(|archive| may_read(&archive.origin));
+                history.has_hidden_archive |= !hidden.is_empty();
+                readable
+            };
+            let aliases = sensor.until_ms.map(|_| entry.aliases(&key, &sensor.origin));
+            for alias in aliases.unwrap_or_default() {
+                let Some(field) = Path::parse(&field_in_query(&alias)).map(FieldRef::of_path) else {
+                    continue;
+                };
+                if sensor.offsets.is_empty() {
+                    sensor.offsets = entry.offsets_of(&sensor.origin, &alias);
+                }
+                let archives = archives_of(&field);
+                history.aliases.push(Alias { origin: sensor.origin.clone(), field, archives });
+            }
+            let archives = archives_of(field);
+            history.sensors.push((sensor, archives));
+        } else if sensor.until_ms.is_some() {
+            // Only a recorded sensor is admitted to exist. A mere namesake may be somebody else's.
+            history.hidden.push(time_in_service(&sensor));
+        }
+    }
+    history
 }
 
 /// Finds the tiles that the series of one rule's summaries stand for.

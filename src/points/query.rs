@@ -69,6 +69,9 @@ impl<'q> TileQuery<'q> {
         if let Some(path) = entry.point.as_ref().and_then(|key| Path::parse(&field_in_query(key))) {
             for aggregate in &mut query.aggregates {
                 aggregate.change_terms(&mut |term| {
+                    if term.function == Function::Count && term.field.is_none() {
+                        term.argument = Argument::WithInvalid;
+                    }
                     term.field.get_or_insert_with(|| FieldRef::of_path(path.clone()));
                 });
             }

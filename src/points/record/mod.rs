@@ -139,9 +139,14 @@ impl RecordJob {
     /// See [`QueryError`].
     pub fn run(self, source: &mut dyn Source) -> Result<MonthlyRecord, QueryError> {
         let Self { record, kind, words, history, daily, zone, .. } = self;
-        let read_as = if kind == PointKind::State && !self.is_number { kind } else { PointKind::Gauge };
-        let DailyFigures { mut days, mut gaps, mut states } =
-            DailyFigures::read(&history, read_as, &daily.span, &zone, record.pause_max_ms, source)?;
+        let DailyFigures { mut days, mut gaps, mut states } = DailyFigures::read(
+            &history,
+            (kind, self.is_number),
+            &daily.span,
+            &zone,
+            record.pause_max_ms,
+            source,
+        )?;
         for gap in &mut gaps {
             sensors::mention_other_field(gap, &self.other_fields);
         }

@@ -5,14 +5,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use gatewayd_base::sort::{CollectTree, CompactSort};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{ReadingsNotice, RecordDay, RecordState};
 use gatewayd_series::captions::PointKind;
 use gatewayd_series::condition::Arithmetic;
-use gatewayd_series::history::{HistoryOf, Reach};
+use gatewayd_series::history::{HistoryOf, point_buckets};
 use gatewayd_series::{
-    Aggregate, Alignment, Argument, Bucket, FieldRef, Function, Gaps, Item, Query, QueryError, Sink, Source,
-    State, Value,
+    Aggregate, Alignment, Argument, FieldRef, Function, Gaps, Query, QueryError, Source, State, Value,
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -179,11 +178,7 @@ impl DailyQuery {
         aggregates: Vec<Aggregate>,
         source: &mut dyn Source,
     ) -> Result<(Rows, Vec<ReadingsNotice>), QueryError> {
-        // The history has only the sensors that the caller may read.
-        let history = (self.history_of)(&self.field);
         let query = Query {
-            collection: history.collection,
-            origins: Some(history.sensors.into_iter().map(|(sensor, _)| sensor.origin).collect_tree()),
             since: Some(self.span.start),
             until: Some(self.span.end),
             every_ms: Some(DAY_MS),
@@ -192,31 +187,12 @@ impl DailyQuery {
             ..Query::default()
         };
 
-        let (gaps, mut sink) = (Gaps::default(), RowSink(Vec::new()));
-        crate::query::run(
-            &query,
-            &Reach::Point(self.history_of),
-            source,
-            &gaps,
-            &Gaps::default(),
-            &mut sink,
-        )?;
-        Ok((sink.0, gaps.notices().unwrap_or_default().notices))
-    }
-}
-
-struct RowSink(Rows);
-
-impl Sink for RowSink {
-    fn item(&mut self, _: &Item<'_>) -> bool {
-        true
-    }
-
-    fn bucket(&mut self, bucket: &Bucket<'_>) -> bool {
-        self.0.extend(
-            bucket.start.map(|start_ms| (start_ms, bucket.values.iter().map(Value::number).collect())),
-        );
-        true
+        let (gaps, mut rows) = (Gaps::default(), Rows::new());
+        point_buckets(&self.history_of, &query, source, &gaps, &mut |bucket| {
+            rows.push((bucket.start.unwrap_or_default(), bucket.values.iter().map(Value::number).collect()));
+            true
+        })?;
+        Ok((rows, gaps.notices().unwrap_or_default().notices))
     }
 }
 

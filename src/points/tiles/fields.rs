@@ -166,6 +166,7 @@ pub fn tile(
     });
     let mut keys: Vec<&String> = recent.order.iter().collect();
     keys.compact_sort_by_key(|key| wanted.field.as_ref() != Some(*key));
+    let line = recent.line(wanted);
     Tile {
         id: entry.id.clone(),
         collection: entry.collection.to_string(),
@@ -183,8 +184,8 @@ pub fn tile(
         stale,
         stale_after_ms,
         alarm,
-        line: recent.line(wanted, now_ms),
-        state_line: recent.state_line(wanted, now_ms),
+        line: line.and_then(|line| line.points(now_ms)),
+        state_line: line.and_then(|line| line.state_line(now_ms)),
         earlier: earlier.collect(),
         point: entry.point.is_some(),
         incomplete: recent.is_incomplete(wanted),
@@ -202,6 +203,7 @@ pub fn wall_tile(
     now_ms: i64,
 ) -> WallTile {
     let Shown { main, stale, stale_after_ms, .. } = Shown::of(wanted, recent, now_ms);
+    let line = recent.line(wanted);
     WallTile {
         name: wanted.entry.title.clone(),
         group: wanted.entry.group().to_owned(),
@@ -218,8 +220,8 @@ pub fn wall_tile(
         acknowledged: alarm.as_ref().is_some_and(|alarm| alarm.acknowledged_by.is_some()),
         alarm: alarm.map(|alarm| alarm.state),
         unwatched,
-        line: recent.line(wanted, now_ms),
-        state_line: recent.state_line(wanted, now_ms),
+        line: line.and_then(|line| line.points(now_ms)),
+        state_line: line.and_then(|line| line.state_line(now_ms)),
         incomplete: recent.is_incomplete(wanted),
     }
 }

@@ -6,7 +6,7 @@
 //! | `succession` | which of them has replaced which | a query's thread |
 //! | `listing` | which of them a request selects, in which order | the core thread |
 //! | `lookup` | which of them a name or id means after captions have changed | the core thread |
-//! | `recent` | the last values and the last day of the selected ones | a query's thread |
+//! | `recent`, `line` | the last values and the last day of the selected ones | a query's thread |
 //! | `watching` | which limits and rules watch them | the core thread |
 //! | `fields` | which field is the main one, and its unit; the documents | both |
 //!
@@ -14,6 +14,7 @@
 
 mod fields;
 mod index;
+mod line;
 mod listing;
 mod lookup;
 mod recent;
@@ -24,7 +25,8 @@ mod watching;
 pub(crate) use fields::last_values;
 pub use fields::{caption_with_sent_units, empty_wall_tile, field_in_alarm, tile, wall_tile};
 pub use index::{Entry, Index, IndexScope, IndexTerms, Pace, only};
+pub use line::{LINE_STEP_MS, line_start_ms};
 pub use listing::{Alarmed, Listing, TileFilter, TileState, wall_entries};
 pub use lookup::Lookup;
-pub use recent::{LINE_STEP_MS, Recent, Wanted, line_start_ms, refresh};
+pub use recent::{Recent, Wanted, refresh};
 pub use watching::{unwatched_positions, why_unwatched, with_watchers};

@@ -11,7 +11,6 @@ const AT_REST: [&str; 8] = ["false", "0", "off", "stop", "stopped", "idle", "clo
 pub(super) struct TimedState {
     state: State,
     word: Option<String>,
-    no_data_ms: Option<i64>,
 }
 
 impl TimedState {
@@ -43,15 +42,13 @@ impl TimedState {
             .or_else(|| is_contact.then_some(State::Truth(false)))
             .or_else(|| active_by(&|state| Some(state.to_string())))
             .unwrap_or(present);
-        let no_data_ms = shown.limits.as_ref().and_then(|limits| limits.no_data_ms);
-        Self { word: word_of(&state), state, no_data_ms }
+        Self { word: word_of(&state), state }
     }
 
     /// Its time and its starts.
     pub fn aggregates(&self, field: &FieldRef) -> Vec<Aggregate> {
         let aggregate = |function| Aggregate {
             argument: Argument::State(self.state.clone()),
-            gap_max_ms: self.no_data_ms,
             ..Aggregate::of(function, Some(field.clone()))
         };
         [Function::TimeIn, Function::Starts].map(aggregate).into()

@@ -213,7 +213,7 @@ macro_rules! convert_query {
     };
 }
 
-convert_query!(Query => crate::Query, arrived);
+convert_query!(Query => crate::Query, arrived, asked_until, point);
 convert_query!(crate::Query => Query);
 
 /// Why a query ended early.

@@ -87,6 +87,8 @@ pub enum Argument {
     /// The time unit of the rate that is integrated.
     UnitMs(i64),
     Calculation(Box<Calculation>),
+    /// The plain `count` of a point that shares its series: all readings with its field, valid or not.
+    WithInvalid,
 }
 
 /// A function of a field.

@@ -166,7 +166,7 @@ impl fmt::Display for Aggregate {
         let show = |duration_ms: i64| show_duration(Duration::from_millis(duration_ms.unsigned_abs()));
         let mut arguments = Vec::from_iter(self.field.as_ref().map(ToString::to_string));
         match &self.argument {
-            Argument::None | Argument::Calculation(_) => {}
+            Argument::None | Argument::Calculation(_) | Argument::WithInvalid => {}
             Argument::State(state) => arguments.push(state.literal()),
             Argument::UnitMs(unit_ms) => arguments.push(show(*unit_ms)),
         }

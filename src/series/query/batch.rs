@@ -9,6 +9,7 @@ use crate::encoding::stamps::Stamps;
 use crate::query::Query;
 use crate::query::bound::Bound;
 use crate::query::condition::{Condition, FieldRef};
+use crate::query::point::{PointReader, View};
 use crate::terms::digests;
 use crate::terms::origin::Origin;
 use crate::terms::reading::Item;
@@ -28,18 +29,29 @@ pub(crate) type Group = Vec<Box<str>>;
 pub(crate) struct Projection<'q> {
     pub query: &'q Query,
     pub fields: &'q [FieldRef],
+    /// How each field of a [point](Query::point) is read. Empty for stored values.
+    pub views: &'q [View],
     pub payloads: bool,
 }
 
-impl Projection<'_> {
+impl<'q> Projection<'q> {
+    /// The field that a series has for one that the query names.
+    pub fn stored(&self, named: &'q FieldRef, origin: Option<&Origin>) -> &'q FieldRef {
+        self.query.point.as_ref().zip(origin).map_or(named, |(point, origin)| point.stored(named, origin))
+    }
+
+    fn bind(&self, named: &'q [FieldRef], origin: Option<&Origin>, chunk: &'q Chunk) -> Vec<Bound<'q>> {
+        named.iter().map(|named| Bound::new(self.stored(named, origin), chunk)).collect()
+    }
+
     /// The slots of a skeleton that its fields, groups and condition look at.
-    pub fn slots(&self, skeleton: &[u8]) -> Slots {
+    pub fn slots(&self, origin: Option<&Origin>, skeleton: &[u8]) -> Slots {
         if self.payloads {
             return Slots::all(skeleton);
         }
         let compared = self.query.condition.iter().flat_map(Condition::field_refs);
         let field_refs = self.fields.iter().chain(&self.query.by).chain(compared);
-        Slots::of_paths(skeleton, field_refs.flat_map(FieldRef::paths))
+        Slots::of_paths(skeleton, field_refs.flat_map(|named| self.stored(named, origin).paths()))
     }
 }
 
@@ -112,18 +124,31 @@ impl<'m> Batch<'m> {
         projection: Projection<'_>,
         origin: Option<&'m Origin>,
         chunk: &Chunk,
-        rows: &[usize],
+        mut rows: &[usize],
         bytes_max: usize,
         keeps_rejected: bool,
     ) -> (Self, usize) {
         let mut batch = Self { origin, estimated: chunk.estimated.is_some(), ..Self::default() };
-        let by = Bound::all(&projection.query.by, chunk);
+        let point = projection.query.point.as_deref();
+        if let Some((point, origin)) = point.zip(origin) {
+            // A batch ends where the sensor's service begins or ends.
+            let in_service: Vec<&Range<i64>> = point.times_in_service(origin).collect();
+            let is_in_service =
+                |row: &usize| in_service.iter().any(|times| times.contains(&chunk.times[*row]));
+            let is_wanted = is_in_service(&rows[0]);
+            rows = &rows[..rows.iter().take_while(|row| is_in_service(row) == is_wanted).count()];
+            if !is_wanted {
+                return (batch, rows.len());
+            }
+        }
+
+        let by = projection.bind(&projection.query.by, origin, chunk);
         let constant = if by.iter().all(Bound::is_constant) { origin } else { None };
         batch.groups.extend(constant.map(|origin| group(&by, 0, origin)));
 
         // Columns of numbers are copied at the end. Only what varies otherwise is taken reading by reading.
         let (mut numbers, mut mixed) = (Vec::new(), Vec::new());
-        for (at, field) in Bound::all(projection.fields, chunk).into_iter().enumerate() {
+        for (at, field) in projection.bind(projection.fields, origin, chunk).into_iter().enumerate() {
             if let Some(origin) = origin.filter(|_| field.is_constant()) {
                 let value = field.value(0, origin);
                 batch.bytes += value.bytes();
@@ -161,7 +186,32 @@ impl<'m> Batch<'m> {
             batch.fields[at] = Values::Numbers(taken.gather(column));
         }
         batch.payloads.shrink_to_fit();
+        if let Some(point) = point {
+            batch.make_samples(point, projection);
+        }
         (batch, seen)
+    }
+
+    /// Replaces the stored values with those of a point. The condition and the groups have seen the stored ones.
+    fn make_samples(&mut self, point: &PointReader, projection: Projection<'_>) {
+        for ((values, named), &view) in self.fields.iter_mut().zip(projection.fields).zip(projection.views) {
+            if view == View::Raw {
+                continue;
+            }
+            self.bytes += self.times.len() * size_of::<Value>();
+            if let Some(origin) = self.origin {
+                if let Some(sensor) = point.of_sensor(named, origin) {
+                    sensor.apply(view, &self.times, values);
+                }
+                continue;
+            }
+
+            let sample = |(row, origin)| match point.of_sensor(named, origin) {
+                Some(sensor) => sensor.value(view, self.times[row], values.at(row)),
+                None => values.at(row),
+            };
+            *values = Values::Mixed(self.origins.iter().enumerate().map(sample).collect());
+        }
     }
 
     /// The rows that pass, and how many were looked at.
@@ -180,7 +230,11 @@ impl<'m> Batch<'m> {
             self.bytes += count * parts.row_bytes;
             return (rows[..count].into(), count);
         }
-        let field_refs = Bound::all(condition.map(Condition::field_refs).unwrap_or_default(), parts.chunk);
+        let field_refs = parts.projection.bind(
+            condition.map(Condition::field_refs).unwrap_or_default(),
+            self.origin,
+            parts.chunk,
+        );
         let numbers: Vec<Option<&[f64]>> = field_refs.iter().map(Bound::numbers).collect();
         let is_strict = query.aggregates.iter().any(|aggregate| aggregate.function.is_strict());
 
@@ -193,7 +247,12 @@ impl<'m> Batch<'m> {
 
         let mut taken = Vec::new();
         for (seen, row) in (1..).zip(rows.iter().copied()).filter(|(_, row)| may_pass(*row)) {
-            let own = parts.chunk.identity(row).and_then(Origin::read).filter(|own| query.takes(own));
+            let own = parts.chunk.identity(row).and_then(Origin::read).filter(|own| {
+                let is_in_service = |point: &PointReader| {
+                    point.times_in_service(own).any(|times| times.contains(&parts.chunk.times[row]))
+                };
+                query.takes(own) && query.point.as_deref().is_none_or(is_in_service)
+            });
             let Some(origin) = self.origin.or(own.as_ref()) else { continue };
             let field = |at: usize| match &numbers[at] {
                 Some(numbers) => Some(Field::Number(numbers[row])),

@@ -15,12 +15,9 @@ pub(crate) struct Bound<'c> {
 }
 
 impl<'c> Bound<'c> {
-    pub fn all(field_refs: &'c [FieldRef], chunk: &'c Chunk) -> Vec<Self> {
-        let bind = |field_ref: &'c FieldRef| {
-            let paths = field_ref.paths().iter().map(|path| (path, chunk.locate(path)));
-            Self { chunk, field_ref, paths: paths.filter(|(_, located)| !located.is_nowhere()).collect() }
-        };
-        field_refs.iter().map(bind).collect()
+    pub fn new(field_ref: &'c FieldRef, chunk: &'c Chunk) -> Self {
+        let paths = field_ref.paths().iter().map(|path| (path, chunk.locate(path)));
+        Self { chunk, field_ref, paths: paths.filter(|(_, located)| !located.is_nowhere()).collect() }
     }
 
     /// True when all readings of one origin have the same value here.

@@ -1,5 +1,6 @@
 //! Aggregation: each series adds its readings to the cells of their windows and groups.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -16,6 +17,7 @@ use crate::query::merge::{Merge, Run};
 use crate::query::notices::Notice;
 use crate::query::open_windows::OpenWindows;
 use crate::query::order::{END, Order};
+use crate::query::point::View;
 use crate::query::relevance::{Depth, SeriesFields, prove};
 use crate::query::snapshot::Member;
 use crate::query::steps::Counters;
@@ -78,19 +80,22 @@ pub(crate) fn run(
         });
     }
 
-    // Aggregates of one field share a cell, unless their values hold for different times.
+    // Aggregates of one field share a cell, unless they see other values, or those hold for different times.
     let mut columns = Vec::new();
     let column_of = |aggregate: &Aggregate| {
-        let column = (aggregate.field_ref()?, aggregate.gap_max_ms, aggregate.function.is_strict());
+        let field = aggregate.field_ref()?;
+        let view = query.point.as_ref().map_or(View::Raw, |point| point.view(aggregate, &field));
+        let column = (field, aggregate.gap_max_ms, aggregate.function.is_strict(), view);
         columns.iter().position(|known| *known == column).or_else(|| {
             columns.push(column);
             Some(columns.len() - 1)
         })
     };
     let field_of = query.aggregates.iter().map(column_of).collect();
+    let views: Vec<View> = columns.iter().map(|(.., view)| *view).collect();
     let fields: Vec<FieldRef> = columns.into_iter().map(|(field, ..)| field).collect();
     let mut buckets = Buckets::new(
-        Projection { query, fields: &fields, payloads: false },
+        Projection { query, fields: &fields, views: &views, payloads: false },
         field_of,
         (span.clone(), windows),
         Headroom(context.source.charge()),
@@ -133,6 +138,13 @@ impl<'q> Buckets<'q> {
                 .states
                 .then(|| aggregates_of(at).filter_map(Aggregate::state).cloned().collect()),
             is_strict: aggregates_of(at).any(|aggregate| aggregate.function.is_strict()),
+            outlives_readings: aggregates_of(at).any(|aggregate| {
+                let field =
+                    projection.query.point.as_ref().and_then(|point| point.field(&projection.fields[at]));
+                // Only an archive asks for all states, and only for declared ones.
+                aggregate.function == Function::States
+                    || aggregate.function.is_of_states() && field.is_some_and(|field| field.declared.is_state)
+            }),
             types_seen: Vec::new(),
         });
         let held = HeldValues::new(projection, held.collect(), span.clone());
@@ -256,6 +268,9 @@ impl<'q> Buckets<'q> {
 
             // A search from one end must not wait for a field that never comes.
             let is_from_end = only(Function::Last) || only(Function::First);
+            let stored = |named| self.projection.stored(named, member.origin()).clone();
+            let fields =
+                &if query.point.is_some() { fields.iter().map(stored).collect() } else { Cow::from(fields) };
             let saves_work = |known: &SeriesFields<'_>| {
                 if is_from_end {
                     fields.iter().any(|field| known.lacks(field))
@@ -308,7 +323,7 @@ impl<'q> Buckets<'q> {
     /// Adds the newest reading straight from memory. `None` unless that has the last value of each `wanted` field.
     fn add_newest(&mut self, member: &Member, wanted: &[usize]) -> Option<()> {
         let query = self.projection.query;
-        let origin = member.origin()?;
+        let origin = member.origin().filter(|_| query.point.is_none())?;
         let passes = query.condition.as_ref().is_none_or(|condition| condition.decide(origin) == Some(true));
         let row = member.newest().filter(|row| passes && self.span.contains(&row.exact_time()))?;
         if member.gaps.iter().any(|gap| gap.times.1 >= row.time) {

@@ -64,20 +64,24 @@ struct Extreme {
 
 /// A sum with its rounding error, by Knuth's two-sum.
 #[derive(Clone, Copy, Debug, Default)]
-struct Sum {
+pub(super) struct Sum {
     rounded: f64,
     rest: f64,
 }
 
 impl Sum {
-    fn add(&mut self, number: f64) {
+    pub const fn of(number: f64) -> Self {
+        Self { rounded: number, rest: 0.0 }
+    }
+
+    pub fn add(&mut self, number: f64) {
         let rounded = self.rounded + number;
         let added = rounded - self.rounded;
         self.rest += (self.rounded - (rounded - added)) + (number - added);
         self.rounded = rounded;
     }
 
-    fn total(self) -> f64 {
+    pub fn total(self) -> f64 {
         self.rounded + self.rest
     }
 }

@@ -29,7 +29,16 @@ impl Query {
     ///
     /// # Errors
     /// See [`QueryError`].
-    pub fn with_found_fields(mut self, source: &mut dyn Source) -> Result<Option<Self>, QueryError> {
+    pub fn with_found_fields(self, source: &mut dyn Source) -> Result<Option<Self>, QueryError> {
+        self.find_fields(source, false)
+    }
+
+    /// With `has_history`, the values that have outlived their readings show fields too.
+    pub(super) fn find_fields(
+        mut self,
+        source: &mut dyn Source,
+        has_history: bool,
+    ) -> Result<Option<Self>, QueryError> {
         if !self.aggregates.iter().any(Aggregate::is_of_default_field) {
             return Ok(Some(self));
         }
@@ -41,7 +50,18 @@ impl Query {
         let since = self.since.filter(|_| !holds_earlier);
         let mut sample =
             Self { condition: None, since, limit: Some(SAMPLED_READINGS as u64), ..self.clone() };
-        for member in snapshot.members() {
+        let mut expired = Vec::new();
+        for origin in self.origins.iter().flatten().filter(|origin| has_history && self.takes(origin)) {
+            if let Some(kept) = snapshot.file.kept.get(&self.collection, origin)
+                && !snapshot
+                    .members()
+                    .iter()
+                    .any(|member| member.origin() == Some(origin) && member.readings() > 0)
+            {
+                expired.push(kept.member(&self.collection, origin));
+            }
+        }
+        for member in snapshot.members().iter().chain(&expired) {
             found.add(member, &mut scan, &self, &mut sample)?;
             if found.has_value && (self.by.is_empty() || found.others.len() > FIELDS_MAX) {
                 return Ok(Some(self));

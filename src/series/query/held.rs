@@ -39,6 +39,8 @@ pub(super) struct HeldField {
     pub states: Option<Vec<State>>,
     /// See [`Function::is_strict`](crate::Function::is_strict).
     pub is_strict: bool,
+    /// It is a declared state, whose last value holds even when its reading has expired.
+    pub outlives_readings: bool,
     /// The [`State::type_name`] of each state that it has had.
     pub types_seen: Vec<&'static str>,
 }
@@ -272,7 +274,42 @@ impl<'q> HeldValues<'q> {
             // Readings that are kept only for a strict field do not shorten the search for the others.
             left -= usize::from(fields.iter().any(|field| batch.bears_on(row, field.at)));
             left > 0 && !(is_one_origin && missing.is_empty())
-        })
+        })?;
+        if let Some(origin) = member.origin().filter(|_| left > 0) {
+            self.take_kept_states(context, origin);
+        }
+        Ok(())
+    }
+
+    /// Begins each declared state that has no reading before the span with its last expired value.
+    fn take_kept_states(&mut self, context: &Context<'_>, origin: &Origin) {
+        let (projection, start) = (self.projection, self.span.start);
+        let query = projection.query;
+        // A kept value lacks the rest of its reading, which a condition or a group may need.
+        if !self.fields.iter().any(|field| field.outlives_readings)
+            || !query.by.is_empty()
+            || !query.takes_all_of(origin)
+        {
+            return;
+        }
+        let Some(kept) = context.file.kept.get(&query.collection, origin) else { return };
+
+        let (fields, all, _) = self.of(origin);
+        for (field, held) in fields.iter().zip(&mut all.fields).filter(|(field, _)| field.outlives_readings) {
+            let named = &projection.fields[field.at];
+            let Some((time_ms, mut value)) = kept.value(origin, projection.stored(named, Some(origin)))
+            else {
+                continue;
+            };
+            if let Some(sensor) = query.point.as_ref().and_then(|point| point.of_sensor(named, origin)) {
+                value = sensor.value(projection.views[field.at], time_ms, value);
+            }
+            let time = ExactTime::of_ms(time_ms);
+            if time <= start && held.said.as_ref().is_none_or(|said| said.since < time) {
+                held.said = Some(field.said(time, &value));
+                held.last_state = field.state_of(&value).map(|state| (time, state));
+            }
+        }
     }
 
     /// Whether a value holds beyond `time` without a further reading.

@@ -275,7 +275,9 @@ impl<'m> Turn<'_, 'm> {
         if cursor.walk.pass_gap(context) {
             return Ok(());
         }
-        let Some((chunk, rows)) = cursor.walk.peek(context, &|skeleton| projection.slots(skeleton))? else {
+        let Some((chunk, rows)) =
+            cursor.walk.peek(context, &|skeleton| projection.slots(origin, skeleton))?
+        else {
             return Ok(());
         };
 

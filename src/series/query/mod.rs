@@ -28,6 +28,7 @@ pub(crate) mod omissions;
 mod open_windows;
 pub(crate) mod order;
 pub(crate) mod permission;
+pub(crate) mod point;
 pub(crate) mod ranking;
 pub(crate) mod relevance;
 mod samples;
@@ -44,6 +45,7 @@ pub(crate) mod window;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use gatewayd_base::freshness::Freshness;
@@ -64,6 +66,7 @@ use memory::Charge;
 use merge::Merge;
 use order::Order;
 use permission::Allowed;
+use point::PointReader;
 use snapshot::{Member, Snapshot, Snapshots};
 use walk::Context;
 use window::Alignment;
@@ -78,6 +81,8 @@ pub struct Query {
     pub since: Option<i64>,
     /// Before this time.
     pub until: Option<i64>,
+    /// The end that was asked for, if [`Query::limit_to_present`] has moved it.
+    pub asked_until: Option<i64>,
     /// Only readings that have arrived then. It applies to pages of a stream, and to [`crate::scan_by_arrival`].
     pub arrived: Option<crate::storage::arrivals::ArrivalSpan>,
     /// Topics, as an MQTT filter.
@@ -87,6 +92,8 @@ pub struct Query {
     /// Only readings of these origins; `None`: any.
     pub origins: Option<BTreeSet<Origin>>,
     pub condition: Option<Condition>,
+    /// The series are the sensors of this point; `None`: values are read as they are stored.
+    pub point: Option<Arc<PointReader>>,
     /// Aggregates for each window of so many milliseconds, rather than for all time. Multiples of
     /// [`Alignment::MONTH_MS`] are months of the calendar.
     pub every_ms: Option<i64>,
@@ -126,7 +133,7 @@ impl Query {
         let is_limited = functions.iter().any(|function| function.holds_values())
             && self.until.is_none_or(|until| until > present);
         if is_limited {
-            self.until = Some(present);
+            self.asked_until = Some(self.until.replace(present).unwrap_or(i64::MAX));
         }
         is_limited
     }
@@ -384,7 +391,7 @@ impl<'s> Scan<'s> {
         query: &Query,
         each: &mut dyn FnMut(ExactTime, &Item<'_>) -> bool,
     ) -> Result<(), QueryError> {
-        let projection = Projection { query, fields: &[], payloads: true };
+        let projection = Projection { query, fields: &[], views: &[], payloads: true };
         ordered(members, projection, query.span())
             .each_reading(&mut self.0, |batch, row| each(batch.time(row), &batch.item(row)))
     }
@@ -396,7 +403,7 @@ impl<'s> Scan<'s> {
         query: &Query,
         each: &mut dyn FnMut(Freshness, &Item<'_>) -> bool,
     ) -> Result<(), QueryError> {
-        let projection = Projection { query, fields: &[], payloads: true };
+        let projection = Projection { query, fields: &[], views: &[], payloads: true };
         ordered(&[member], projection, query.span())
             .each_reading(&mut self.0, |batch, row| each(batch.stamps.freshness(row), &batch.item(row)))
     }
@@ -412,7 +419,7 @@ impl<'s> Scan<'s> {
         fields: &[FieldRef],
         each: &mut dyn FnMut(&Item<'_>, Vec<Value>) -> bool,
     ) -> Result<(), QueryError> {
-        ordered(members, Projection { query, fields, payloads: false }, query.span())
+        ordered(members, Projection { query, fields, views: &[], payloads: false }, query.span())
             .each_reading(&mut self.0, |batch, row| each(&batch.item(row), batch.values(row)))
     }
 
@@ -430,7 +437,7 @@ impl<'s> Scan<'s> {
         fields: &[FieldRef],
         each: &mut dyn FnMut(ExactTime, Vec<Value>) -> bool,
     ) -> Result<(), QueryError> {
-        ordered(members, Projection { query, fields, payloads: false }, span)
+        ordered(members, Projection { query, fields, views: &[], payloads: false }, span)
             .each_reading(&mut self.0, |batch, row| each(batch.time(row), batch.values(row)))
     }
 
@@ -480,7 +487,7 @@ pub fn times_stored_before(
     count_max: usize,
 ) -> Result<Vec<i64>, QueryError> {
     let mut times = Vec::new();
-    let projection = Projection { query, fields: &[], payloads: false };
+    let projection = Projection { query, fields: &[], views: &[], payloads: false };
     ordered(&[member], projection, query.span()).each_reading(&mut scan.0, |batch, row| {
         if (batch.stamps.offsets[row] >> RANK_BITS).cast_signed() <= arrival_ms {
             times.push(batch.times[row]);

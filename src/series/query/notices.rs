@@ -70,6 +70,10 @@ impl Notice {
         Self { kind: ReadingsNotice::INTERRUPTED, origin, times, jump: None, reason: None }
     }
 
+    pub fn invalid(reason: String, span: &Range<i64>) -> Self {
+        Self { reason: Some(reason), ..Self::of_span(ReadingsNotice::INVALID, span) }
+    }
+
     pub fn other_type(reason: String, span: &Range<i64>) -> Self {
         Self { reason: Some(reason), ..Self::of_span(ReadingsNotice::OTHER_TYPE, span) }
     }

@@ -48,7 +48,12 @@ impl Ranking {
         (fields, ranked): (&[FieldRef], usize),
         each: &mut dyn FnMut(ExactTime, Vec<Value>) -> bool,
     ) -> Result<(), QueryError> {
-        let merge = Merge::new(members, Projection { query, fields, payloads: false }, Order::Oldest, span);
+        let merge = Merge::new(
+            members,
+            Projection { query, fields, views: &[], payloads: false },
+            Order::Oldest,
+            span,
+        );
         let mut sweep = Sweep::new(merge, query);
         let mut ranker = Ranker {
             ranking: self,

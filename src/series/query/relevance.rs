@@ -82,7 +82,8 @@ pub fn relevant_members<'m>(
 ) -> Result<Vec<&'m Member>, QueryError> {
     // A held value may be older than the span, and a reading that fails the condition may end it.
     let holds_values = query.terms().any(|term| term.function.holds_values());
-    if holds_values || (wanted_fields.is_empty() && query.condition.is_none()) {
+    // The sensors of a point may have other names for its fields.
+    if holds_values || query.point.is_some() || (wanted_fields.is_empty() && query.condition.is_none()) {
         return Ok(members.to_vec());
     }
 

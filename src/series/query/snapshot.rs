@@ -15,9 +15,10 @@ use gatewayd_store::StoreError;
 use crate::encoding::chunk::Row;
 use crate::query::condition::TagFilter;
 use crate::query::gaps::{GapBounds, GapCause, Gaps};
+use crate::query::memory::Charge;
 use crate::query::merge::Merge;
 use crate::query::meters::Meters;
-use crate::query::{Query, QueryError, Scan};
+use crate::query::{Query, QueryError, Scan, Source};
 use crate::storage::arrivals::Arrivals;
 use crate::storage::database::{ReadView, SeriesFile};
 use crate::storage::kept::KeptTable;
@@ -41,7 +42,7 @@ pub struct Snapshot {
 }
 
 /// The file, and its state when a snapshot was taken.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct FileState {
     pub file: Arc<SeriesFile>,
     pub transaction: u64,
@@ -226,6 +227,49 @@ impl Member {
             .max_by_key(|row| (row.moment(), row.offset))
             .cloned()
             .filter(|row| extent.chunks == 0 || newest.is_some() || row.time > extent.last)
+    }
+}
+
+/// A source that serves many small queries from one snapshot, which must have all their series.
+pub struct SnapshotSource<'s> {
+    snapshot: &'s Snapshot,
+    source: &'s mut dyn Source,
+}
+
+impl<'s> SnapshotSource<'s> {
+    pub fn new(snapshot: &'s Snapshot, source: &'s mut dyn Source) -> Self {
+        Self { snapshot, source }
+    }
+}
+
+impl Source for SnapshotSource<'_> {
+    fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+        let mut members = Vec::new();
+        for Member { id, series, tail, gaps } in &self.snapshot.members {
+            if series.collection == query.collection
+                && series.origin.as_ref().is_some_and(|origin| query.takes(origin))
+            {
+                members.push(Member {
+                    id: *id,
+                    series: Arc::clone(series),
+                    tail: tail.clone(),
+                    gaps: gaps.clone(),
+                });
+            }
+        }
+        Ok(Some(Snapshot {
+            file: self.snapshot.file.clone(),
+            members,
+            collections: self.snapshot.collections.clone(),
+        }))
+    }
+
+    fn check(&mut self) -> Result<(), QueryError> {
+        self.source.check()
+    }
+
+    fn charge(&self) -> Charge {
+        self.source.charge()
     }
 }
 

@@ -102,7 +102,7 @@ impl Scan<'_> {
             parts.push(origins.iter().map(part).collect());
         }
         let mut bytes = 0;
-        let projection = Projection { query, fields: &[], payloads: true };
+        let projection = Projection { query, fields: &[], views: &[], payloads: true };
         let mut merge = Merge::new(&[shared], projection, Order::Oldest, query.span());
         merge.each_reading(&mut self.0, |batch, row| {
             let position = positions.get(batch.origin(row));

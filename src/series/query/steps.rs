@@ -206,8 +206,19 @@ impl<'q> Counters<'q> {
 
     /// What is declared about the counter.
     fn meter(&self, context: &Context<'_>, here: Position<'_>) -> Meter {
-        let Some(meters) = &context.file.meters else { return Meter::default() };
-        meters.of(here.member.collection(), here.batch.origin(here.row), &self.projection.fields[here.field])
+        let origin = here.batch.origin(here.row);
+        let field = self.projection.stored(&self.projection.fields[here.field], Some(origin));
+        let meters = context.file.meters.as_ref();
+        let mut meter = meters.map(|all| all.of(here.member.collection(), origin, field)).unwrap_or_default();
+
+        // What a sensor has counted elsewhere before it came back is not the point's.
+        if let Some(point) = &self.projection.query.point {
+            for times in point.times_in_service(origin).skip(1) {
+                let at = meter.changes_ms.partition_point(|change_ms| change_ms.start < times.start);
+                meter.changes_ms.insert(at, times.start..times.start);
+            }
+        }
+        meter
     }
 
     fn take_primed(&self, here: Position<'_>) -> Option<Tracked> {

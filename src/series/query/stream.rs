@@ -167,7 +167,7 @@ impl SeriesStore {
         let members: Vec<&Member> = snapshot.members.iter().collect();
         // The condition is applied afterwards, so that a page is a bounded piece of work.
         let unconditional = Query::default();
-        let projection = Projection { query: &unconditional, fields: &[], payloads: true };
+        let projection = Projection { query: &unconditional, fields: &[], views: &[], payloads: true };
         let mut page = StreamPage { next: end, caught_up: true, ..StreamPage::default() };
         let mut seen = 0;
         let mut bytes = 0;
@@ -250,7 +250,7 @@ impl Scan<'_> {
         offsets: Range<i64>,
         each: &mut dyn FnMut(u64, &Item<'_>) -> bool,
     ) -> Result<(), QueryError> {
-        let projection = Projection { query: &Query::default(), fields: &[], payloads: false };
+        let projection = Projection { query: &Query::default(), fields: &[], views: &[], payloads: false };
         Merge::new(members, projection, Order::Offset, ExactTime::span(offsets))
             .each_reading(&mut self.0, |batch, row| each(batch.stamps.offsets[row], &batch.item(row)))
     }

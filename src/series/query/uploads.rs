@@ -28,7 +28,7 @@ pub(super) fn interval_ms(
 ) -> Result<Option<i64>, QueryError> {
     let mut uploads: Vec<Upload> = Vec::new();
     let mut readings = 0;
-    let projection = Projection { query, fields: &[], payloads: false };
+    let projection = Projection { query, fields: &[], views: &[], payloads: false };
     ordered(&[member], projection, query.span()).each_reading(&mut scan.0, |batch, row| {
         readings += 1;
         // When somebody has imported a reading says nothing about when its device reports.

@@ -16,7 +16,7 @@ const CALENDAR_UNITS: [(&str, i64); 7] =
     [("mo", 1), ("month", 1), ("months", 1), ("y", 12), ("yr", 12), ("year", 12), ("years", 12)];
 
 /// Where windows begin. By default at multiples of their length since 1970, UTC.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Alignment {
     pub offset_ms: i64,
     pub zone: Option<TimeZone>,

@@ -1,28 +1,34 @@
 //! A counter's consumption in the summaries of an archive.
 //!
 //! A summary of a declared counter has the increase that its readings gave. For any other it is estimated from the
-//! maxima, to which the rules for counters apply as they do to readings.
+//! maxima, to which the rules for counters apply as they do to readings. That increase has counted invalid values,
+//! and lacks the step from a reading that had expired. In both cases the digests have the totals to count from.
 
 use std::ops::Range;
 
 use gatewayd_documents::ReadingsNotice;
 
-use super::segments::Tier;
-use super::{Archive, History, INCREASE_ENDING, LEFT_OUT, Totals};
+use super::digest::{Estimated, Numbers};
+use super::segments::Segments;
+use super::tier::{Summary, Tier};
+use super::{Archive, INCREASE_ENDING, LEFT_OUT, Totals, time_in_service};
 use crate::query::aggregate::{Aggregate, Function};
 use crate::query::condition::FieldRef;
 use crate::query::notices::Notice;
 use crate::query::snapshot::Member;
 use crate::query::{Query, QueryError, Scan, Source};
-use crate::terms::captions::{Meter, with_offset};
+use crate::terms::captions::{Meter, PointKind, with_offset};
 use crate::terms::path::Path;
 use crate::terms::value::Value;
 
 /// What one summary says of a counter.
+#[derive(Clone)]
 struct Row {
     window: Range<i64>,
-    /// The maximum minus the minimum.
-    spread: f64,
+    /// `None` if no total was valid.
+    totals: Option<Numbers>,
+    has_invalid: bool,
+    is_estimate: bool,
     increase: Option<f64>,
     has_left_out: bool,
 }
@@ -35,9 +41,9 @@ pub(super) struct ArchivedCounter<'t> {
 }
 
 impl<'t> ArchivedCounter<'t> {
-    pub fn new(history: &History, tier: &'t Tier<'t>, archive: &'t Archive) -> Self {
+    pub fn new(tier: &'t Tier<'t>, archive: &'t Archive) -> Self {
         let meters = tier.snapshot.file.meters.as_ref();
-        let meter = meters.map(|all| all.of(&history.collection, &tier.sensor.origin, tier.field));
+        let meter = meters.map(|all| all.of(&tier.history.collection, &tier.sensor.origin, tier.field));
         Self { tier, archive, meter: meter.unwrap_or_default() }
     }
 
@@ -50,21 +56,29 @@ impl<'t> ArchivedCounter<'t> {
         each: &mut dyn FnMut(i64, f64) -> bool,
     ) -> Result<(), QueryError> {
         let since_ms = self.tier.sensor.since_ms;
-        let in_service_ms = since_ms.map_or(i64::MIN, |since_ms| self.archive.window(since_ms).start);
-        let mut previous_ms = None;
-        let earlier = Query { newest_first: true, ..self.tier.query(&(in_service_ms..span.start)) };
-        if in_service_ms < span.start {
-            self.rows(source, &earlier, &mut |row| {
-                previous_ms = Some(row.window.start);
-                false
-            })?;
-        }
+        let mut previous = self.last_row(source, span.start)?;
         let outdated = self.outdated(source)?;
 
         let mut to_estimate: Vec<Range<i64>> = Vec::new();
         let mut is_estimating = false;
         self.rows(source, &self.tier.query(span), &mut |row| {
-            let previous_ms = previous_ms.replace(row.window.start);
+            let was_estimating = std::mem::take(&mut is_estimating);
+            if row.is_estimate {
+                self.tell_approximate(&row.window);
+            }
+            let Some(totals) = row.totals else {
+                if let Some(previous) = &mut previous {
+                    previous.has_invalid |= row.has_invalid;
+                }
+                return true;
+            };
+            let previous = previous.replace(row.clone());
+            if row.has_invalid || previous.as_ref().is_some_and(|previous| previous.has_invalid) {
+                return each(row.window.start, self.valid_increase(previous.as_ref(), &totals, &row.window));
+            }
+
+            let previous_ms = previous.as_ref().map(|previous| previous.window.start);
+            let spread = with_offset(totals.max, -totals.min);
             // A rate or a meter change may have been declared when the readings were gone.
             let duration_ms = row.window.end.abs_diff(previous_ms.unwrap_or(i64::MIN));
             let stored = row.increase.filter(|increase| {
@@ -72,17 +86,20 @@ impl<'t> ArchivedCounter<'t> {
                     && !outdated.iter().any(|times| times.contains(&row.window.start))
             });
 
-            let was_estimating = std::mem::take(&mut is_estimating);
-            let increase = match (stored, previous_ms) {
+            let increase = match (stored, previous) {
                 // The first increase of a new sensor begins at a reading from the shelf, or from another place.
-                (Some(increase), None) if since_ms.is_some() => increase.min(row.spread),
+                (Some(increase), None) if since_ms.is_some() => increase.min(spread),
+                (Some(increase), Some(previous))
+                    if increase <= spread && self.may_lack_step(&previous, &row) =>
+                {
+                    with_offset(increase, self.step(&previous, totals.from_ms, totals.min))
+                }
                 (Some(increase), _) => increase,
                 (None, None) => {
                     self.tell_approximate(&row.window);
-                    let is_possible =
-                        self.meter.allows(row.spread, row.window.end.abs_diff(row.window.start))
-                            && self.meter.next_change_ms(row.window.start).start >= row.window.end;
-                    if is_possible { row.spread } else { 0.0 }
+                    let is_possible = self.meter.allows(spread, row.window.end.abs_diff(row.window.start))
+                        && self.meter.next_change_ms(row.window.start).start >= row.window.end;
+                    if is_possible { spread } else { 0.0 }
                 }
                 (None, Some(_)) => {
                     is_estimating = true;
@@ -96,6 +113,60 @@ impl<'t> ArchivedCounter<'t> {
             each(row.window.start, increase)
         })?;
         to_estimate.iter().try_for_each(|run| self.estimate(source, run, each))
+    }
+
+    /// The last summary with a valid total that begins before a time. It takes on the invalid values since.
+    fn last_row(&self, source: &mut dyn Source, until_ms: i64) -> Result<Option<Row>, QueryError> {
+        let since_ms =
+            self.tier.sensor.since_ms.map_or(i64::MIN, |since_ms| self.archive.window(since_ms).start);
+        let earlier = Query { newest_first: true, ..self.tier.query(&(since_ms..until_ms)) };
+        let (mut last, mut has_invalid) = (None, false);
+        self.rows(source, &earlier, &mut |row| {
+            has_invalid |= row.has_invalid;
+            last = Some(Row { has_invalid, ..row }).filter(|row| row.totals.is_some());
+            last.is_none()
+        })?;
+        Ok(last)
+    }
+
+    /// Whether one meter can have counted so much between two readings.
+    fn allows(&self, rise: f64, from_ms: i64, to_ms: i64) -> bool {
+        self.meter.allows(rise, to_ms.abs_diff(from_ms)) && self.meter.next_change_ms(from_ms).start > to_ms
+    }
+
+    /// Whether a summary whose own window explains its increase may have begun without the total before a silence.
+    fn may_lack_step(&self, previous: &Row, row: &Row) -> bool {
+        let silence_ms = row.window.end.saturating_sub(previous.window.start);
+        // Unless the counter was rising, a step may have been left out because it only wins back jitter.
+        let is_new_high = previous.increase > Some(0.0) || silence_ms > self.tier.retention_ms();
+        previous.window.end < row.window.start && !row.has_left_out && is_new_high
+    }
+
+    /// The rise from the last summary before a silence to the first total after it.
+    fn step(&self, previous: &Row, time_ms: i64, total: f64) -> f64 {
+        let Some(before) = &previous.totals else { return 0.0 };
+        let rise = with_offset(total, -before.last);
+        // Only the readings could tell a reset or a drop-out, and what follows from it.
+        let is_regular = rise == 0.0
+            || rise > 0.0 && before.last > 0.0 && before.last >= before.max && !previous.has_left_out;
+        if !is_regular && time_ms.saturating_sub(before.to_ms) > self.tier.retention_ms() {
+            self.tell_approximate(&self.archive.window(time_ms));
+        }
+        if is_regular && self.allows(rise, before.to_ms, time_ms) { rise } else { 0.0 }
+    }
+
+    /// The increase of a window from its valid totals alone. It is exact as long as they only rise.
+    fn valid_increase(&self, previous: Option<&Row>, totals: &Numbers, window: &Range<i64>) -> f64 {
+        let before = previous.and_then(|previous| previous.totals);
+        let (from_ms, from) =
+            before.map_or((totals.from_ms, totals.first), |before| (before.to_ms, before.last));
+        let rise = with_offset(totals.max, -from).max(0.0);
+        let is_allowed = self.allows(rise, from_ms, totals.to_ms);
+        let only_rises = from <= totals.first && totals.first <= totals.min && totals.max <= totals.last;
+        if !is_allowed || !only_rises || previous.is_some_and(|previous| previous.is_estimate) {
+            self.tell_approximate(window);
+        }
+        if is_allowed { rise } else { 0.0 }
     }
 
     /// The windows whose summaries may have counted the step of a meter change, since they are older than its record.
@@ -140,7 +211,7 @@ impl<'t> ArchivedCounter<'t> {
         Notice::of_span(ReadingsNotice::APPROXIMATE, times).tell(&self.tier.snapshot.file.watchers);
     }
 
-    /// Calls `each` with the summaries that have a number of the counter.
+    /// Calls `each` with the summaries that have a value of the counter.
     fn rows(
         &self,
         source: &mut dyn Source,
@@ -148,8 +219,7 @@ impl<'t> ArchivedCounter<'t> {
         each: &mut dyn FnMut(Row) -> bool,
     ) -> Result<(), QueryError> {
         let member = |name: &str| FieldRef::Field(vec![Path::name(name)]);
-        let [.., min, max] = self.archive.columns.clone();
-        let mut fields = vec![min, max, member(LEFT_OUT)];
+        let mut fields = vec![member(LEFT_OUT)];
         match &self.archive.totals {
             Totals::Default(key) => {
                 let name = format!("{key}{INCREASE_ENDING}");
@@ -158,10 +228,8 @@ impl<'t> ArchivedCounter<'t> {
             Totals::Chosen(increase) => fields.extend(increase.clone()),
         }
 
-        let members: Vec<&Member> = self.tier.snapshot.members().iter().collect();
-        Scan::new(&self.tier.snapshot, source).fields(&members, query, &fields, &mut |item, values| {
-            let [min, max, left_out, increases @ ..] = &values[..] else { return true };
-            let Some((min, max)) = min.number().zip(max.number()) else { return true };
+        self.tier.summaries(source, query, i64::MAX, &fields, &mut |Summary { window, digest, members }| {
+            let (Some(digest), [left_out, increases @ ..]) = (digest, &members[..]) else { return true };
             let increase = match increases {
                 // If the name has a minimum, it is that of a field of the device, and the increase has `_` in front.
                 [renamed, min, plain] => {
@@ -170,11 +238,46 @@ impl<'t> ArchivedCounter<'t> {
                 chosen => chosen.first().and_then(Value::number),
             };
             each(Row {
-                window: self.archive.window(item.time),
-                spread: with_offset(max, -min),
+                window,
+                totals: digest.numbers,
+                has_invalid: digest.invalid > 0.0,
+                is_estimate: digest.estimated == Estimated::All,
                 increase,
                 has_left_out: *left_out == Value::Truth(true),
             })
         })
     }
+}
+
+/// The time and the rise of each sensor's first raw total within `span`, where only an archive has the total before it
+/// and no summary has counted the step yet.
+pub(super) fn steps_from_archives(
+    segments: &Segments<'_>,
+    source: &mut dyn Source,
+    span: &Range<i64>,
+) -> Result<Vec<(i64, f64)>, QueryError> {
+    let mut steps = Vec::new();
+    for (raw, finest) in segments.tiers.iter().zip(segments.tiers.iter().skip(1)) {
+        let (PointKind::Counter, None, Some(archive)) = (segments.kind, raw.archive, finest.archive) else {
+            continue;
+        };
+        // As a rule, the archive has gone on beyond the first raw total.
+        if finest.last_ms().is_none_or(|last_ms| last_ms >= finest.answers_until_ms) {
+            continue;
+        }
+
+        let mut first = None;
+        raw.values(source, &raw.query(&time_in_service(raw.sensor)), &mut |time_ms, value| {
+            let total = value.number().filter(|total| raw.sampler.is_valid_number(time_ms, *total));
+            first = total.map(|total| (time_ms, total));
+            first.is_none()
+        })?;
+        let Some((time_ms, total)) = first.filter(|(time_ms, _)| span.contains(time_ms)) else { continue };
+        let counter = ArchivedCounter::new(finest, archive);
+        if let Some(previous) = counter.last_row(source, time_ms + 1)?.filter(|row| row.window.end <= time_ms)
+        {
+            steps.push((time_ms, counter.step(&previous, time_ms, total)));
+        }
+    }
+    Ok(steps)
 }

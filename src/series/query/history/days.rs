@@ -1,4 +1,4 @@
-//! The daily minimum, mean and maximum of a point, the values that a state has had, and the times for which it has no values.
+//! The daily extremes and means of a point, the values that a state has had, and the times for which it has no values.
 
 use std::ops::Range;
 
@@ -7,16 +7,21 @@ use gatewayd_documents::{RecordDay, RecordGap};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::segments::{Segment, Segments, Tier};
-use super::{History, Statistics, intersection, states, with_offset};
-use crate::query::batch::Projection;
+use super::digest::{Digest, Estimated, without_noise};
+use super::segments::{Segment, Segments};
+use super::tier::{Summary, Tier};
+use super::timeline::{Cuts, HeldNumber, Levels};
+use super::{History, intersection, states};
+use crate::query::condition::FieldRef;
 use crate::query::gaps::{Gaps, SeriesGap};
-use crate::query::snapshot::Member;
 use crate::query::states::{STATES_MAX, State};
 use crate::query::window::Alignment;
-use crate::query::{Query, QueryError, Scan, Source, ordered};
+use crate::query::{Query, QueryError, Source};
 use crate::storage::retention::DAY_MS;
 use crate::terms::captions::PointKind;
+use crate::terms::digests::DIGESTS;
+use crate::terms::path::Path;
+use crate::terms::value::Value;
 
 /// The measured part of a monthly record.
 #[derive(Debug)]
@@ -31,20 +36,21 @@ pub struct DailyFigures {
 struct Day {
     span: Range<i64>,
     readings: f64,
-    numbers: Option<Statistics>,
+    invalid: f64,
+    levels: Levels,
     is_archived: bool,
     is_approximate: bool,
 }
 
 impl DailyFigures {
-    /// Reads the days of `span` in `zone`. A time of more than `pause_ms_max` without a value is a gap.
-    /// As a [`PointKind::State`], texts and booleans are values too.
+    /// Reads the days of `span` in `zone`. A time of more than `pause_ms_max` without a valid value is a gap, except
+    /// while a state is known. Of a state that is no number, texts and booleans are values too.
     ///
     /// # Errors
     /// See [`QueryError`].
     pub fn read(
         history: &History,
-        kind: PointKind,
+        (kind, is_number): (PointKind, bool),
         span: &Range<i64>,
         zone: &TimeZone,
         pause_ms_max: i64,
@@ -62,59 +68,130 @@ impl DailyFigures {
         // A summary that began before the month may cover its first minutes.
         let archives = history.sensors.iter().flat_map(|(_, archives)| archives);
         let from_ms = archives.map(|archive| archive.window(span.start).start).fold(span.start, i64::min);
-        let segments = Segments::plan_as(history, kind, &(from_ms..span.end), source)?;
+        let read_as = if kind == PointKind::State && !is_number { kind } else { PointKind::Gauge };
+        let segments = Segments::plan_as(history, read_as, &(from_ms..span.end), source)?;
         segments.report_losses(&Query { since: Some(span.start), until: Some(span.end), ..Query::default() });
 
-        let mut tally = Tally { days, pause_ms_max, covered: Vec::new(), states: Vec::new() };
-        for segment in &segments.list {
-            match (segment.is_archived, kind) {
-                (false, _) => tally.add_readings(&segments, segment, source)?,
-                (true, PointKind::State) => {
-                    tally.add_archived_states(segments.tier(segment), segment, source)?
-                }
-                (true, _) => segments.rows(source, segment, &segment.span, &mut |times, statistics| {
-                    tally.add(segment, times, statistics.count, Some(statistics));
-                    true
-                })?,
+        let mut tally = Tally { kind, days, pause_ms_max, ..Tally::default() };
+        if read_as == PointKind::Gauge {
+            let windows = Query { every_ms: Some(DAY_MS), alignment: calendar, ..Query::default() };
+            tally.add_numbers(
+                &segments,
+                span,
+                Cuts { windows: &windows, pause_max_ms: pause_ms_max },
+                source,
+            )?;
+        } else {
+            for segment in &segments.list {
+                tally.add_states(segments.tier(segment), segment, source)?;
             }
         }
-        let Tally { days, covered, states, .. } = tally;
+        let Tally { days, covered, mut invalid, states, .. } = tally;
 
+        invalid.extend_from_slice(&covered);
+        let silences = pauses(invalid, span, pause_ms_max);
+        let mut pauses = pauses(covered, span, pause_ms_max);
+        if kind == PointKind::State {
+            pauses = while_unknown(history, &pauses, source)?;
+        }
         let damaged: Vec<Range<i64>> = damage.list().iter().map(SeriesGap::span).collect();
-        let gaps = explain(&pauses(covered, span, pause_ms_max), &damaged, &segments, span);
-        Ok(Self { days: days.iter().map(|day| day.document(zone, &gaps)).collect(), gaps, states })
+        let gaps = explain(&pauses, &silences, &damaged, &segments, span);
+        Ok(Self { days: days.iter().map(|day| day.document(kind, zone, &gaps)).collect(), gaps, states })
     }
 }
 
 /// What the segments have given so far.
+#[derive(Default)]
 struct Tally {
+    kind: PointKind,
     days: Vec<Day>,
     pause_ms_max: i64,
-    /// The stretches of time in which no pause is too long.
+    /// The stretches of time in which no pause between valid values is too long.
     covered: Vec<Range<i64>>,
+    /// The same for invalid values.
+    invalid: Vec<Range<i64>>,
     states: Vec<State>,
 }
 
+/// Adds times to the last run, or begins a new one after a long pause.
+fn extend_runs(runs: &mut Vec<Range<i64>>, times: Range<i64>, pause_ms_max: i64) {
+    match runs.last_mut().filter(|run| (run.start..run.end + pause_ms_max).contains(&times.start)) {
+        Some(run) => run.end = run.end.max(times.end),
+        None => runs.push(times),
+    }
+}
+
 impl Tally {
-    /// Adds a reading, or the summary of some, that covers `times`.
-    fn add(&mut self, segment: &Segment, times: Range<i64>, readings: f64, numbers: Option<Statistics>) {
+    fn days_of(&mut self, times: &Range<i64>) -> &mut [Day] {
         let first = self.days.partition_point(|day| day.span.end <= times.start);
-        for day in self.days[first..].iter_mut().take_while(|day| day.span.start < times.end) {
-            day.is_archived |= segment.is_archived;
-            day.is_approximate |= intersection(&intersection(&day.span, &segment.valid), &times) != times;
+        let count = self.days[first..].iter().take_while(|day| day.span.start < times.end).count();
+        &mut self.days[first..first + count]
+    }
+
+    /// Adds a digest, which has so many valid readings within `valid_times`.
+    fn add(&mut self, digest: &Digest, readings: f64, valid_times: Range<i64>) {
+        // Only a gauge has a mean over time. A long pause within a summary is a gap that nobody can place.
+        let tolerated =
+            if self.kind == PointKind::Gauge { Estimated::Nothing } else { Estimated::AllButLevels };
+        let hides_gap = self.kind != PointKind::State
+            && digest.numbers.is_some_and(|numbers| numbers.pause_ms > self.pause_ms_max);
+        let times = digest.time_ms()..digest.times.end;
+        for day in self.days_of(&times) {
+            day.is_archived |= digest.window.is_some();
+            day.is_approximate |=
+                digest.estimated > tolerated || hides_gap || intersection(&day.span, &times) != times;
             if day.span.contains(&times.start) {
                 day.readings += readings;
-                if let Some(numbers) = numbers {
-                    numbers.add_to(&mut day.numbers);
-                }
+                day.invalid += digest.invalid;
+                day.levels.add(digest);
             }
         }
 
-        let pause_ms_max = self.pause_ms_max;
-        match self.covered.last_mut().filter(|run| (run.start..run.end + pause_ms_max).contains(&times.start))
-        {
-            Some(run) => run.end = run.end.max(times.end),
-            None => self.covered.push(times),
+        if readings > 0.0 {
+            extend_runs(&mut self.covered, valid_times, self.pause_ms_max);
+        }
+        if digest.invalid > 0.0 {
+            extend_runs(&mut self.invalid, digest.times.clone(), self.pause_ms_max);
+        }
+    }
+
+    fn add_numbers(
+        &mut self,
+        segments: &Segments<'_>,
+        span: &Range<i64>,
+        cuts: Cuts<'_>,
+        source: &mut dyn Source,
+    ) -> Result<(), QueryError> {
+        let mut held =
+            if self.kind == PointKind::Gauge { segments.held_at(source, span.start)? } else { None };
+        segments.digests(source, &(i64::MIN..span.end), cuts, &mut |digest| {
+            // Any sample ends a number, but only the next number tells whether it has held within a gap.
+            if let Some(held) = &mut held {
+                held.times.end = held.times.end.min(digest.times.start);
+            }
+            if let Some(numbers) = &digest.numbers {
+                let before = std::mem::replace(&mut held, segments.held_after(digest));
+                self.add_held(before, &(span.start..numbers.from_ms));
+                self.add(digest, numbers.count, numbers.from_ms..numbers.to_ms + 1);
+            } else {
+                self.add(digest, 0.0, 0..0);
+            }
+            true
+        })?;
+        self.add_held(held, span);
+        Ok(())
+    }
+
+    /// Counts the time of a number within `span`, which ends at the next one, unless the pause until then is a gap.
+    fn add_held(&mut self, held: Option<HeldNumber>, span: &Range<i64>) {
+        let Some(held) = held.filter(|_| self.kind == PointKind::Gauge) else { return };
+        let times = intersection(&held.times, span);
+        if times.is_empty() || span.end - span.start.max(held.times.start + 1) >= self.pause_ms_max {
+            return;
+        }
+        for day in self.days_of(&times) {
+            day.levels.add_held(held.number, &intersection(&times, &day.span));
+            day.is_approximate |= held.is_estimate;
         }
     }
 
@@ -124,77 +201,113 @@ impl Tally {
         }
     }
 
-    /// A report has millions of readings, so they are taken from their batches without an allocation for each.
-    fn add_readings(
-        &mut self,
-        segments: &Segments<'_>,
-        segment: &Segment,
-        source: &mut dyn Source,
-    ) -> Result<(), QueryError> {
-        let (snapshot, query) = segments.selection(segment, &segment.span);
-        let members: Vec<&Member> = snapshot.members().iter().collect();
-        let fields = std::slice::from_ref(segments.tier(segment).field);
-        let mut readings =
-            ordered(&members, Projection { query: &query, fields, payloads: false }, query.span());
-        readings.each_reading(&mut Scan::new(snapshot, source).0, |batch, row| {
-            let (time_ms, value) = (batch.times[row], batch.fields[0].at(row));
-            let times = time_ms..time_ms.saturating_add(1);
-            if segments.kind == PointKind::State {
-                if let Some(state) = State::of(&value) {
-                    self.add_state(state);
-                    self.add(segment, times, 1.0, None);
-                }
-            } else if let Some(raw) = value.number() {
-                let number = with_offset(raw, segment.offset);
-                self.add(
-                    segment,
-                    times,
-                    1.0,
-                    Some(Statistics { count: 1.0, mean: number, min: number, max: number }),
-                );
-            }
-            true
-        })
-    }
-
-    fn add_archived_states(
+    fn add_states(
         &mut self,
         tier: &Tier<'_>,
         segment: &Segment,
         source: &mut dyn Source,
     ) -> Result<(), QueryError> {
-        let Some(archive) = tier.archive else { return Ok(()) };
+        let query = tier.query(&segment.span);
+        let Some(archive) = tier.archive else {
+            let mut digest = Digest::default();
+            return tier.values(source, &query, &mut |time_ms, value| {
+                let Some(state) = State::of(&value) else { return true };
+                let is_valid = tier.sampler.is_valid(time_ms, &value);
+                if is_valid {
+                    self.add_state(state);
+                }
+                (digest.times, digest.invalid) = (time_ms..time_ms + 1, f64::from(!is_valid));
+                self.add(&digest, f64::from(is_valid), digest.times.clone());
+                true
+            });
+        };
+
         let mut starts_ms = Vec::new();
         states::summaries(tier, source, &segment.span, &mut |window, totals| {
             starts_ms.extend(totals.is_some().then_some(window.start));
-            totals.into_iter().flatten().for_each(|total| self.add_state(total.state));
+            for total in totals.into_iter().flatten() {
+                if states::is_valid(tier, window.start, &total.state) {
+                    self.add_state(total.state);
+                }
+            }
             true
         })?;
 
-        // A state is archived for windows without readings too. Those are pauses here, as they were among the readings.
-        let members: Vec<&Member> = tier.snapshot.members().iter().collect();
-        let (query, count) = (tier.query(&segment.span), &archive.columns[..1]);
-        Scan::new(&tier.snapshot, source).fields(&members, &query, count, &mut |item, values| {
-            let readings = values[0].number().unwrap_or_default();
-            if readings > 0.0 && starts_ms.binary_search(&item.time).is_ok() {
-                self.add(segment, item.time..archive.window(item.time).end, readings, None);
+        // A summary without a digest has only the count of all its readings.
+        let mut count = archive.columns[..1].to_vec();
+        count.push(FieldRef::of_path(Path::name(DIGESTS)));
+        tier.summaries(source, &query, i64::MAX, &count, &mut |Summary { window, digest, members }| {
+            let mut digest = digest.unwrap_or_default();
+            let mut readings = digest.texts + digest.numbers.take().map_or(0.0, |numbers| numbers.count);
+            if members[1] == Value::Missing {
+                (readings, digest.times) = (members[0].number().unwrap_or_default(), window.clone());
+            }
+            if readings + digest.invalid > 0.0 && starts_ms.binary_search(&window.start).is_ok() {
+                if intersection(&window, &segment.valid) != window {
+                    digest.estimated = Estimated::All;
+                }
+                digest.window = Some(window);
+                self.add(&digest, readings, digest.times.clone());
             }
             true
         })
     }
 }
 
+/// Those parts of the pauses of a state in which no earlier value holds.
+fn while_unknown(
+    history: &History,
+    all: &[Range<i64>],
+    source: &mut dyn Source,
+) -> Result<Vec<Range<i64>>, QueryError> {
+    let (Some(first), Some(last)) = (all.first(), all.last()) else { return Ok(Vec::new()) };
+    let span = first.start..last.end;
+    // The summary before a pause shows that the state was known when the next one began.
+    let archives = history.sensors.iter().flat_map(|(_, archives)| archives);
+    let earlier = archives.map(|archive| archive.window(archive.window(span.start).start - 1).start);
+    let segments = Segments::plan_as(
+        history,
+        PointKind::State,
+        &(earlier.fold(span.start, i64::min)..span.end),
+        source,
+    )?;
+
+    let mut known = pauses(all.to_vec(), &span, 1);
+    states::known_times(&segments, source, &mut |times| {
+        if !times.is_empty() && overlaps(all, &times) {
+            extend_runs(&mut known, times, 1);
+        }
+    })?;
+    Ok(pauses(known, &span, 1))
+}
+
+/// `spans` are in ascending order.
+fn overlaps(spans: &[Range<i64>], times: &Range<i64>) -> bool {
+    spans
+        .get(spans.partition_point(|span| span.end <= times.start))
+        .is_some_and(|span| span.start < times.end)
+}
+
 impl Day {
-    fn document(&self, zone: &TimeZone, gaps: &[RecordGap]) -> RecordDay {
+    fn document(&self, kind: PointKind, zone: &TimeZone, gaps: &[RecordGap]) -> RecordDay {
         let start = Timestamp::from_millisecond(self.span.start).unwrap_or_default();
         let missing = gaps.iter().map(|gap| intersection(&(gap.since_ms..gap.until_ms), &self.span));
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is a sum of counts")]
-        let readings = self.readings as u64;
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "they are sums of counts"
+        )]
+        let (readings, invalid) = (self.readings as u64, self.invalid as u64);
+        let time_mean = self.levels.time_mean().filter(|_| kind == PointKind::Gauge && readings > 0);
         RecordDay {
             date: zone.to_datetime(start).date().to_string(),
-            min: self.numbers.map(|numbers| numbers.min),
-            mean: self.numbers.map(|numbers| numbers.mean),
-            max: self.numbers.map(|numbers| numbers.max),
+            min: self.levels.extremes.map(|(min, _)| min),
+            mean: self.levels.mean(),
+            max: self.levels.extremes.map(|(_, max)| max),
+            time_mean: time_mean.map(without_noise),
+            // A reading between two gaps covers its own millisecond.
+            covered_ms: time_mean.map_or(0, |_| self.levels.covered_ms.max(readings.cast_signed())),
+            invalid,
             readings,
             missing_ms: missing.map(|times| (times.end - times.start).max(0)).sum(),
             archived: self.is_archived,
@@ -207,6 +320,7 @@ impl Day {
 /// The long stretches of `span` that nothing covers, in ascending order.
 fn pauses(mut covered: Vec<Range<i64>>, span: &Range<i64>, pause_ms_max: i64) -> Vec<Range<i64>> {
     covered.compact_sort_by_key(|run| run.start);
+    covered.retain(|run| run.start < span.end);
     covered.push(span.end..span.end);
     let mut pauses = Vec::new();
     let mut reached_ms = span.start;
@@ -217,9 +331,11 @@ fn pauses(mut covered: Vec<Range<i64>>, span: &Range<i64>, pause_ms_max: i64) ->
     pauses
 }
 
-/// Cuts the pauses where their cause changes. Damage is a gap however short it is.
+/// Cuts the pauses where their cause changes. Damage is a gap however short it is. In `silences`, not even
+/// invalid values have come.
 fn explain(
     pauses: &[Range<i64>],
+    silences: &[Range<i64>],
     damaged: &[Range<i64>],
     segments: &Segments<'_>,
     span: &Range<i64>,
@@ -229,11 +345,13 @@ fn explain(
     let hidden_until_ms = if *has_hidden_archive { segments.first_raw_ms() } else { i64::MIN };
     let cause_at = |time_ms: i64| {
         let is_in = |spans: &[Range<i64>]| spans.iter().any(|span| span.contains(&time_ms));
-        let next_pause = pauses.get(pauses.partition_point(|pause| pause.end <= time_ms));
+        let moment = time_ms..time_ms + 1;
         if is_in(damaged) {
             Some(RecordGap::DAMAGE)
-        } else if next_pause.is_none_or(|pause| time_ms < pause.start) {
+        } else if !overlaps(pauses, &moment) {
             None
+        } else if !overlaps(silences, &moment) {
+            Some(RecordGap::INVALID)
         } else if is_in(hidden) || time_ms < hidden_until_ms {
             Some(RecordGap::HIDDEN)
         } else if time_ms < known_from_ms {
@@ -245,7 +363,8 @@ fn explain(
         }
     };
 
-    let ends = pauses.iter().chain(damaged).chain(hidden).flat_map(|times| [times.start, times.end]);
+    let ends =
+        pauses.iter().chain(silences).chain(damaged).chain(hidden).flat_map(|times| [times.start, times.end]);
     let mut borders: Vec<i64> = ends
         .chain([known_from_ms, raw_from_ms])
         .map(|time_ms| time_ms.max(span.start).min(span.end))

@@ -1,24 +1,29 @@
 //! The history of a measuring point: one field across its sensors, their calibration offsets and their archives.
 //!
-//! `segments` decides which series answers for which time, so that no reading counts twice. `aggregates` answers
-//! a query from those segments, and `days` makes the figures of a monthly record. `consumption` and `states` read what
-//! an archive has of a counter and of a state.
+//! `segments` decides which `tier` answers for which time, so that no reading counts twice. `timeline` reads their
+//! numbers as `digest`s, and `consumption` and `states` read what an archive has of a counter and of a state.
+//! `aggregates` plans a query, `page` joins its parts, and `days` makes the figures of a monthly record.
 
 mod aggregates;
 mod consumption;
 mod days;
+mod digest;
+mod page;
 mod segments;
 mod states;
+mod tier;
+mod timeline;
 
 use std::ops::Range;
 
 use crate::query::condition::{Condition, FieldRef};
 use crate::query::window::Alignment;
-use crate::terms::captions::{Sensor, with_offset};
+use crate::terms::captions::{Declarations, Sampler, Sensor};
 use crate::terms::origin::Origin;
 
-pub use aggregates::{HistoryOf, Reach};
+pub use aggregates::{HistoryOf, Reach, point_buckets};
 pub use days::DailyFigures;
+pub use digest::digests;
 pub use states::{STATES_ENDING, states_json};
 
 /// What follows the name of a declared counter in the name of its increase within a summary.
@@ -26,8 +31,10 @@ pub const INCREASE_ENDING: &str = "_increase";
 /// The member of a summary that says that `increase` or `rate` has left something out.
 pub const LEFT_OUT: &str = "left_out";
 
+const ALL_TIME: Range<i64> = i64::MIN..i64::MAX;
+
 /// Where the values of one point are stored.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct History {
     /// The collection of its raw readings.
     pub collection: Box<str>,
@@ -36,16 +43,26 @@ pub struct History {
     pub sensors: Vec<(Sensor, Vec<Archive>)>,
     /// The names that replaced sensors may have had for the field. The first under which a sensor has values counts.
     pub aliases: Vec<Alias>,
-    /// The point's no-data limit. So long after a reading, its state is unknown.
-    pub no_data_ms: Option<i64>,
+    pub declared: Declarations,
     /// The times for which the access rules hide a sensor from the caller.
     pub hidden: Vec<Range<i64>>,
     /// The access rules hide an archive from the caller.
     pub has_hidden_archive: bool,
 }
 
+impl History {
+    fn sampler(&self, sensor: &Sensor) -> Sampler {
+        Sampler { offsets: sensor.offsets.clone(), valid: self.declared.valid }
+    }
+
+    /// The longest time for which a value holds.
+    fn limit_ms(&self) -> i64 {
+        self.declared.no_data_ms.unwrap_or(i64::MAX)
+    }
+}
+
 /// A field of a replaced sensor that is declared to mean the same as that of the point.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Alias {
     pub origin: Origin,
     pub field: FieldRef,
@@ -53,7 +70,7 @@ pub struct Alias {
 }
 
 /// The kept summaries of one field of one series.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Archive {
     pub collection: Box<str>,
     pub origin: Origin,
@@ -65,7 +82,7 @@ pub struct Archive {
 }
 
 /// Where a summary has what adds up over time.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub enum Totals {
     /// The rule has no `fields`. If the point was declared by then, the names are made from this key of its field.
     Default(Box<str>),
@@ -90,30 +107,6 @@ pub fn time_in_service(sensor: &Sensor) -> Range<i64> {
 pub fn condition_in_service(sensors: &[Sensor]) -> Option<Condition> {
     let is_replaced = sensors.iter().any(|sensor| sensor.since_ms.or(sensor.until_ms).is_some());
     is_replaced.then(|| Condition::while_in_service(None, sensors))
-}
-
-/// What raw readings and summaries can both tell of at least one number.
-#[derive(Clone, Copy, Debug)]
-struct Statistics {
-    count: f64,
-    mean: f64,
-    min: f64,
-    max: f64,
-}
-
-impl Statistics {
-    fn calibrated(self, offset: f64) -> Self {
-        let [mean, min, max] = [self.mean, self.min, self.max].map(|raw| with_offset(raw, offset));
-        Self { mean, min, max, ..self }
-    }
-
-    fn add_to(self, total: &mut Option<Self>) {
-        *total = Some(total.map_or(self, |total| {
-            let count = total.count + self.count;
-            let mean = total.mean + (self.mean - total.mean) * (self.count / count);
-            Self { count, mean, min: total.min.min(self.min), max: total.max.max(self.max) }
-        }));
-    }
 }
 
 /// It is empty if the two do not overlap.

@@ -8,184 +8,12 @@ use std::ops::Range;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::ReadingsNotice;
 
-use super::{Archive, History, Statistics, intersection, states, time_in_service};
-use crate::query::condition::FieldRef;
+use super::tier::Tier;
+use super::{History, intersection, states, time_in_service};
 use crate::query::notices::Notice;
-use crate::query::snapshot::{Member, Snapshot};
-use crate::query::{Query, QueryError, Scan, Source, gaps};
+use crate::query::{Query, QueryError, Source, gaps};
 use crate::storage::retention::Expiry;
 use crate::terms::captions::{PointKind, Sensor};
-use crate::terms::origin::Origin;
-use crate::terms::value::Value;
-
-/// One sensor's data at one resolution.
-pub(super) struct Tier<'h> {
-    pub sensor: &'h Sensor,
-    /// The point's field in the readings of this sensor.
-    pub field: &'h FieldRef,
-    /// `None` for raw readings.
-    pub archive: Option<&'h Archive>,
-    pub snapshot: Snapshot,
-    selection: Query,
-}
-
-impl<'h> Tier<'h> {
-    fn open(
-        source: &mut dyn Source,
-        (sensor, field): (&'h Sensor, &'h FieldRef),
-        (collection, origin): (&str, &Origin),
-        archive: Option<&'h Archive>,
-    ) -> Result<Option<Self>, QueryError> {
-        let selection = Query {
-            collection: collection.into(),
-            origins: Some([origin.clone()].into()),
-            ..Query::default()
-        };
-        Ok(source.snapshot(&selection)?.map(|snapshot| Self { sensor, field, archive, snapshot, selection }))
-    }
-
-    /// The raw readings of a sensor and then its archives, under the name that it had for the field.
-    fn all_of(
-        source: &mut dyn Source,
-        history: &'h History,
-        sensor: &'h Sensor,
-        archives: &'h [Archive],
-    ) -> Result<Vec<Self>, QueryError> {
-        let open =
-            |source: &mut dyn Source, field, archives: &'h [Archive]| -> Result<Vec<Self>, QueryError> {
-                let raw = Self::open(source, (sensor, field), (&history.collection, &sensor.origin), None)?;
-                let mut tiers =
-                    vec![raw.ok_or_else(|| QueryError::NoCollection(history.collection.clone()))?];
-                for archive in archives {
-                    let place = (&*archive.collection, &archive.origin);
-                    tiers.extend(Self::open(source, (sensor, field), place, Some(archive))?);
-                }
-                Ok(tiers)
-            };
-        for alias in history.aliases.iter().filter(|alias| alias.origin == sensor.origin) {
-            let tiers = open(source, &alias.field, &alias.archives)?;
-            for tier in &tiers {
-                if tier.has_values(source)? {
-                    return Ok(tiers);
-                }
-            }
-        }
-        open(source, &history.field, archives)
-    }
-
-    fn has_values(&self, source: &mut dyn Source) -> Result<bool, QueryError> {
-        if self.archive.is_none() {
-            return Ok(self.first_value_ms(source)?.is_some());
-        }
-        let (always, mut is_found) = (i64::MIN..i64::MAX, false);
-        self.rows(source, &always, &mut |_, _| {
-            is_found = true;
-            false
-        })?;
-        states::summaries(self, source, &always, &mut |_, totals| {
-            is_found |= totals.is_some_and(|totals| !totals.is_empty());
-            !is_found
-        })?;
-        Ok(is_found)
-    }
-
-    /// The time of its oldest row.
-    pub fn first_ms(&self) -> Option<i64> {
-        let extents = self.snapshot.members().iter().map(Member::extent);
-        extents.filter(|extent| extent.readings > 0).map(|extent| extent.first).min()
-    }
-
-    /// The time of its newest row.
-    fn last_ms(&self) -> Option<i64> {
-        let extents = self.snapshot.members().iter().map(Member::extent);
-        extents.filter(|extent| extent.readings > 0).map(|extent| extent.last).max()
-    }
-
-    /// The newest time that it may have lost for its age or for lack of space.
-    fn removed_ms(&self) -> Option<i64> {
-        let evicted = self.snapshot.members().iter().filter_map(Member::evicted_ms);
-        evicted.chain(Expiry::of(&self.snapshot).map(|expiry| expiry.last_ms)).max()
-    }
-
-    /// The start of the first window of a coarser archive for which this tier is complete.
-    fn complete_from_ms(&self, coarser: &Archive) -> i64 {
-        let Some(first_ms) = self.first_ms() else { return i64::MAX };
-        let after_removals = self.removed_ms().map_or(i64::MIN, |removed_ms| coarser.window(removed_ms).end);
-        // A summary rule may have been added in the middle of the coarser window.
-        let first = if self.archive.is_some() {
-            coarser.window(first_ms.saturating_sub(1)).end
-        } else {
-            coarser.window(first_ms).start
-        };
-        first.max(after_removals)
-    }
-
-    pub fn query(&self, span: &Range<i64>) -> Query {
-        let since = Some(span.start).filter(|since| *since > i64::MIN);
-        Query { since, until: Some(span.end).filter(|until| *until < i64::MAX), ..self.selection.clone() }
-    }
-
-    /// The time of the first value of its field, after all that may have been removed.
-    fn first_value_ms(&self, source: &mut dyn Source) -> Result<Option<i64>, QueryError> {
-        let since_ms = self.removed_ms().map_or(i64::MIN, |removed_ms| removed_ms.saturating_add(1));
-        let mut first_ms = None;
-        let members: Vec<&Member> = self.snapshot.members().iter().collect();
-        let (query, fields) = (self.query(&(since_ms..i64::MAX)), std::slice::from_ref(self.field));
-        Scan::new(&self.snapshot, source).fields(&members, &query, fields, &mut |item, values| {
-            first_ms = values[0].is_scalar().then_some(item.time);
-            first_ms.is_none()
-        })?;
-        Ok(first_ms)
-    }
-
-    /// The end of the window of a coarser archive in which the first raw value lies. The value before that one is gone,
-    /// so only the summary knows what was counted up to it.
-    fn follows_removed_until_ms(&self, source: &mut dyn Source, coarser: &Self) -> Result<i64, QueryError> {
-        let Some(archive) = coarser.archive.filter(|_| self.archive.is_none()) else { return Ok(i64::MIN) };
-        let first_ms = self.first_value_ms(source)?;
-        let window = first_ms.map_or(i64::MAX..i64::MAX, |first_ms| archive.window(first_ms));
-        // A deletion leaves no trace but the earlier summaries.
-        let has_earlier = coarser.first_ms().is_some_and(|first_ms| first_ms < window.start);
-        Ok(if has_earlier { window.end } else { i64::MIN })
-    }
-
-    /// Calls `each` with every reading or summary that begins within `span` and has a number, and with the time that it covers.
-    fn rows(
-        &self,
-        source: &mut dyn Source,
-        span: &Range<i64>,
-        each: &mut dyn FnMut(Range<i64>, Statistics) -> bool,
-    ) -> Result<(), QueryError> {
-        if span.is_empty() {
-            return Ok(());
-        }
-        let members: Vec<&Member> = self.snapshot.members().iter().collect();
-        let fields =
-            self.archive.map_or_else(|| std::slice::from_ref(self.field), |archive| &archive.columns);
-        Scan::new(&self.snapshot, source).fields(&members, &self.query(span), fields, &mut |item, values| {
-            let end_ms = self
-                .archive
-                .map_or_else(|| item.time.saturating_add(1), |archive| archive.window(item.time).end);
-            statistics_of(&values).is_none_or(|statistics| each(item.time..end_ms, statistics))
-        })
-    }
-}
-
-/// Of the value of a reading, or of the [`Archive::columns`] of a summary.
-pub(super) fn statistics_of(values: &[Value]) -> Option<Statistics> {
-    match values {
-        [value] => {
-            value.number().map(|number| Statistics { count: 1.0, mean: number, min: number, max: number })
-        }
-        [count, mean, min, max] => Some(Statistics {
-            count: count.number().filter(|count| *count > 0.0)?,
-            mean: mean.number()?,
-            min: min.number()?,
-            max: max.number()?,
-        }),
-        _ => None,
-    }
-}
 
 /// The rows of one tier that begin within a span.
 pub(super) struct Segment {
@@ -202,7 +30,8 @@ pub(super) struct Segments<'h> {
     pub history: &'h History,
     /// As what the point is read.
     pub kind: PointKind,
-    tiers: Vec<Tier<'h>>,
+    /// By sensor, each from its raw readings to its coarsest archive.
+    pub tiers: Vec<Tier<'h>>,
     /// By sensor. The raw segments of each are in the order of time.
     pub list: Vec<Segment>,
 }
@@ -223,8 +52,9 @@ impl<'h> Segments<'h> {
             // From the coarsest tier to the finest, each takes its part and leaves the rest.
             let mut left = vec![span.clone()];
             for at in (raw_at + 1..segments.tiers.len()).rev() {
+                segments.find_borders(source, raw_at..at)?;
                 for span in std::mem::take(&mut left) {
-                    let taken = segments.split(source, raw_at..at, &span, &mut left)?;
+                    let taken = segments.split(source, at, &span, &mut left)?;
                     segments.add(at, sensor, &taken);
                 }
             }
@@ -268,15 +98,10 @@ impl<'h> Segments<'h> {
         self.list.retain(|segment| !segment.span.is_empty());
     }
 
-    /// Returns the part of `span` that the tier after the `finer` ones answers, and adds to `left` what they must.
-    fn split(
-        &self,
-        source: &mut dyn Source,
-        finer: Range<usize>,
-        span: &Range<i64>,
-        left: &mut Vec<Range<i64>>,
-    ) -> Result<Range<i64>, QueryError> {
-        let tier = &self.tiers[finer.end];
+    /// Finds up to when the tier after the `finer` ones answers.
+    fn find_borders(&mut self, source: &mut dyn Source, finer: Range<usize>) -> Result<(), QueryError> {
+        let at = finer.end;
+        let tier = &self.tiers[at];
         let archive = tier.archive.expect("only a sensor's first tier is raw");
         let finer = &self.tiers[finer];
         // Even if no finer data has the field, the archive answers only as far as it has summaries.
@@ -288,22 +113,44 @@ impl<'h> Segments<'h> {
             }
             border_ms = border_ms.min(complete_ms);
         }
-        let taken = intersection(span, &(tier.first_ms().unwrap_or(i64::MAX)..border_ms));
 
-        // Windows without a summary matter only where finer data is left, which is seldom more than a day.
         let finer_first_ms = finer.iter().filter_map(Tier::first_ms).min();
-        let shared = finer_first_ms.map_or(i64::MAX, |first_ms| archive.window(first_ms).start)..i64::MAX;
+        self.tiers[at].alone_until_ms =
+            finer_first_ms.map_or(i64::MAX, |first_ms| archive.window(first_ms).start);
+        self.tiers[at].answers_until_ms = border_ms;
+        Ok(())
+    }
+
+    /// Returns the part of `span` that a tier of summaries answers, and adds to `left` what the finer ones must.
+    fn split(
+        &self,
+        source: &mut dyn Source,
+        tier: usize,
+        span: &Range<i64>,
+        left: &mut Vec<Range<i64>>,
+    ) -> Result<Range<i64>, QueryError> {
+        let tier = &self.tiers[tier];
+        let taken = intersection(span, &(tier.first_ms().unwrap_or(i64::MAX)..tier.answers_until_ms));
         let mut from_ms = span.start;
         let mut take = |window: Range<i64>| {
             left.extend(Some(from_ms..window.start).filter(|hole| !hole.is_empty()));
             from_ms = window.end;
             true
         };
-        let shared = intersection(&taken, &shared);
+
+        // Windows without a summary matter only where finer data is left, which is seldom more than a day.
+        let shared = intersection(&taken, &(tier.alone_until_ms..i64::MAX));
         if self.kind == PointKind::State {
+            // A kept value would also hold where no reading is left.
+            let alone = taken.start..taken.end.min(tier.alone_until_ms);
+            if !alone.is_empty() {
+                take(alone);
+            }
             states::summaries(tier, source, &shared, &mut |window, totals| totals.is_none() || take(window))?;
         } else {
-            tier.rows(source, &shared, &mut |window, _| take(window))?;
+            tier.summaries(source, &tier.query(&shared), i64::MAX, &[], &mut |summary| {
+                summary.digest.is_none() || take(summary.window)
+            })?;
         }
         left.push(from_ms..span.end);
         Ok(taken)
@@ -362,17 +209,11 @@ impl<'h> Segments<'h> {
         }
     }
 
-    /// Calls `each` with the calibrated rows of a segment that begin within `span`.
-    pub fn rows(
-        &self,
-        source: &mut dyn Source,
-        segment: &Segment,
-        span: &Range<i64>,
-        each: &mut dyn FnMut(Range<i64>, Statistics) -> bool,
-    ) -> Result<(), QueryError> {
-        self.tiers[segment.tier].rows(source, span, &mut |covered, statistics| {
-            each(covered, statistics.calibrated(segment.offset))
-        })
+    /// Adds a notice about these times, unless there are none.
+    pub fn tell(&self, kind: &'static str, times: &Range<i64>) {
+        if let Some(tier) = self.tiers.first().filter(|_| !times.is_empty()) {
+            Notice::of_span(kind, times).tell(&tier.snapshot.file.watchers);
+        }
     }
 
     pub fn tier(&self, segment: &Segment) -> &Tier<'h> {
@@ -385,9 +226,11 @@ impl<'h> Segments<'h> {
         for (raw, finest) in self.tiers.iter().zip(self.tiers.iter().skip(1)) {
             if raw.archive.is_none()
                 && finest.archive.is_some()
+                && raw.kept_state().is_none()
                 && let Some(first_ms) = raw.first_value_ms(source)?
             {
-                let lost = states::lost_span(finest, source, first_ms, self.history.no_data_ms.is_some())?;
+                let lost =
+                    states::lost_span(finest, source, first_ms, self.history.declared.no_data_ms.is_some())?;
                 spans.extend(lost.map(|lost| intersection(&lost, &time_in_service(raw.sensor))));
             }
         }
@@ -403,11 +246,5 @@ impl<'h> Segments<'h> {
                 (window.start < border_ms && segment.span.contains(&window.start)).then_some(window)
             })
         })
-    }
-
-    /// The snapshot of a segment, and the query for its rows within `span`.
-    pub fn selection(&self, segment: &Segment, span: &Range<i64>) -> (&Snapshot, Query) {
-        let tier = &self.tiers[segment.tier];
-        (&tier.snapshot, tier.query(span))
     }
 }

@@ -9,7 +9,8 @@ use std::ops::Range;
 use gatewayd_documents::ReadingsNotice;
 use gatewayd_documents::json::Object;
 
-use super::segments::{Segment, Tier};
+use super::segments::{Segment, Segments};
+use super::tier::Tier;
 use super::{Archive, Totals, intersection};
 use crate::query::notices::Notice;
 use crate::query::snapshot::Member;
@@ -72,6 +73,20 @@ fn known_ms(totals: &[StateTotal]) -> f64 {
     totals.iter().map(|total| total.held_ms).sum()
 }
 
+fn fills(totals: &[StateTotal], window: &Range<i64>) -> bool {
+    known_ms(totals) + 0.5 >= (window.end - window.start) as f64
+}
+
+/// A summary has the time of invalid values too.
+pub(super) fn is_valid(tier: &Tier<'_>, time_ms: i64, state: &State) -> bool {
+    let value = match state {
+        State::Truth(truth) => Value::Truth(*truth),
+        State::Number(number) => Value::Number(*number),
+        State::Text(text) => Value::Text(text.clone()),
+    };
+    tier.sampler.is_valid(time_ms, &value)
+}
+
 /// Shortens all times in proportion if together they exceed `most_ms`, and returns whether they did.
 fn shorten(totals: &mut [StateTotal], most_ms: f64) -> bool {
     let known_ms = known_ms(totals);
@@ -119,8 +134,7 @@ pub(super) fn lost_span(
         if window == own {
             is_summarised = true;
         } else if let Some(totals) = totals_in(item.payload, archive) {
-            let is_full = known_ms(&totals) + 0.5 >= (window.end - window.start) as f64;
-            known_until_ms = is_full.then_some(window.end);
+            known_until_ms = fills(&totals, &window).then_some(window.end);
         }
         window == own
     })?;
@@ -132,14 +146,16 @@ pub(super) fn lost_span(
 
 /// As [`summaries`], for those of a segment that have the state. Tells what they cannot say of the `wanted` values.
 pub(super) fn read(
-    (tier, segment): (&Tier<'_>, &Segment),
+    tier: &Tier<'_>,
+    segment: &Segment,
     source: &mut dyn Source,
     span: &Range<i64>,
-    (wanted, no_data_ms): (&[&State], Option<i64>),
-    each: &mut dyn FnMut(i64, &[StateTotal]) -> bool,
+    wanted: &[&State],
+    each: &mut dyn FnMut(Range<i64>, &[StateTotal]) -> bool,
 ) -> Result<(), QueryError> {
     let Some(archive) = tier.archive else { return Ok(()) };
     let tell = |kind, times: &Range<i64>| Notice::of_span(kind, times).tell(&tier.snapshot.file.watchers);
+    let no_data_ms = tier.history.declared.no_data_ms;
     let mut limit = no_data_ms.map(|limit_ms| NoDataLimit { limit_ms, silence: i64::MIN..i64::MIN });
     // A silence may have begun before the span.
     let since_ms = no_data_ms.map_or(span.start, |ms| archive.window(span.start.saturating_sub(ms)).start);
@@ -173,6 +189,117 @@ pub(super) fn read(
         if in_service != window {
             shorten(&mut totals, (in_service.end - in_service.start) as f64);
         }
-        each(window.start, &totals)
+        each(window, &totals)
     })
+}
+
+/// Calls `each` with the times within `span` that have no summary although a declared state went on, and with that
+/// state. A rule makes no summaries for windows that are older than the retention when it gets to them.
+pub(super) fn silences(
+    tier: &Tier<'_>,
+    segment: &Segment,
+    source: &mut dyn Source,
+    span: &Range<i64>,
+    each: &mut dyn FnMut(Range<i64>, &State),
+) -> Result<(), QueryError> {
+    let declared = &tier.history.declared;
+    let span = intersection(&(span.start..span.end.min(tier.alone_until_ms)), &segment.valid);
+    let Some(archive) = tier.archive else { return Ok(()) };
+    if !declared.is_state || declared.no_data_ms.is_some() || span.is_empty() {
+        return Ok(());
+    }
+
+    // The times alone show the holes, so that only the summaries beside one are parsed.
+    let mut since_ms = span.start;
+    let earlier = Query { newest_first: true, ..tier.query(&(i64::MIN..span.start)) };
+    tier.runs(source, &earlier, &[], &mut |times, _, rows| {
+        since_ms = times[rows.start];
+        false
+    })?;
+    let (mut holes, mut previous) = (Vec::new(), None::<Range<i64>>);
+    tier.runs(source, &tier.query(&(since_ms..i64::MAX)), &[], &mut |times, _, rows| {
+        times[rows].iter().all(|time_ms| {
+            if let Some(before) =
+                previous.replace(archive.window(*time_ms)).filter(|before| before.end < *time_ms)
+            {
+                holes.push((before.start, before.end..*time_ms));
+            }
+            *time_ms < span.end
+        })
+    })?;
+
+    for (before_ms, hole) in holes {
+        let mut sides = Vec::new();
+        summaries(tier, source, &(before_ms..hole.end.saturating_add(1)), &mut |window, totals| {
+            sides.extend(totals.map(|totals| (fills(&totals, &window), totals)));
+            true
+        })?;
+
+        // A window is full only if it has begun with a known state, which it lists first unless it changes at once.
+        let [(_, before), (true, after)] = &sides[..] else { continue };
+        let times = intersection(&hole, &span);
+        let Some(first) = after.first().filter(|_| !times.is_empty()) else { continue };
+        let state = if let [only] = &before[..] { &only.state } else { &first.state };
+        // Only the kept value shows that no reading has come and gone in between.
+        if tier.kept_state().is_none_or(|(kept_ms, _)| kept_ms >= hole.start) {
+            Notice::of_span(ReadingsNotice::APPROXIMATE, &times).tell(&tier.snapshot.file.watchers);
+        }
+        each(times, state);
+    }
+    Ok(())
+}
+
+/// Calls `each` with the times in which a state has a valid value. They may overlap, or be empty.
+pub(super) fn known_times(
+    segments: &Segments<'_>,
+    source: &mut dyn Source,
+    each: &mut dyn FnMut(Range<i64>),
+) -> Result<(), QueryError> {
+    for segment in &segments.list {
+        let (tier, span) = (segments.tier(segment), &segment.span);
+        if segment.is_archived {
+            let mut known_until_ms = i64::MIN;
+            read(tier, segment, source, span, &[], &mut |window, totals| {
+                let valid = totals.iter().filter(|total| is_valid(tier, window.start, &total.state));
+                #[expect(clippy::cast_possible_truncation, reason = "it is a part of a window")]
+                let known_ms = valid.map(|total| total.held_ms).sum::<f64>().round() as i64;
+                // A summary does not say when its state was known. Mostly that has either ended or begun in it.
+                let Range { start, end } = intersection(&window, &segment.valid);
+                let known = if known_until_ms == start {
+                    start..start.saturating_add(known_ms)
+                } else {
+                    end.saturating_sub(known_ms)..end
+                };
+                if !known.is_empty() {
+                    known_until_ms = known.end;
+                }
+                each(known);
+                true
+            })?;
+            silences(tier, segment, source, span, &mut |times, state| {
+                if is_valid(tier, times.start, state) {
+                    each(times);
+                }
+            })?;
+            continue;
+        }
+
+        let mut last = tier.kept_state();
+        let earlier = Query { newest_first: true, ..tier.query(&(i64::MIN..span.start)) };
+        tier.values(source, &earlier, &mut |time_ms, value| {
+            last = Some((time_ms, value));
+            false
+        })?;
+        let mut advance = |next_ms: i64, next: Value| {
+            if let Some((time_ms, value)) = last.replace((next_ms, next))
+                && tier.sampler.is_valid(time_ms, &value)
+            {
+                each(time_ms.max(span.start)..next_ms.min(time_ms.saturating_add(tier.history.limit_ms())));
+            }
+            true
+        };
+        tier.values(source, &tier.query(span), &mut advance)?;
+        advance(span.end, Value::Null);
+    }
+    Ok(())
 }

@@ -77,6 +77,9 @@ impl Sampler {
     }
 
     pub(crate) fn is_valid(&self, time_ms: i64, raw: &Value) -> bool {
+        if self.offsets.is_empty() {
+            return self.valid.admits(raw);
+        }
         matches!(self.sample(time_ms, raw.clone()), Sample::Valid(_))
     }
 
