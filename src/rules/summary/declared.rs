@@ -1,10 +1,17 @@
-//! The declared counters and states of a series, for which the summaries of an archive have further fields.
+//! The declared points of a series. The summaries of an archive have further fields for its counters and states, and
+//! store a digest of each point.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use gatewayd_base::sort::CompactSort;
+use gatewayd_documents::FieldCaption;
+use gatewayd_documents::json::Object;
 use gatewayd_series::captions::{DEFAULT_FIELD, PointKind};
-use gatewayd_series::{Aggregate, FieldRef, Function, Member, Origin, Path, Query, QueryError, Scan, Value};
+use gatewayd_series::{
+    Aggregate, DIGESTS, FieldRef, Function, KeptValues, Member, Origin, Path, Query, QueryError, Scan, Value,
+    history,
+};
 
 use super::windows::Windows;
 use crate::plan::Plan;
@@ -57,6 +64,29 @@ impl Windows {
         !self.held.is_empty()
     }
 
+    /// The last expired values of the declared states that still hold at `since_ms`, or tell a start after it. They
+    /// are a series of their own without other fields, so that no other member of a summary depends on them.
+    pub(super) fn expired_states(
+        &self,
+        origin: &Origin,
+        values: &KeptValues,
+        since_ms: i64,
+    ) -> Option<Member> {
+        let mut member = None;
+        let states = self.points.iter().filter(|point| point.kind == PointKind::State);
+        for (point, offset) in states.zip(1..) {
+            if let Some((time_ms, value)) = values.value(origin, &point.field())
+                && time_ms < since_ms
+            {
+                let mut payload = Object::default();
+                payload.raw(&point.key, &value.json());
+                let member = member.get_or_insert_with(|| Member::derived(origin.clone()));
+                member.push(time_ms, offset, payload.into_string().as_bytes());
+            }
+        }
+        member
+    }
+
     /// The end of the windows that depend on the states which were read within `changed`, and at most `next_ms`. A state
     /// holds until its next value, which is a start or not depending on it.
     pub(super) fn end_of_held_states(
@@ -83,6 +113,29 @@ impl Windows {
         })?;
         Ok(if is_held.contains(&true) { next_ms } else { end_ms })
     }
+}
+
+/// The digests of a series' declared states and of those `numbers` that have any declaration, by the start of their
+/// window.
+pub(super) fn digests(
+    plan: &Plan,
+    scan: &mut Scan<'_>,
+    (origin, member): (&Origin, &Member),
+    query: &Query,
+    numbers: &BTreeSet<String>,
+) -> Result<BTreeMap<i64, String>, QueryError> {
+    // The mean of a device's own number of that name keeps its place.
+    if !is_default_archive(plan) || plan.selects_within(origin) || numbers.contains(DIGESTS) {
+        return Ok(BTreeMap::new());
+    }
+    let caption = plan.captions.of(origin);
+    let numbers =
+        numbers.iter().map(String::as_str).filter(|key| caption.field(key) != FieldCaption::default());
+    let states = caption.keys_with_kind().filter(|key| caption.kind(key) == PointKind::State);
+    let mut keys: Vec<&str> = numbers.chain(states).collect();
+    keys.compact_sort();
+    keys.dedup();
+    history::digests(scan, member, query, &caption, &keys, usize::MAX)
 }
 
 pub(super) fn is_default_archive(plan: &Plan) -> bool {

@@ -11,12 +11,12 @@ use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
 use gatewayd_documents::json::Object;
 use gatewayd_series::history::{INCREASE_ENDING, LEFT_OUT, STATES_ENDING, states_json};
 use gatewayd_series::{
-    Aggregate, CounterReport, Expiry, FieldRef, FieldType, Function, Gaps, Member, MeteredSource, Origin,
-    Query, QueryError, Scan, SeriesGap, Source, Value, field_types,
+    Aggregate, CounterReport, Expiry, FieldRef, FieldType, Function, Gaps, KeptValues, Member, MeteredSource,
+    Origin, Query, QueryError, Scan, SeriesGap, Snapshot, Source, Value, field_types,
 };
 
 use super::calculated::Members;
-use super::declared::{DeclaredPoint, field_named, is_default_archive};
+use super::declared::{DeclaredPoint, digests, field_named, is_default_archive};
 use super::kept::{self, KeptSummaries};
 use super::provisional::{Made, Provisional, Review};
 use super::windows::Windows;
@@ -155,6 +155,11 @@ impl SummaryJob {
         let has_ended = |origin: &&Origin| members.binary_search_by_key(origin, |(known, _)| *known).is_err();
         let ended = self.scope.provisional_series().filter(has_ended);
         page.reviews.extend(ended.map(|origin| (origin.clone(), Review::default())));
+        let silent = self.silent_series(&snapshot, &members);
+        if !silent.is_empty() {
+            members.extend(silent.iter().filter_map(|member| Some((member.origin()?, member))));
+            members.compact_sort_by_key(|(origin, _)| *origin);
+        }
 
         // Earlier windows lack what was removed for its age or for room. A summary of their rest would be wrong.
         let oldest_ms =
@@ -198,7 +203,10 @@ impl SummaryJob {
                 query.until = Some(done_ms);
                 let count_before = page.summaries.len();
                 CounterReport::take(&mut scan);
-                self.summarise(&mut scan, &gaps, kept.as_ref(), (origin, member), &mut query, &mut page)?;
+                let states = KeptValues::of(&snapshot, &settings.collection, origin)
+                    .and_then(|values| windows.expired_states(origin, values, since_ms));
+                let series = (origin, member, states.as_ref());
+                self.summarise(&mut scan, &gaps, kept.as_ref(), series, &mut query, &mut page)?;
                 if let Some(last) = page.summaries[count_before..].last() {
                     made.add(since_ms..last.end_ms, CounterReport::take(&mut scan).provisional_from_ms);
                 }
@@ -227,6 +235,24 @@ impl SummaryJob {
         }
         page.is_last = true;
         Ok(page)
+    }
+
+    /// An empty series for each sensor in service whose readings have all expired, and whose declared state may hold on.
+    fn silent_series(&self, snapshot: &Snapshot, stored: &[(&Origin, &Member)]) -> Vec<Member> {
+        let plan = &*self.plan;
+        let mut silent = Vec::new();
+        for (collection, origin, _) in KeptValues::all(snapshot) {
+            if collection == plan.settings.collection
+                && stored.binary_search_by_key(&origin, |(known, _)| *known).is_err()
+                && !self.scope.spans(origin).is_empty()
+                && plan.takes_series(origin)
+                && DeclaredPoint::all(plan, origin).iter().any(|point| point.states().is_some())
+                && !plan.captions.of(origin).is_retired
+            {
+                silent.push(Member::derived(origin.clone()));
+            }
+        }
+        silent
     }
 
     fn windows_of(&self, member: &Member) -> Windows {
@@ -325,7 +351,7 @@ impl SummaryJob {
         scan: &mut Scan<'_>,
         gaps: &Gaps,
         kept: Option<&KeptSummaries<'_>>,
-        (origin, member): (&Origin, &Member),
+        (origin, member, expired_states): (&Origin, &Member, Option<&Member>),
         query: &mut Query,
         page: &mut SummaryPage,
     ) -> Result<(), QueryError> {
@@ -365,9 +391,11 @@ impl SummaryJob {
         let unfiltered =
             (may_be_emptied && query.condition.is_some()).then(|| Query { condition: None, ..query.clone() });
         let fields = &self.plan.settings.aggregates;
+        let mut numbers = BTreeSet::new();
         let named: Vec<(String, Aggregate)> = if fields.is_empty() {
             let all = unfiltered.as_ref().unwrap_or(query);
-            default_fields(&self.numbers(scan, (gaps, &irreplaceable), member, all, page)?, &windows.points)
+            numbers = self.numbers(scan, (gaps, &irreplaceable), member, all, page)?;
+            default_fields(&numbers, &windows.points)
         } else {
             fields.clone().into_iter().collect()
         };
@@ -399,7 +427,8 @@ impl SummaryJob {
         let mut found = 0;
         let mut previous_ms = i64::MIN;
         let mut withheld = Vec::new();
-        CounterReport::buckets(scan, &[member], query, &mut |bucket, has_left_out| {
+        let series: Vec<&Member> = expired_states.into_iter().chain([member]).collect();
+        CounterReport::buckets(scan, &series, query, &mut |bucket, has_left_out| {
             let time_ms = bucket.start.unwrap_or_default();
             let window = windows.containing(time_ms);
             // An increase begins at the last reading of an earlier window, which may be among the missing ones.
@@ -435,10 +464,22 @@ impl SummaryJob {
         withheld.extend(irreplaceable);
         page.withheld.extend((!withheld.is_empty()).then_some((own, withheld)));
 
+        let Some((first_ms, last_ms)) = payloads.keys().next().zip(payloads.keys().next_back()) else {
+            return Ok(());
+        };
+        let made =
+            Query { since: Some(*first_ms), until: Some(windows.containing(*last_ms).end), ..query.clone() };
+        let mut digests = digests(&self.plan, scan, (origin, member), &made, &numbers)?;
         page.summaries.extend(payloads.into_iter().take(room).map(|(time_ms, payload)| Summary {
             origin: origin.clone(),
             end_ms: windows.containing(time_ms).end,
-            output: Output { topic: topic.clone(), payload, time_ms, ..Output::default() },
+            output: Output {
+                topic: topic.clone(),
+                payload,
+                time_ms,
+                digests: digests.remove(&time_ms).map(Into::into),
+                ..Output::default()
+            },
         }));
         Ok(())
     }
