@@ -19,6 +19,7 @@ mod on_call;
 mod presence;
 mod series;
 mod summaries;
+mod tile_lines;
 mod tiles;
 mod times;
 mod timestamps;
