@@ -13,7 +13,6 @@ mod parser;
 mod pattern;
 mod pruning;
 mod required;
-mod sensors;
 mod tag_filter;
 pub mod tokenizer;
 

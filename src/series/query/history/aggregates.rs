@@ -279,7 +279,7 @@ fn needs_segments(
     let span = span_of(query);
     let is_archived = segments.list.iter().any(|segment| segment.is_archived);
     Ok(match aggregate.function {
-        Increase => is_archived || !consumption::steps_from_archives(segments, source, &span)?.is_empty(),
+        Increase => is_archived || !consumption::steps_from_expired(segments, source, &span)?.is_empty(),
         // Unlike a number, a state ends with its sensor's service.
         TimeIn | Starts => {
             let is_special =

@@ -17,6 +17,7 @@ use crate::query::condition::FieldRef;
 use crate::query::notices::Notice;
 use crate::query::snapshot::Member;
 use crate::query::{Query, QueryError, Scan, Source};
+use crate::storage::kept::KeptValues;
 use crate::terms::captions::{Meter, PointKind, with_offset};
 use crate::terms::path::Path;
 use crate::terms::value::Value;
@@ -42,9 +43,7 @@ pub(super) struct ArchivedCounter<'t> {
 
 impl<'t> ArchivedCounter<'t> {
     pub fn new(tier: &'t Tier<'t>, archive: &'t Archive) -> Self {
-        let meters = tier.snapshot.file.meters.as_ref();
-        let meter = meters.map(|all| all.of(&tier.history.collection, &tier.sensor.origin, tier.field));
-        Self { tier, archive, meter: meter.unwrap_or_default() }
+        Self { tier, archive, meter: meter_of(tier) }
     }
 
     /// Calls `each` with the start and the increase of every window that begins within `span`, though not in order.
@@ -129,11 +128,6 @@ impl<'t> ArchivedCounter<'t> {
         Ok(last)
     }
 
-    /// Whether one meter can have counted so much between two readings.
-    fn allows(&self, rise: f64, from_ms: i64, to_ms: i64) -> bool {
-        self.meter.allows(rise, to_ms.abs_diff(from_ms)) && self.meter.next_change_ms(from_ms).start > to_ms
-    }
-
     /// Whether a summary whose own window explains its increase may have begun without the total before a silence.
     fn may_lack_step(&self, previous: &Row, row: &Row) -> bool {
         let silence_ms = row.window.end.saturating_sub(previous.window.start);
@@ -152,7 +146,7 @@ impl<'t> ArchivedCounter<'t> {
         if !is_regular && time_ms.saturating_sub(before.to_ms) > self.tier.retention_ms() {
             self.tell_approximate(&self.archive.window(time_ms));
         }
-        if is_regular && self.allows(rise, before.to_ms, time_ms) { rise } else { 0.0 }
+        if is_regular && can_count(&self.meter, rise, before.to_ms, time_ms) { rise } else { 0.0 }
     }
 
     /// The increase of a window from its valid totals alone. It is exact as long as they only rise.
@@ -161,7 +155,7 @@ impl<'t> ArchivedCounter<'t> {
         let (from_ms, from) =
             before.map_or((totals.from_ms, totals.first), |before| (before.to_ms, before.last));
         let rise = with_offset(totals.max, -from).max(0.0);
-        let is_allowed = self.allows(rise, from_ms, totals.to_ms);
+        let is_allowed = can_count(&self.meter, rise, from_ms, totals.to_ms);
         let only_rises = from <= totals.first && totals.first <= totals.min && totals.max <= totals.last;
         if !is_allowed || !only_rises || previous.is_some_and(|previous| previous.is_estimate) {
             self.tell_approximate(window);
@@ -249,30 +243,29 @@ impl<'t> ArchivedCounter<'t> {
     }
 }
 
-/// The time and the rise of each sensor's first raw total within `span`, where only an archive has the total before it
-/// and no summary has counted the step yet.
-pub(super) fn steps_from_archives(
+/// The time and the rise of each sensor's first raw total within `span`, where the total before it has expired and no
+/// summary has counted the step.
+pub(super) fn steps_from_expired(
     segments: &Segments<'_>,
     source: &mut dyn Source,
     span: &Range<i64>,
 ) -> Result<Vec<(i64, f64)>, QueryError> {
     let mut steps = Vec::new();
-    for (raw, finest) in segments.tiers.iter().zip(segments.tiers.iter().skip(1)) {
-        let (PointKind::Counter, None, Some(archive)) = (segments.kind, raw.archive, finest.archive) else {
+    for (at, raw) in segments.tiers.iter().enumerate() {
+        if segments.kind != PointKind::Counter || raw.archive.is_some() {
+            continue;
+        }
+        let finest = segments.tiers.get(at + 1).and_then(|tier| Some((tier, tier.archive?, tier.last_ms()?)));
+        let Some((finest, archive, last_ms)) = finest else {
+            steps.extend(step_from_kept(raw, source, span)?);
             continue;
         };
         // As a rule, the archive has gone on beyond the first raw total.
-        if finest.last_ms().is_none_or(|last_ms| last_ms >= finest.answers_until_ms) {
+        if last_ms >= finest.answers_until_ms {
             continue;
         }
 
-        let mut first = None;
-        raw.values(source, &raw.query(&time_in_service(raw.sensor)), &mut |time_ms, value| {
-            let total = value.number().filter(|total| raw.sampler.is_valid_number(time_ms, *total));
-            first = total.map(|total| (time_ms, total));
-            first.is_none()
-        })?;
-        let Some((time_ms, total)) = first.filter(|(time_ms, _)| span.contains(time_ms)) else { continue };
+        let Some((time_ms, total)) = first_total(raw, source, span)? else { continue };
         let counter = ArchivedCounter::new(finest, archive);
         if let Some(previous) = counter.last_row(source, time_ms + 1)?.filter(|row| row.window.end <= time_ms)
         {
@@ -280,4 +273,56 @@ pub(super) fn steps_from_archives(
         }
     }
     Ok(steps)
+}
+
+/// The same from the value that the point has kept, after a silence that has outlasted the retention.
+fn step_from_kept(
+    raw: &Tier<'_>,
+    source: &mut dyn Source,
+    span: &Range<i64>,
+) -> Result<Option<(i64, f64)>, QueryError> {
+    let origin = &raw.sensor.origin;
+    let Some(kept) = KeptValues::of(&raw.snapshot, &raw.history.collection, origin) else { return Ok(None) };
+    let before = kept.items(origin).find_map(|item| valid_total(raw, item.time, &raw.field.value(&item)));
+    // A total of 0 may have been a drop-out.
+    let Some((before_ms, before)) = before.filter(|(_, total)| *total > 0.0) else { return Ok(None) };
+    let span = span.start.max(before_ms.saturating_add(raw.retention_ms()))..span.end;
+    let Some((time_ms, total)) = first_total(raw, source, &span)? else { return Ok(None) };
+    let rise = with_offset(total, -before);
+    Ok((rise > 0.0 && can_count(&meter_of(raw), rise, before_ms, time_ms)).then_some((time_ms, rise)))
+}
+
+/// The first valid total of a sensor and its time, if that is within `span`.
+fn first_total(
+    raw: &Tier<'_>,
+    source: &mut dyn Source,
+    span: &Range<i64>,
+) -> Result<Option<(i64, f64)>, QueryError> {
+    let mut first = None;
+    if !span.is_empty() {
+        raw.values(
+            source,
+            &raw.query(&(time_in_service(raw.sensor).start..span.end)),
+            &mut |time_ms, value| {
+                first = valid_total(raw, time_ms, &value);
+                first.is_none()
+            },
+        )?;
+    }
+    Ok(first.filter(|(time_ms, _)| span.contains(time_ms)))
+}
+
+fn valid_total(raw: &Tier<'_>, time_ms: i64, value: &Value) -> Option<(i64, f64)> {
+    let total = value.number().filter(|total| raw.sampler.is_valid_number(time_ms, *total))?;
+    time_in_service(raw.sensor).contains(&time_ms).then_some((time_ms, total))
+}
+
+fn meter_of(tier: &Tier<'_>) -> Meter {
+    let meters = tier.snapshot.file.meters.as_ref();
+    meters.map(|all| all.of(&tier.history.collection, &tier.sensor.origin, tier.field)).unwrap_or_default()
+}
+
+/// Whether one meter can have counted so much between two readings.
+fn can_count(meter: &Meter, rise: f64, from_ms: i64, to_ms: i64) -> bool {
+    meter.allows(rise, to_ms.abs_diff(from_ms)) && meter.next_change_ms(from_ms).start > to_ms
 }

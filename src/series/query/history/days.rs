@@ -12,15 +12,12 @@ use super::segments::{Segment, Segments};
 use super::tier::{Summary, Tier};
 use super::timeline::{Cuts, HeldNumber, Levels};
 use super::{History, intersection, states};
-use crate::query::condition::FieldRef;
 use crate::query::gaps::{Gaps, SeriesGap};
 use crate::query::states::{STATES_MAX, State};
 use crate::query::window::Alignment;
 use crate::query::{Query, QueryError, Source};
 use crate::storage::retention::DAY_MS;
-use crate::terms::captions::PointKind;
-use crate::terms::digests::DIGESTS;
-use crate::terms::path::Path;
+use crate::terms::captions::{PointKind, field_key};
 use crate::terms::value::Value;
 
 /// The measured part of a monthly record.
@@ -235,7 +232,7 @@ impl Tally {
 
         // A summary without a digest has only the count of all its readings.
         let mut count = archive.columns[..1].to_vec();
-        count.push(FieldRef::of_path(Path::name(DIGESTS)));
+        count.extend(Digest::stored_fields(&field_key(&tier.field.to_string())).next());
         tier.summaries(source, &query, i64::MAX, &count, &mut |Summary { window, digest, members }| {
             let mut digest = digest.unwrap_or_default();
             let mut readings = digest.texts + digest.numbers.take().map_or(0.0, |numbers| numbers.count);

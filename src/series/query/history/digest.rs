@@ -19,7 +19,7 @@ use crate::query::condition::FieldRef;
 use crate::query::snapshot::Member;
 use crate::query::sweep::window_at;
 use crate::query::{Query, QueryError, Scan, ordered};
-use crate::terms::captions::{Sampler, SeriesCaption, with_offset};
+use crate::terms::captions::{PointKind, Sampler, SeriesCaption, with_offset};
 use crate::terms::digests::DIGESTS;
 use crate::terms::path::Path;
 use crate::terms::value::Value;
@@ -193,6 +193,9 @@ impl Digest {
         let mut put = |name: &str, number: f64| object.raw(name, &Value::of(number).json());
         let relative = |time_ms: i64| time_ms.saturating_sub(start_ms) as f64;
         put("count", self.numbers.map_or(0.0, |numbers| numbers.count));
+        if self.times.is_empty() {
+            return object.into_string();
+        }
         if let Some(numbers) = &self.numbers {
             put("first", numbers.first);
             put("last", numbers.last);
@@ -394,13 +397,22 @@ pub fn digests(
         return Ok(stored);
     }
     let fields: Vec<FieldRef> = keys.iter().map(|key| FieldRef::of_path(Path::name(key))).collect();
-    let settings: Vec<(Sampler, i64)> =
-        keys.iter().map(|key| (caption.sampler(key), caption.no_data_ms(key).unwrap_or(i64::MAX))).collect();
+    let settings: Vec<(Sampler, i64, bool)> = keys
+        .iter()
+        .map(|key| {
+            (
+                caption.sampler(key),
+                caption.no_data_ms(key).unwrap_or(i64::MAX),
+                caption.kind(key) == PointKind::State,
+            )
+        })
+        .collect();
     let mut close = |start_ms: i64, open: &mut [Digest]| {
         let mut object = None;
-        for ((key, (_, limit_ms)), digest) in keys.iter().zip(&settings).zip(open) {
+        for ((key, (_, limit_ms, is_state)), digest) in keys.iter().zip(&settings).zip(open) {
             let digest = std::mem::take(digest);
-            if !digest.times.is_empty() {
+            // Nothing else in a summary shows that its readings have lacked a state.
+            if !digest.times.is_empty() || *is_state && start_ms > i64::MIN {
                 object.get_or_insert_with(Object::default).raw(key, &digest.json(start_ms, *limit_ms));
             }
         }
@@ -417,13 +429,13 @@ pub fn digests(
     readings.each_reading(&mut scan.0, |batch, row| {
         let time_ms = batch.times[row];
         if time_ms >= window.end {
-            if !close(window.start, &mut open) {
+            if !close(std::mem::replace(&mut window.start, i64::MIN), &mut open) {
                 return false;
             }
             let next = window_at(query, time_ms);
             window = next.start.ms..next.end.ms;
         }
-        for ((digest, (sampler, limit_ms)), values) in open.iter_mut().zip(&settings).zip(&batch.fields) {
+        for ((digest, (sampler, limit_ms, _)), values) in open.iter_mut().zip(&settings).zip(&batch.fields) {
             digest.add(sampler, *limit_ms, time_ms, values, row);
         }
         true

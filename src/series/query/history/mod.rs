@@ -16,7 +16,7 @@ mod timeline;
 
 use std::ops::Range;
 
-use crate::query::condition::{Condition, FieldRef};
+use crate::query::condition::FieldRef;
 use crate::query::window::Alignment;
 use crate::terms::captions::{Declarations, Sampler, Sensor};
 use crate::terms::origin::Origin;
@@ -100,13 +100,6 @@ impl Archive {
 #[must_use]
 pub fn time_in_service(sensor: &Sensor) -> Range<i64> {
     sensor.since_ms.unwrap_or(i64::MIN)..sensor.until_ms.unwrap_or(i64::MAX)
-}
-
-/// Leaves out what sensors have sent from a shelf or from another place; `None` if none was replaced.
-#[must_use]
-pub fn condition_in_service(sensors: &[Sensor]) -> Option<Condition> {
-    let is_replaced = sensors.iter().any(|sensor| sensor.since_ms.or(sensor.until_ms).is_some());
-    is_replaced.then(|| Condition::while_in_service(None, sensors))
 }
 
 /// It is empty if the two do not overlap.

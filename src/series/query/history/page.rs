@@ -161,7 +161,7 @@ impl Page<'_> {
         if segments.kind == PointKind::Gauge {
             return self.add_numbers(source, plan);
         }
-        for (time_ms, rise) in consumption::steps_from_archives(segments, source, &self.span)? {
+        for (time_ms, rise) in consumption::steps_from_expired(segments, source, &self.span)? {
             self.update(plan, time_ms, &mut |cell, _| cell.add_amount(rise));
         }
 
@@ -271,7 +271,7 @@ impl Page<'_> {
                 self.add_held(plan, before, digest.times.start);
             }
             if let Some(window) = &digest.window
-                && asked().any(|aggregate| is_estimate(aggregate, digest))
+                && asked().any(|aggregate| is_estimate(aggregate, digest, query))
             {
                 segments.tell(ReadingsNotice::APPROXIMATE, window);
             }
@@ -311,7 +311,7 @@ pub(super) fn raw_buckets(
 }
 
 /// Whether a summary lacks what an aggregate needs.
-fn is_estimate(aggregate: &Aggregate, digest: &Digest) -> bool {
+fn is_estimate(aggregate: &Aggregate, digest: &Digest, query: &Query) -> bool {
     let lacks_digest = digest.estimated == Estimated::AllButLevels;
     match aggregate.function {
         _ if digest.estimated == Estimated::All => true,
@@ -319,6 +319,11 @@ fn is_estimate(aggregate: &Aggregate, digest: &Digest) -> bool {
         // The summary's own count includes the readings that lack the field.
         Function::Count | Function::Sum => {
             lacks_digest && aggregate.field_ref().is_some_and(|field| field != FieldRef::ReceivedAt)
+        }
+        // That count is also its weight among other summaries.
+        Function::Average if lacks_digest => {
+            let window = window_at(query, digest.time_ms());
+            window.start.ms < digest.times.start || digest.times.end < window.end.ms
         }
         Function::First | Function::Last => {
             digest.texts > 0.0

@@ -156,41 +156,55 @@ pub(super) fn read(
     let Some(archive) = tier.archive else { return Ok(()) };
     let tell = |kind, times: &Range<i64>| Notice::of_span(kind, times).tell(&tier.snapshot.file.watchers);
     let no_data_ms = tier.history.declared.no_data_ms;
+    let mut unarchived_ms = None;
     let mut limit = no_data_ms.map(|limit_ms| NoDataLimit { limit_ms, silence: i64::MIN..i64::MIN });
     // A silence may have begun before the span.
     let since_ms = no_data_ms.map_or(span.start, |ms| archive.window(span.start.saturating_sub(ms)).start);
     let members: Vec<&Member> = tier.snapshot.members().iter().collect();
-    Scan::new(&tier.snapshot, source).readings(&members, &tier.query(&(since_ms..span.end)), &mut |item| {
-        let window = item.time..archive.window(item.time).end;
-        let [count, ..] = &archive.columns;
-        let known_ms_max =
-            limit.as_mut().and_then(|limit| Some(limit.known_ms_max(&window, count.value(item).number()?)));
-        if window.start < span.start {
-            return true;
-        }
+    Scan::new(&tier.snapshot, source).readings(
+        &members,
+        &tier.query(&(since_ms..span.end)),
+        &mut |item| {
+            let window = item.time..archive.window(item.time).end;
+            let [count, ..] = &archive.columns;
+            let known_ms_max = limit
+                .as_mut()
+                .and_then(|limit| Some(limit.known_ms_max(&window, count.value(item).number()?)));
+            if window.start < span.start {
+                return true;
+            }
 
-        let Some(mut totals) = totals_in(item.payload, archive) else {
-            tell(ReadingsNotice::NOT_ARCHIVED, &window);
-            return true;
-        };
-        let is_listed = |state: &&State| totals.iter().any(|total| total.state == **state);
-        if totals.len() >= STATES_MAX && !wanted.iter().all(is_listed) {
-            tell(ReadingsNotice::APPROXIMATE, &window);
-        }
+            // The windows without readings after such a summary have none at all.
+            let Some(mut totals) = totals_in(item.payload, archive) else {
+                unarchived_ms.get_or_insert(window.start);
+                return true;
+            };
+            if let Some(since_ms) = unarchived_ms.take() {
+                tell(ReadingsNotice::NOT_ARCHIVED, &(since_ms..window.start));
+            }
+            let is_listed = |state: &&State| totals.iter().any(|total| total.state == **state);
+            if totals.len() >= STATES_MAX && !wanted.iter().all(is_listed) {
+                tell(ReadingsNotice::APPROXIMATE, &window);
+            }
 
-        if known_ms_max.is_some_and(|most_ms| shorten(&mut totals, most_ms)) {
-            // The silence began within the window before, and ends within the next.
-            let around = archive.window(window.start - 1).start..archive.window(window.end).end;
-            tell(ReadingsNotice::APPROXIMATE, &intersection(&around, &segment.span));
-        }
+            if known_ms_max.is_some_and(|most_ms| shorten(&mut totals, most_ms)) {
+                // The silence began within the window before, and ends within the next.
+                let around = archive.window(window.start - 1).start..archive.window(window.end).end;
+                tell(ReadingsNotice::APPROXIMATE, &intersection(&around, &segment.span));
+            }
 
-        // Two sensors share the window of a replacement, and together they must not fill it twice.
-        let in_service = intersection(&window, &segment.valid);
-        if in_service != window {
-            shorten(&mut totals, (in_service.end - in_service.start) as f64);
-        }
-        each(window, &totals)
-    })
+            // Two sensors share the window of a replacement, and together they must not fill it twice.
+            let in_service = intersection(&window, &segment.valid);
+            if in_service != window {
+                shorten(&mut totals, (in_service.end - in_service.start) as f64);
+            }
+            each(window, &totals)
+        },
+    )?;
+    if let Some(since_ms) = unarchived_ms {
+        tell(ReadingsNotice::NOT_ARCHIVED, &(since_ms..span.end));
+    }
+    Ok(())
 }
 
 /// Calls `each` with the times within `span` that have no summary although a declared state went on, and with that
