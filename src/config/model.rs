@@ -52,8 +52,8 @@ sections! {
         exchanges as "exchange": Vec<Exchange>;
         /// Where messages and readings are stored, and how much disk space they may use.
         storage as "storage": Storage;
-        /// An ingest route stores the messages of some topics as readings (time series data). Adding one switches
-        /// off the built-in route for `sensors/#`. To keep that, add the line `[ingest.readings]`.
+        /// An ingest route stores the messages of some topics as readings (time series data). Beside other routes,
+        /// the built-in one for `sensors/#` needs the line `[ingest.readings]`, which the packaged file has.
         routes as "ingest": Vec<Route>;
         /// A collection is a named store of readings, like a database table. At its age or size limit, the oldest
         /// readings are deleted.

@@ -13,7 +13,7 @@ pub struct Schema {
     pub about: &'static str,
 }
 
-/// Every section, in the order of the shipped file.
+/// Every section, in the order of the reference.
 #[must_use]
 pub fn schemas() -> Vec<Schema> {
     let mut schemas: Vec<_> = SECTIONS.iter().map(Schema::of).collect();

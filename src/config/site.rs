@@ -64,7 +64,7 @@ macro_rules! later_sections {
                 }))+
             }
 
-            /// The sections in which `other` differs, in the order of the shipped file.
+            /// The sections in which `other` differs, in the order of the reference.
             #[must_use]
             pub fn differing_sections(&self, other: &Self) -> Vec<&'static str> {
                 let mut names = self.base.differing_sections(other);

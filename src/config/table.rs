@@ -12,7 +12,7 @@
 //! ```
 //!
 //! The row becomes the field and its default, the parser with its messages, the line of `--show-effective`,
-//! and the entries of `config/gateway.toml`, `docs/reference/configuration.md` and gateway.toml(5).
+//! and the entries of `docs/reference/configuration.md` and gateway.toml(5).
 
 use std::collections::BTreeMap;
 
@@ -185,7 +185,7 @@ macro_rules! sections {
             $($(#[doc = $doc])+ pub $field: $type,)+
         }
 
-        /// Its sections, in the order of the shipped file.
+        /// Its sections, in the order of the reference.
         pub const SECTIONS: &[Section] = &[$(Section {
             name: $name,
             is_named: <$type as Shape>::IS_NAMED,

@@ -488,7 +488,7 @@ fn fingerprints(settings: &LoadedSettings) -> Vec<[u8; 32]> {
     settings.certificates.values().map(|one| one.fingerprint).collect()
 }
 
-/// The sections whose settings or files have changed, in the order of the shipped file, and then the uplinks whose
+/// The sections whose settings or files have changed, in the order of the reference, and then the uplinks whose
 /// secret files have.
 fn changed(old: &LoadedSettings, new: &LoadedSettings) -> Vec<String> {
     let mut names = old.config.differing_sections(&new.config);

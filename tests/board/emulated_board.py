@@ -52,7 +52,7 @@ def first_boot_with_noise_on_the_serial_line(board):
     assert board.starts() == "A" and board.ssh("uname -n") == "hall-2"
     assert not board.holds("touch /usr/file 2>&1"), "the root can be written"
     assert int(board.ssh("findmnt -bno SIZE /data")) > 3e9, "the data partition did not grow"
-    assert board.holds("grep -q 'Every key stands here' /etc/gateway.toml")
+    assert board.holds("grep -q 'Configuration of gatewayd' /etc/gateway.toml")
     wait(lambda: board.holds("test ! -e /data/.result-is-open"), "the result file is not completed")
     result = board.read_boot("gateway-setup.result.txt")
     for told in ("was applied", "users who can log in: 'sensor'", "is up: 10.0.2.15/24", "mqtt://hall-2.local:1883"):

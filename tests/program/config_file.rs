@@ -1,4 +1,4 @@
-//! The shipped `config/gateway.toml` against the built-in defaults.
+//! The shipped `config/gateway.toml` and the reference of the keys, against the built-in defaults.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,54 +21,37 @@ impl ConfigSource for Text {
     }
 }
 
-fn shipped() -> String {
-    config_pages::shipped_file()
-}
-
-/// With the `#` in front of each key removed. Prose has a space behind its `#`.
-fn uncommented() -> String {
-    let bare = |line: &str| match line.strip_prefix('#') {
-        Some(key) if key.starts_with(|c: char| c.is_ascii_lowercase()) => format!("{key}\n"),
-        _ => format!("{line}\n"),
-    };
-    shipped().lines().map(bare).collect()
-}
+const SHIPPED: &str = include_str!("../../config/gateway.toml");
 
 #[test]
 fn as_it_is_it_changes_nothing() {
-    assert_eq!(SiteConfig::load(None, &Text(shipped())), Ok(SiteConfig::default()));
+    assert_eq!(SiteConfig::load(None, &Text(SHIPPED.to_owned())), Ok(SiteConfig::default()));
 }
 
 #[test]
-fn every_key_stands_in_it_with_its_default() {
-    let text = uncommented();
-    assert_eq!(SiteConfig::load(None, &Text(text.clone())), Ok(SiteConfig::default()));
-    let [shipped, effective] = [text, SiteConfig::default().show_effective()]
-        .map(|text| toml::from_str::<toml::Table>(&text).unwrap());
-    assert_eq!(shipped, effective);
+fn every_key_can_be_written_with_its_default() {
+    let text = SiteConfig::default().show_effective();
+    assert_eq!(SiteConfig::load(None, &Text(text)), Ok(SiteConfig::default()));
 }
 
 #[test]
-fn its_lines_fit_a_terminal_and_each_key_is_one() {
-    for line in shipped().lines() {
+fn it_is_short_and_its_lines_fit_a_terminal() {
+    assert!(SHIPPED.lines().count() <= 70, "keys are described in the reference, not in this file");
+    for line in SHIPPED.lines() {
         assert!(line.chars().count() <= 120, "{line}");
-        assert!(line.starts_with('#') || line.starts_with('[') || line.is_empty(), "{line}");
     }
 }
 
 #[test]
 fn the_generated_files_are_current() {
-    for (path, text) in
-        [("config/gateway.toml", shipped()), ("docs/reference/configuration.md", config_pages::markdown())]
-    {
-        if std::env::var_os("UPDATE_GOLDEN").is_some() {
-            std::fs::write(path, &text).unwrap();
-        }
-        assert!(
-            std::fs::read_to_string(path).unwrap() == text,
-            "{path} is stale: run this test with UPDATE_GOLDEN=1"
-        );
+    let (path, text) = ("docs/reference/configuration.md", config_pages::markdown());
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        std::fs::write(path, &text).unwrap();
     }
+    assert!(
+        std::fs::read_to_string(path).unwrap() == text,
+        "{path} is stale: run this test with UPDATE_GOLDEN=1"
+    );
 }
 
 /// A bound as the manual has it: its number, and the unit in which to write it.
@@ -105,7 +88,7 @@ fn the_bounds_that_are_described_are_those_that_hold() {
 /// Damage of any kind is told with a place in the file, and never a panic.
 #[test]
 fn damage_is_told_with_its_place() {
-    let whole = uncommented();
+    let whole = SiteConfig::default().show_effective();
     let words = [
         "[", "]", "{", "}", "=", "\"", "'''", "\\", ".", ",", "#", "\n", "-", "\u{e4}", "1e9", "true", "a.b",
     ];

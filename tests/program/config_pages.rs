@@ -1,14 +1,12 @@
-//! Makes `config/gateway.toml` and `docs/reference/configuration.md` from the table of keys.
+//! Makes `docs/reference/configuration.md` from the table of keys.
 
 use gatewayd::config::FILE_BYTES_MAX;
 use gatewayd::config::reference::INTRODUCTION;
 use gatewayd::config::table::Entry;
 use gatewayd::limits;
 use gatewayd::units::show_bytes;
-use gatewayd_config::{Schema, SiteConfig, schemas};
+use gatewayd_config::schemas;
 
-/// Characters of a comment line in the shipped file.
-const WIDTH: usize = 118;
 /// What every secret takes. The page says it once.
 const SECRET_FORMS: &str = r#"text, { file = "PATH" }, { credential = "NAME" } or { env = "NAME" }"#;
 /// From this heading on, the page is written by hand.
@@ -21,9 +19,10 @@ const OPENING: &str = r#"# Configuration
 <!-- Generated from src/config and tests/program/config_examples.txt, except for the last section. -->
 
 This page lists every configuration key. gatewayd runs without a configuration file, so write only what you want to
-change. This `/etc/gateway.toml` stores the messages of two topic trees as readings, and keeps them for up to a year:
+change. This file stores the messages of two topic trees as readings, and keeps them for up to a year:
 
 ```toml
+# /etc/gateway.d/10-readings.toml
 [ingest.readings]
 topics = ["sensors/#", "zigbee2mqtt/+"]
 
@@ -44,44 +43,6 @@ The brackets after a key's meaning give its allowed values, and what the empty s
 a placeholder, gatewayd replaces it: `{id}` becomes the gateway's ID, and `{site}` the value of its label `site`.
 [The glossary](../glossary.md) explains the terms.
 "#;
-
-/// `config/gateway.toml`: every key with its default, commented out.
-pub fn shipped_file() -> String {
-    let first =
-        "Configuration of gatewayd. Every key stands here with its default: remove the \"#\" to change it.";
-    let paragraphs: Vec<String> =
-        [first].iter().chain(&INTRODUCTION).map(|text| comment("#", text)).collect();
-    let mut out = paragraphs.join("#\n");
-    let defaults = SiteConfig::default();
-    for section in schemas() {
-        out += &format!("\n{}", comment("#", section.about));
-        let mut tables = section.tables(&defaults);
-        if tables.is_empty() {
-            out += &template(&section);
-        }
-        // The first table of a section explains the keys, and most people come for MQTT.
-        tables.sort_by_key(|(name, _)| *name != "mqtt");
-        for (at, (name, entries)) in tables.iter().enumerate() {
-            out += &format!("{}{}", if at == 0 { "" } else { "\n" }, section.header_line(name));
-            for entry in entries {
-                out.extend((at == 0).then(|| comment("#", &explanation(entry))));
-                out.extend(entry.assignment().map(|line| format!("#{line}")));
-            }
-        }
-    }
-    out
-}
-
-/// A table to copy, for a section that has none by default.
-fn template(section: &Schema) -> String {
-    let mut out = format!("#\n#   {}\n", section.header());
-    for (name, entry) in section.manual() {
-        out += &comment("#   #", &explanation(&entry));
-        let value = entry.value.as_deref().or_else(|| entry.form.required.map(|_| "\"...\""));
-        out.extend(value.map(|value| format!("#   {name} = {value}\n")));
-    }
-    out
-}
 
 /// `docs/reference/configuration.md`.
 pub fn markdown() -> String {
@@ -189,21 +150,4 @@ fn fixed_limits() -> Vec<(&'static str, String)> {
         ("the message store", "three quarters of `gateway_bytes_max` after the 4MiB journal".to_owned()),
         ("a configuration, password or ACL file", show_bytes(FILE_BYTES_MAX)),
     ]
-}
-
-/// The summary, with what the key takes where its default does not show that.
-fn explanation(Entry { summary, form, .. }: &Entry) -> String {
-    if form.takes.contains('"') { format!("{summary} Takes {}.", form.takes) } else { (*summary).to_owned() }
-}
-
-/// `text` in lines that begin with `lead`.
-fn comment(lead: &str, text: &str) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.replace('`', "").split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
-            _ => lines.push(format!("{lead} {word}")),
-        }
-    }
-    lines.join("\n") + "\n"
 }
