@@ -74,7 +74,7 @@ describe_part() {
         advisories) sources+=(deny.toml drivers/opcua/{Cargo.lock,deny.toml}) ;;
         peers | activemq | clients | go)
             sources+=(bench examples tests/{interop,peers,program,protocol,support})
-            [[ $1 != clients ]] || pages=(docs/guides/{many-gateways,forward-to-rabbitmq}.md)
+            [[ $1 != clients ]] || pages=(docs/guides/{many-gateways,getting-started}.md)
             variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEED|UPDATE_GOLDEN|UPLINK_.*'
             ;;
         previous)

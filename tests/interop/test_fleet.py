@@ -107,7 +107,7 @@ class Fleet:
         self.network = network
         provide_rabbitmq()
         self.broker = Machine(network, "rabbit.example.com", "10.99.0.200", "etc")
-        self.broker.run(f"mkdir /var/lib/rabbitmq\n{commands('forward-to-rabbitmq')[0]}")
+        self.broker.run(f"mkdir /var/lib/rabbitmq\n{commands('getting-started')[0]}")
         self.centre = start_gateway(network, "centre", 201)
         self.centre.run(f"{PEERS} pager >/var/pages 2>/dev/null &")
         self.sites = start_sites(network, count)

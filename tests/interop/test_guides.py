@@ -16,7 +16,6 @@ from test_setup import etc, on_a_machine_of_its_own  # noqa: F401
 
 SUDO = """case "$1 $2 $3" in
     "gatewayd user add" | "gatewayd setup "* | "gatewayd transfer "*) echo "the password" | "$@" --password-stdin ;;
-    "rabbitmqctl add_user "*) "$@" "the password" ;;
     "nano "*) echo "the password" >"$2" ;;
     "apt install "*) ;;
     *) "$@" ;;
@@ -60,6 +59,8 @@ ThreadingHTTPServer(("127.0.0.1", 9000), Hook).serve_forever()
 """
 
 TYPE = 'python "$0/tests/interop/programs/transcript.py" "$0/{}"'.format
+PEERS = 'python "$0/tests/interop/programs/guide_peers.py"'
+SERVERS = {"rabbit": "192.168.1.30", "central": "192.168.1.31"}
 
 
 def stand_in(name, script):
@@ -77,7 +78,8 @@ def machine(gateway, etc):  # noqa: F811
     shutil.copy(ROOT / "config/gateway.toml", etc)
     with (etc / "passwd").open("a") as users:
         users.write("gatewayd:x:0:0::/:/bin/false\nrabbitmq:x:0:0::/:/bin/false\n")
-    (etc / "hosts").write_text("127.0.0.1 localhost gw central.example.com rabbit.example.com\n")
+    servers = "".join(f"{address} {name}.example.com\n" for name, address in SERVERS.items())
+    (etc / "hosts").write_text(f"127.0.0.1 localhost gw\n{servers}")
     return lambda script: on_a_machine_of_its_own(gateway, f"set -e\nexport GATEWAYD_CLOCK=trusted\n{script}", timeout=280)
 
 
@@ -86,8 +88,8 @@ def commands(page):
     return [block.replace("/tmp/", "/run/") for block in blocks(f"docs/guides/{page}.md", "sh")]
 
 
-def typed(page):
-    return TYPE(f"docs/guides/{page}.md") + "\n"
+def typed(page, options=""):
+    return TYPE(f"docs/guides/{page}.md") + f" {options}\n"
 
 
 def saved(page):
@@ -103,7 +105,7 @@ def move_from_mosquitto():
     )
     return f"""
         mkdir /var/lib/mosquitto
-        mosquitto_passwd -c -b /etc/mosquitto/passwd old secret
+        mosquitto_passwd -c -b /etc/mosquitto/passwd old secret && chmod 640 /etc/mosquitto/passwd
         systemctl start mosquitto
         mosquitto_sub -u old -P secret -i logger -c -q 1 -t 'status/#' -E
         mosquitto_pub -u old -P secret -q 1 -r -t status/boiler -m on
@@ -165,69 +167,135 @@ def notify():
     """
 
 
-def other_machine(name):
-    """Makes the command `on-NAME`, which runs its input on a new installation in the same network."""
+def other_machine(name, network=""):
+    """Makes the command `on-NAME`, which runs its input on a new installation. `network` is a prefix that leaves the gateway's."""
     shutil.copytree("etc", f"{name}/etc", symlinks=True)
     mounts = ""
     for folder in ["etc", "run", "var/lib"]:
         Path(name, folder).mkdir(parents=True, exist_ok=True)
         mounts += f"mount --bind {Path(name, folder).resolve()} /{folder}; "
-    stand_in(f"on-{name}", f'unshare -m sh -ec "{mounts} cd /run; $(cat)"')
+    stand_in(f"on-{name}", f'{network} unshare -m sh -ec "{mounts} cd /run; $(cat)"')
     return Path(name).resolve()
 
 
-def leave_ports_to_the_servers():
-    """They share the gateway's network, and have loopback as their address."""
-    return """
-        printf '%s\\n' 'listener.mqtts.bind = "192.168.1.20:8883"' 'listener.amqps.bind = "192.168.1.20:5673"' >/etc/gateway.d/90-test.toml
-        systemctl restart gatewayd
+def at(server):
+    """The prefix of a command that runs in the server's network namespace."""
+    return f"nsenter --net=/run/netns/{server}"
+
+
+def connect(server):
+    """Gives a server its own address and ports, so that it can use the same ports as the gateway."""
+    return f"""
+        ip netns add {server}
+        ip link add {server} up type veth peer name eth0 netns {server}
+        {at(server)} sh -ec 'ip link set lo up; ip link set eth0 up; ip address add {SERVERS[server]}/24 dev eth0'
+        ip route add {SERVERS[server]} dev {server} src 192.168.1.20
     """
 
 
-def provide_rabbitmq():
+def provide_rabbitmq(network=""):
     """Its commands run with the `/usr` of Debian 13 that scripts/setup unpacks."""
     usr = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "gatewayd/trixie/usr")
     for name in ["rabbitmq-server", "rabbitmqctl"]:
-        stand_in(name, f"""HOME=/var/lib/rabbitmq RABBITMQ_LOG_BASE=/run exec unshare -m sh -c \\
+        stand_in(name, f"""HOME=/var/lib/rabbitmq RABBITMQ_LOG_BASE=/run exec {network} unshare -m sh -c \\
             'mount --bind {usr} /usr && exec /usr/lib/rabbitmq/bin/{name} "$@"' - "$@"
         """)
     Path("etc/rabbitmq").mkdir()
-    Path("etc/rabbitmq/rabbitmq.conf").write_text("listeners.tcp = none\n")
 
 
-def set_up_rabbitmq():
-    """The server is prepared while other guides go on."""
-    install, declare, *_ = commands("forward-to-rabbitmq")
-    provide_rabbitmq()
+def getting_started():
+    """The link stands in for the reader's copy of the server's certificate."""
+    provide_rabbitmq(at("rabbit"))
     return f"""
+        {connect("rabbit")}
         mkdir /var/lib/rabbitmq
-        ({install}{declare}) &
-        preparation=$!
+        ln -s /etc/rabbitmq/server.pem
+        {typed("getting-started", "--sh")}
+        {at("rabbit")} {PEERS} check_outage
+        {TYPE("docs/reference/install.md")}
     """
 
 
-def forward_to_rabbitmq():
-    *_, password, start, publish, count = commands("forward-to-rabbitmq")
+def write_a_worker():
+    """test_worker_guide.py checks the programs closely. Here they have the guide's rights, and a real RabbitMQ."""
+    page = "docs/guides/write-a-worker.md"
     return f"""
-        wait $preparation
-        cp /etc/rabbitmq/server.pem /etc/gateway/rabbit.pem
-        {password}{saved("forward-to-rabbitmq")}{start}{publish}
-        until gatewayd uplink ls | grep -q '^cloud.*confirmed 1'; do sleep 0.05; done
-        until {count.strip()} | grep -q '^readings.1$'; do sleep 1; done
+        cp "$0"/examples/worker/*.py .
+        {PEERS} boiler & boiler=$!
+        until gatewayd subscription ls | grep -q cmd/boiler; do kill -0 $boiler; sleep 0.05; done
+        {typed("write-a-worker", "--sh --until 'Run this on the server'")}
+        {at("rabbit")} {PEERS} declare_commands
+        printf %s {shlex.quote(blocks(page, "toml")[1])} >/etc/gateway.d/21-commands.toml
+        gatewayd reload
+        {at("rabbit")} {commands("write-a-worker")[-1].strip()} | grep -x opened
+        kill $boiler
+    """
+
+
+def bought_devices():
+    """Each measurement gets a point, and nothing else does."""
+    print_names = "import json, sys; [print(tile['name']) for tile in json.load(sys.stdin)['tiles']]"
+    names = f'gatewayd point ls --json | python -c "{print_names}"'
+    return f"""
+        {names} >points.txt
+        {typed("bought-devices")}
+        test "$({names} | grep -vxFf points.txt | paste -sd,)" = 'Compressor,Fish freezer,Meat freezer,Milk cooler'
+    """
+
+
+def run_a_pumping_station():
+    return f"""
+        {typed("run-a-pumping-station")}
+        cp station.csv {Path.cwd()}/report.csv
+        gatewayd acl test --user ps1 --topic cmd/ps1/pump | grep -E 'subscribe.*allowed'
+    """
+
+
+def write_a_driver():
+    """socat stands in for the socket unit, and a file for the probe."""
+    stand_in("probe-driver", commands("write-a-driver")[0].replace("/sys/bus/w1/devices", "/run"))
+    return f"""
+        mkdir 28-probe && echo -562 >28-probe/temperature
+        socat UNIX-LISTEN:/run/probe-driver.sock,fork EXEC:probe-driver &
+        until test -S /run/probe-driver.sock; do sleep 0.05; done
+        {saved("write-a-driver")}
+        gatewayd reload
+        until gatewayd query readings --topic sensors/cellar | grep -F -- -0.562; do sleep 0.05; done
+        gatewayd driver test cellar
+    """
+
+
+def read_a_plc():
+    """drivers/opcua/tests types it with the driver and real servers. Here its settings are checked beside all the others."""
+    page = (ROOT / "docs/guides/read-a-plc.md").read_text()
+    driver = re.search(r"^\[driver\.press\].*?(?=^```)", page, re.M | re.S)[0]
+    setpoint = re.search(r"echo 'setpoint.*", page)[0]
+    return f"""
+        install -m 0640 chiller.key /etc/gateway/opcua.pem
+        printf %s {shlex.quote(driver)} >/etc/gateway.d/30-press.toml
+        {setpoint}
+        gatewayd check-config
+        rm /etc/gateway.d/30-press.toml /etc/gateway.d/31-target.toml
+    """
+
+
+def many_gateways():
+    """test_fleet.py types it on several machines. Here a site's settings are checked beside all the others."""
+    return """
+        cp "$0/examples/fleet/site.toml" /etc/gateway.d/50-fleet.toml
+        cp -p /etc/gateway/rabbit.password /etc/gateway/central.password
+        gatewayd check-config
+        rm /etc/gateway.d/50-fleet.toml
     """
 
 
 def metered_line():
     admit, install, start, publish, query = commands("metered-line")
-    central = other_machine("central")
-    (central / "etc/gateway.d/90-test.toml").write_text(
-        'listener.mqtt.bind = "127.0.0.1:1884"\nlistener.amqp.enabled = false\nlistener.http.enabled = false\n'
-    )
-    ports = "sed -i 's/.::.:8883/127.0.0.1:8883/; s/:5671/:5674/; s/:8443/:8444/' /etc/gateway.d/50-setup.toml"
-    admit = admit.replace("sudo gatewayd reload", f"{ports}; sudo gatewayd reload")
+    central = other_machine("central", at("central"))
     # The page sleeps where a person would wait.
-    confirmed = "until gatewayd uplink ls | grep -q '^central.*confirmed 1000'; do sleep 0.05; done"
+    confirmed = "until gatewayd uplink ls | grep -q '^batches.*confirmed 1000'; do sleep 0.05; done"
     return f"""
+        {connect("central")}
         on-central <<'END'\nsystemctl start gatewayd\n{admit}END
         (cd {central}/run; {install})
         {saved("metered-line")}{start}{publish.replace("sleep 5", confirmed).strip()} >{central}/uplinks.json
@@ -260,10 +328,10 @@ def replace_the_machine():
             {unpack}
             gatewayd queue peek orders | grep 'order 7'
             gatewayd retained ls | grep status/boiler
-            gatewayd alarm history | grep sensors/freezer/fish
+            gatewayd alarm history | grep -i freezer
             gatewayd query hourly --format jsonl | grep -F 21.5
             gatewayd poll ls | grep meter
-            for uplink in slack cloud central; do gatewayd uplink test $uplink; done\nEND
+            for uplink in slack cloud batches; do gatewayd uplink test $uplink; done\nEND
         influx -port 8380 -username grafana -password 'the password' -database home -execute 'SELECT count(n) FROM /./' | grep -w 600
         curl -fs --cacert ca.pem -u 'ann:the password' https://192.168.1.20:8443/api/v1/caller | grep '"admin"'
         mosquitto_pub -h 192.168.1.20 -p 8883 --cafile ca.pem -u old -P secret -q 1 -r -t sensors/old -m 7
@@ -272,42 +340,59 @@ def replace_the_machine():
 
 
 def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
-    steps = [
-        move_from_mosquitto(),
-        typed("let-devices-in"),
-        move_from_rabbitmq("/etc/mosquitto/passwd"),
-        leave_ports_to_the_servers(),
-        set_up_rabbitmq(),
-        typed("alarms"),
-        notify(),
-        typed("keep-ten-years"),
-        typed("grafana"),
-        move_from_influxdb(),
-        forward_to_rabbitmq(),
-        metered_line(),
-        typed("read-a-modbus-meter"),
-        forward_to_clouds(),
-        replace_the_machine(),
-    ]
-    machine("\n".join(steps))
-    (central,) = (uplink for uplink in json.loads(Path("central/uplinks.json").read_text()) if uplink["name"] == "central")
-    assert int(re.search(r'"bytes_sent": (\d+)', json.dumps(central))[1]) < 18 * 1000
+    steps = {
+        "move-from-mosquitto": move_from_mosquitto(),
+        "getting-started": getting_started(),
+        "write-a-worker": write_a_worker(),
+        "let-devices-in": typed("let-devices-in"),
+        "bought-devices": bought_devices(),
+        "alarms": typed("alarms"),
+        "notify": notify(),
+        "keep-ten-years": typed("keep-ten-years"),
+        "run-a-pumping-station": run_a_pumping_station(),
+        "grafana": typed("grafana"),
+        "move-from-influxdb": move_from_influxdb(),
+        # The RabbitMQ that is replaced is not the server of the uplink.
+        "move-from-rabbitmq": move_from_rabbitmq("/etc/mosquitto/passwd").replace("stop rabbitmq-server", "stop old-rabbitmq"),
+        "metered-line": metered_line(),
+        "read-a-modbus-meter": typed("read-a-modbus-meter"),
+        "write-a-driver": write_a_driver(),
+        "read-a-plc": read_a_plc(),
+        "many-gateways": many_gateways(),
+        "forward-to-aws-iot forward-to-azure": forward_to_clouds(),
+        "replace-the-machine": replace_the_machine(),
+    }
+    # These two make the machine itself. tests/board follows them.
+    of_boards = {"flash-a-board", "remote-access"}
+    assert {*" ".join(steps).split(), *of_boards} == {page.stem for page in ROOT.glob("docs/guides/*.md")}
+    machine("\n".join(f"echo '== {name}' >&2\n{script}" for name, script in steps.items()))
+
+    (batches,) = (uplink for uplink in json.loads(Path("central/uplinks.json").read_text()) if uplink["name"] == "batches")
+    assert int(re.search(r'"bytes_sent": (\d+)', json.dumps(batches))[1]) < 18 * 1000
+    rows = list(csv.DictReader(Path("report.csv").read_text().splitlines()))
+    assert {row["unit"]: row["consumption"] for row in rows if row["kind"] == "total" and row["unit"]} == {"kWh": "85.2", "m³": "252"}
+
+
+def test_getting_started_gives_a_new_gateway_its_first_users(machine):
+    remove_queue = re.search(r"`(gatewayd .* queue rm work)`", (ROOT / "docs/guides/getting-started.md").read_text())[1]
+    machine(f"""
+        systemctl start gatewayd
+        {typed("getting-started", "--until '## 7.'")}
+        rm /etc/gateway.d/10-work.toml
+        gatewayd reload
+        {remove_queue}
+    """)
+
+
+def test_the_guides_avoid_the_terms_of_the_reference():
+    terms = r"\b(tile|caption|archive|backlog|loss receipt|parked|dark|state folder)s?\b"
+    for page in ROOT.glob("docs/guides/*.md"):
+        without_link_targets = re.sub(r"\]\(.*?\)", "", page.read_text())
+        assert not re.findall(terms, without_link_targets, re.I), page
 
 
 def test_a_move_from_rabbitmq_gives_a_new_gateway_its_first_users(machine):
     machine(move_from_rabbitmq())
-
-
-def test_bought_devices_end_with_a_tile_for_each_measurement_and_no_other(machine):
-    machine(f"systemctl start gatewayd\n{typed('bought-devices')}gatewayd tile ls --json >{Path.cwd()}/tiles.json")
-    names = [tile["name"] for tile in json.loads(Path("tiles.json").read_text())["tiles"]]
-    assert names == ["Compressor", "Fish freezer", "Meat freezer", "Milk cooler"]
-
-
-def test_a_pumping_station_ends_with_its_monthly_report(machine):
-    machine(f"systemctl start gatewayd\n{typed('run-a-pumping-station')}cp station.csv {Path.cwd()}/report.csv")
-    rows = list(csv.DictReader(Path("report.csv").read_text().splitlines()))
-    assert {row["unit"]: row["consumption"] for row in rows if row["kind"] == "total" and row["unit"]} == {"kWh": "85.2", "m³": "252"}
 
 
 def test_the_whole_plant_takes_readings_and_lots(machine):

@@ -100,7 +100,6 @@ def test_each_example_of_the_packaged_file_can_be_uncommented(effective):
 
 PAGES = [
     "README.md",
-    "docs/tour.md",
     "examples/quick-start/README.md",
     "examples/tls/README.md",
 ]

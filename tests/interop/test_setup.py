@@ -109,19 +109,6 @@ def etc(gateway):
     return folder
 
 
-def test_the_guide_works_as_typed(gateway, etc):
-    # This stands in for sudo, and for the person who types the password.
-    Path("sudo").write_text(
-        '#!/bin/sh\ncase "$2 $3" in "setup "* | "user add") echo "the password" | "$@" --password-stdin;; *) "$@";; esac\n'
-    )
-    Path("sudo").chmod(0o755)
-    script = """gatewayd 2>/dev/null & until gatewayd status >/dev/null 2>&1; do sleep 0.05; done
-        python "$0/tests/interop/programs/transcript.py" "$0/docs/guides/let-devices-in.md" &&
-        gatewayd acl test --user meter --topic sensors/meter/1
-    """
-    on_a_machine_of_its_own(gateway, script)
-
-
 def test_check_config_judges_files_as_the_service(gateway, etc):
     gateway.verb("cert gateway --folder etc/gateway/certs")
     (etc / "passwd").write_text("gatewayd:x:991:991::/:/bin/false\n")

@@ -55,7 +55,7 @@ def peek(gateway, queue):
 
 
 def test_the_guide_shows_the_files_as_they_are():
-    assert blocks(GUIDE, "toml")[0] == (EXAMPLE / "gateway.toml").read_text()
+    assert blocks(GUIDE, "toml")[0].partition("\n")[2] == (EXAMPLE / "gateway.toml").read_text()
     programs = (EXAMPLE / "worker.py").read_text() + (EXAMPLE / "command.py").read_text()
     excerpts = blocks(GUIDE, "python")[:-1]
     assert len(excerpts) == 3 and all(excerpt in programs for excerpt in excerpts)
@@ -132,17 +132,6 @@ def test_a_command_gets_its_reply(gateway, monkeypatch):
     silent.subscribe("cmd/valve/8")
     with pytest.raises(TimeoutError):
         send_command(url(gateway), "amq.topic", "cmd.valve.8", b"open", timeout_s=0.3)
-
-
-def test_a_command_from_the_cloud_gets_its_reply(gateway):
-    cloud = gateway.sibling("cloud").set("gateway", id="cloud").start()
-    with pika.BlockingConnection(pika.URLParameters(url(cloud))) as connection:
-        channel = connection.channel()
-        channel.exchange_declare("commands.plant-7", "fanout")
-        channel.queue_declare("commands.plant-7", durable=True)
-        channel.queue_bind("commands.plant-7", "commands.plant-7")
-    start_with(gateway, blocks(GUIDE, "toml")[1].replace("amqps://broker.example.com", url(cloud)))
-    command_is_answered(cloud, "commands.plant-7", "valve.7")
 
 
 def test_the_test_with_a_throwaway_gateway_passes(gateway):

@@ -213,7 +213,7 @@ fn the_effective_configuration_of_the_manual_reads_back() {
         Config::load(Some(&daemon.config()), &gatewayd::config::Files { state_path: daemon.state() }).unwrap()
     };
     let parts = |config: Config| (config.rules, config.presence, config.routes, config.collections);
-    for page in ["docs/reference/rules.md", "docs/guides/alarms.md", "docs/guides/keep-ten-years.md"] {
+    for page in ["docs/reference/rules.md", "docs/guides/keep-ten-years.md"] {
         let page = std::fs::read_to_string(page).unwrap();
         for block in page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()) {
             let config = load(block);
