@@ -189,7 +189,7 @@ enum Outcome {
 /// It is refused, or something must be read first. Nothing is asked for twice.
 pub fn apply(known: &Known<'_>, edit: &Edit) -> Result<Change, Stop> {
     let change = match edit {
-        Edit::Set(target, form) => set::set(known, &Subject::of(known, target)?, form)?,
+        Edit::Set(target, form) => set::set(known, &Subject::of(known, target)?.for_form(known, form), form)?,
         Edit::Remove(target, removal) => remove::remove(known, &Subject::of(known, target)?, removal)?,
         Edit::Replace { tile, with, at_ms } => replace::replace(known, tile, with, *at_ms)?,
         Edit::ChangeMeter { tile, at_ms, undo } => replace::change_meter(known, tile, *at_ms, *undo)?,

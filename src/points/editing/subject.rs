@@ -67,6 +67,22 @@ impl Subject {
         Ok(Self { topic, tags, in_group: target.in_group.clone(), point, covered })
     }
 
+    /// A replacement is recorded with all tags of the new sensor, and that caption has what `stands_for` hands on.
+    /// So a request for that goes there, even if it names the topic alone.
+    pub fn for_form(mut self, known: &Known<'_>, form: &Form) -> Self {
+        let [own] = &self.covered[..] else { return self };
+        if is_pattern(&self.topic) || !form.parts().any(|given| given.has("stands_for")) {
+            return self;
+        }
+
+        let named = known.stored_or(self.empty_caption());
+        let with_tags = known.stored_or(Caption { tags: own.tags(), ..self.empty_caption() });
+        if !with_tags.replaces.is_empty() && named.fields.values().all(|field| field.stands_for.is_none()) {
+            self.tags = with_tags.tags;
+        }
+        self
+    }
+
     pub fn empty_caption(&self) -> Caption {
         Caption {
             topic: self.topic.clone(),
