@@ -10,10 +10,17 @@ import { openRecord } from "./record.js";
 import { openReplacement } from "./replacement.js";
 import { PagedTable, textColumn } from "./table.js";
 
-/** A field in the form. That of a pattern has no value. @typedef {{field: string, name?: string | null, counter?: boolean | null, point?: string | null} & Partial<Omit<Api.TileValue, "name" | "counter">>} FieldRow */
+/** A field in the form. That of a pattern has no value. @typedef {{field: string, name?: string | null, counter?: boolean | null, amount?: boolean | null, point?: string | null} & Partial<Omit<Api.TileValue, "name" | "counter">>} FieldRow */
 
 /** The inputs of a field that are sent as they are, but for its limits. */
-const FIELD_KEYS = ["field_name", "unit", "decimals", "counter", "states", "calibration", "point", "stands_for"];
+const FIELD_KEYS = ["field_name", "unit", "decimals", "states", "calibration", "point", "stands_for"];
+/** The settings behind each choice of a field's kind. @type {Record<string, Record<string, string>>} */
+const KINDS = {
+  Automatic: { counter: "", amount: "" },
+  Gauge: { counter: "no", amount: "no" },
+  Counter: { counter: "yes", amount: "" },
+  Amount: { counter: "", amount: "yes" },
+};
 
 const form = typedById("caption-form", HTMLFormElement);
 const dialog = new Details("caption", () => {});
@@ -83,9 +90,24 @@ function pointInputs(row, at, offersTile) {
   return inputs;
 }
 
+/** A guessed counter is "Automatic", so that choosing "Counter" declares it. @param {FieldRow} row */
+function chosenKind({ kind, counter, amount, guessed }) {
+  if (guessed || kind === "state") return "Automatic";
+  if (counter || kind === "counter") return "Counter";
+  if (amount || kind === "amount") return "Amount";
+  return counter === false ? "Gauge" : "Automatic";
+}
+
+/** @param {FieldRow} row @param {number} at */
+function kindChoice(row, at) {
+  const title = "A gauge is a level, a counter is a meter's running total, and an amount is what was used since the reading before";
+  const options = Object.keys(KINDS).map(name => element("option", name === chosenKind(row) ? { selected: "" } : {}, name));
+  return element("label", {}, dim("Kind"), element("select", { name: `kind ${at}`, "aria-label": "Kind", title }, ...options));
+}
+
 /** @param {FieldRow} row @param {string | null} main @param {boolean} isPoint the form is about this field's own tile */
 function addFieldRow(row, main, isPoint = false) {
-  const { field, name, unit, decimals, counter, limits } = row;
+  const { field, name, unit, decimals, limits } = row;
   const at = byId("caption-fields").childElementCount;
   /** @param {string} label @param {string} key @param {Record<string, string>} attributes */
   const input = (label, key, attributes) => labelledInput(label, { name: `${key} ${at}`, ...attributes });
@@ -95,7 +117,7 @@ function addFieldRow(row, main, isPoint = false) {
     input("Shown as", "field_name", { value: name === field ? "" : (name ?? ""), maxlength: "80" }),
     input("Unit", "unit", { value: unit ?? "", maxlength: "16", list: "units" }),
     input("Decimals", "decimals", { value: String(decimals ?? ""), type: "number", min: "0", max: "9" }),
-    input("Counter", "counter", { type: "checkbox", value: "yes", ...(counter ? { checked: "" } : null) }),
+    kindChoice(row, at),
     isPoint ? null : element("label", {}, dim("On the tile"), onTile),
     element("details", field === main ? { open: "" } : {},
       element("summary", {}, limits ? `Limits and more: ${limitsText(limits)}` : "Limits and more"),
@@ -178,7 +200,10 @@ async function saveCaption(entered) {
   /** @type {Map<string, Record<string, string>>} */
   const fields = new Map();
   for (const at of [...byId("caption-fields").children].keys()) {
-    const changed = { ...changes(entered, [...FIELD_KEYS, ...LIMIT_KEYS], ` ${at}`), ...datedCalibration(entered, ` ${at}`) };
+    // A row that was added to the open form has had no kind.
+    const kind = entered[`kind ${at}`];
+    const isNewKind = kind !== (opened[`kind ${at}`] ?? "Automatic");
+    const changed = { ...(isNewKind ? KINDS[kind] : null), ...changes(entered, [...FIELD_KEYS, ...LIMIT_KEYS], ` ${at}`), ...datedCalibration(entered, ` ${at}`) };
     if (Object.keys(changed).length > 0) fields.set(fieldAt(at), { ...fields.get(fieldAt(at)), ...changed });
   }
   if (fields.size > 0) series.fields = JSON.stringify(Object.fromEntries(fields));

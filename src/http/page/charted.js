@@ -321,14 +321,15 @@ export class Charted {
   }
 
   /**
-   * What a counter has added, or the hours in a state, in each whole day or month that the span touches. Once a minute, only the newest are
+   * What a counter has added, the sum of an amount, or the hours in a state, in each whole day or month that the span touches. Once a minute, only the newest are
    * asked for again.
    * @param {Span} span @param {Period} period
    */
   async #bars(span, period) {
     const whole = { from: Math.max(0, periodStart(span.from, period)), to: periodStart(span.to - 1, period, 1) };
     const { timedState } = this;
-    const [agg, divisor] = timedState === undefined ? ["increase", 1] : [ofState("time_in", timedState), HOUR / SECOND];
+    const consumption = this.value?.kind === "amount" ? "sum" : "increase";
+    const [agg, divisor] = timedState === undefined ? [consumption, 1] : [ofState("time_in", timedState), HOUR / SECOND];
     const [old, step] = [this.#loaded, `${period} ${agg}`];
     const goesOn = old?.step === step && old.span.from === whole.from && old.span.to === whole.to && this.#barsEdition === edition;
     if (goesOn && (now() < old.loadedAt + MINUTE || whole.to < old.loadedAt)) return old.points;

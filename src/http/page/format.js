@@ -21,6 +21,9 @@ export const count = value => (Number.isSafeInteger(value) ? String(value).repla
 /** @param {number} value @param {string} noun */
 export const counted = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 
+/** Whether the days of a kind of point add up. @param {string | undefined} kind */
+export const hasConsumption = kind => kind === "counter" || kind === "amount";
+
 /** Without the noise of floating point, and with all digits of a large counter. @param {number} value */
 export const brief = value => String(Number(Math.abs(value) >= 1e4 ? value.toFixed(3) : value.toPrecision(7)));
 

@@ -5,7 +5,7 @@ import { get, needsLogin, Refusal, request } from "./api.js";
 import { editButton } from "./captions.js";
 import { chartAddress, LIMITS_RULE } from "./charted.js";
 import { attempt, button, byId, dim, element, keepingFocus, typedById, update } from "./dom.js";
-import { count, counted, MINUTE, now } from "./format.js";
+import { count, counted, hasConsumption, MINUTE, now } from "./format.js";
 import { groupLimitsButton } from "./limits.js";
 import { openReport } from "./record.js";
 import { loadSetpoints, setButton } from "./setpoints.js";
@@ -65,8 +65,8 @@ function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const { id, name, main, stale, alarm } = tile;
   // Among many, the list beside the chart is narrowed to this series, so that its other values are at hand.
   const values = tile.fields.filter(({ field }) => field === main?.field || alarm?.limits.some(limit => limit.field === field));
-  // A counter opens with its consumption. Bars have no limits or times in alarm, so an alarm needs its values.
-  const hasBars = main?.kind === "counter" && !alarm;
+  // A counter or an amount opens with its consumption. Bars have no limits or times in alarm, so an alarm needs its values.
+  const hasBars = hasConsumption(main?.kind) && !alarm;
   const href = chartAddress(tile, values, { span: hasBars ? "30d" : "1d", ...(total > PAGE_ROWS ? { search: name } : null) }, hasBars ? "day" : undefined);
   const handling = alarm?.acknowledged_by ? ", seen" : alarm?.muted_until_ms ? ", muted" : "";
   const note = alarm?.state === "raised" && alarm.rule !== LIMITS_RULE && !isPhone() ? `${handling}: ${alarm.rule}` : handling;

@@ -5,7 +5,7 @@ import { editButton } from "./captions.js";
 import { Chart } from "./chart.js";
 import { Charted, forgetTiles } from "./charted.js";
 import { attempt, button, byId, dim, element, keepingFocus, pill, reason, swatch, toggleChip, topicText, typedById, update } from "./dom.js";
-import { age, counted, DAY, duration, HOUR, isPlainField, localTime, now, parseDuration, quantity, SECOND, sensorText, shortened, total } from "./format.js";
+import { age, counted, DAY, duration, hasConsumption, HOUR, isPlainField, localTime, now, parseDuration, quantity, SECOND, sensorText, shortened, total } from "./format.js";
 import { SERIES_MAX } from "./plot.js";
 import { openRecord } from "./record.js";
 import { fitTogether, periodStart, rangeOf, timeStep } from "./scales.js";
@@ -16,6 +16,7 @@ import { choice, PagedTable } from "./table.js";
 /** @import { Span } from "./scales.js" */
 
 const POINTS_MAX = 400;
+const AMOUNT_FORMS = { line: "values", day: "daily sum", month: "monthly sum" };
 const NUMBER_FORMS = { line: "values", day: "daily consumption", month: "monthly consumption" };
 const STATE_FORMS = { band: "states", day: "daily hours", month: "monthly hours" };
 /** The span that a chart gets when it turns to bars. */
@@ -191,12 +192,13 @@ function panelButton(series, all) {
 /** @param {Charted} series */
 function formButtons(series) {
   const { states, timedState, label } = series;
-  if (states.length === 0 && (series.isState || !(series.value?.counter || series.period))) return [];
+  if (states.length === 0 && (series.isState || !(hasConsumption(series.value?.kind) || series.period))) return [];
   /** @param {string} text @param {string} name @param {boolean} isPressed @param {() => void} action */
   const option = (text, name, isPressed, action) => button({ class: "link", "aria-label": `Show ${name} of ${label}`, "aria-pressed": String(isPressed) }, action, text);
   const shown = series.form || (series.isState ? "band" : "line");
   const stateForms = typeof series.value?.value === "number" ? { line: "values", ...STATE_FORMS } : STATE_FORMS;
-  const forms = Object.entries(states.length > 0 ? stateForms : NUMBER_FORMS).map(([form, text]) => option(text, text, form === shown, () => changeForm(series, form)));
+  const numberForms = series.value?.kind === "amount" ? AMOUNT_FORMS : NUMBER_FORMS;
+  const forms = Object.entries(states.length > 0 ? stateForms : numberForms).map(([form, text]) => option(text, text, form === shown, () => changeForm(series, form)));
   const choices = (timedState === undefined ? [] : states).map(state => option(series.word(state), `hours ${series.word(state)}`, state === timedState, () => {
     series.state = state;
     rememberChart();

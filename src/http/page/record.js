@@ -3,7 +3,7 @@
 import { request } from "./api.js";
 import { LIMIT_WORDS } from "./charted.js";
 import { attempt, button, element, reason, save } from "./dom.js";
-import { count, counted, duration, localTime, NONE, now, numberOf, quantity } from "./format.js";
+import { count, counted, duration, hasConsumption, localTime, NONE, now, numberOf, quantity } from "./format.js";
 
 const MONTHS_OFFERED = 120;
 /** Of a mean, unless the point has decimals of its own. */
@@ -50,23 +50,26 @@ const marks = ({ archived, approximate }) => (approximate ? " **" : archived ? "
 /** @param {Api.RecordDay[]} periods */
 const footnotes = periods => element("p", {}, [
   periods.some(one => one.archived) && "* From the summaries in the archive, which do not show short gaps.",
-  periods.some(one => one.approximate) && "** Approximate: a summary reaches across midnight or a change of sensor or offset, or is older than the declaration of a counter or state.",
+  periods.some(one => one.approximate) && "** Approximate: a summary reaches across midnight or a change of sensor or offset, or is older than what is declared about the point.",
 ].filter(Boolean).join(" "));
 
 /** @param {Api.MonthlyRecord} record */
-function dailyValues({ days, total, kind, unit, decimals, notes }) {
+function dailyValues({ days, total, kind, guessed, unit, decimals, notes }) {
   const hasNumbers = kind !== "state" || total.mean !== null;
   const headings = [
     "Day",
-    ...(kind === "counter" ? ["Consumption"] : []),
+    ...(kind === "gauge" ? ["Mean over time"] : []),
+    ...(kind === "counter" ? [guessed ? "Consumption (a guess)" : "Consumption"] : []),
+    ...(kind === "amount" ? ["Sum"] : []),
     ...(total.states ? [...total.states.map(state => state.word), "Other or unknown"] : []),
-    ...(hasNumbers ? ["Min", "Mean", "Max"] : []),
+    ...(hasNumbers ? ["Min", "Mean of readings", "Max"] : []),
     "Readings",
     "Gaps",
   ];
   const rows = [...days, total].map(day => [
     `${day === total ? "Month" : day.date.slice(-2)}${marks(day)}`,
-    ...(kind === "counter" ? [shown(day.consumption, decimals)] : []),
+    ...(kind === "gauge" ? [shown(day.time_mean, decimals ?? MEAN_DECIMALS)] : []),
+    ...(hasConsumption(kind) ? [shown(day.consumption, decimals)] : []),
     ...(day.states ? [...day.states.map(timeAndStarts), hours(day.other_s ?? 0)] : []),
     ...(hasNumbers ? extremesAndMean(day, decimals) : []),
     day.readings > 0 ? count(day.readings) : NONE,
@@ -99,12 +102,15 @@ function sheet(record) {
 }
 
 /** What the kind of a point makes of its month. @param {Api.ReportPoint} point */
-function monthFigures({ kind, unit, decimals, total }) {
+function monthFigures({ kind, guessed, unit, decimals, total }) {
   const { states, other_s: other, consumption } = total;
+  if (total.readings === 0 && states?.every(state => state.time_s === 0)) return NONE;
   if (states) return [...states.map(state => `${state.word} ${timeAndStarts(state)}`), ...(other ? [`other or unknown ${hours(other)}`] : [])].join("; ");
-  if (kind === "counter") return typeof consumption === "number" ? quantity(consumption, { unit, decimals }) : NONE;
+  if (hasConsumption(kind)) return typeof consumption === "number" ? `${quantity(consumption, { unit, decimals })}${guessed ? " (a guess)" : ""}` : NONE;
+
   const [min, mean, max] = extremesAndMean(total, decimals);
-  return total.mean === null ? NONE : `${min} to ${max}${unit ? ` ${unit}` : ""}, mean ${mean}`;
+  const timeMean = shown(total.time_mean, decimals ?? MEAN_DECIMALS);
+  return total.mean === null ? NONE : `${min} to ${max}${unit ? ` ${unit}` : ""}, mean over time ${timeMean}, of readings ${mean}`;
 }
 
 /** @param {Api.ReportPoint} point */
@@ -119,7 +125,9 @@ const pointRow = point => [
 /** @param {Api.ReportTotal} total */
 function totalRow(total) {
   const { group, unit, consumption, state, points, points_with_gaps: withGaps } = total;
-  const sum = state ? `${state.word} ${timeAndStarts(state)}` : `${shown(consumption, null)} ${unit}`;
+  const hasValues = total.points_without_values < points;
+  const guess = total.points_guessed > 0 ? ` (a guess; declared points alone: ${shown(total.declared_consumption, null)} ${unit})` : "";
+  const sum = state ? `${state.word} ${hasValues ? timeAndStarts(state) : NONE}` : `${shown(consumption, null)} ${unit}${guess}`;
   return [group ?? "All", `${sum}${marks(total)}`, `${count(points)}${withGaps > 0 ? `, ${count(withGaps)} with gaps` : ""}`];
 }
 
@@ -140,7 +148,7 @@ function reportSheet({ group, month, zone, created_ms: created, points, totals, 
   return [
     element("h2", {}, `${groupTitle(group)}: ${monthName(month)}`),
     element("p", {}, `Report created ${minuteOf(created)}. Times are in ${zone}.`),
-    ...section("Totals", ["Group", "Sum", "Points"], totals.map(totalRow), "None: no counter has a unit, and no state has words."),
+    ...section("Totals", ["Group", "Sum", "Points"], totals.map(totalRow), "None: no counter or amount has a unit, and no state has words."),
     ...groups.flatMap(table),
     footnotes(points.map(point => point.total)),
     ...notes.flatMap(note => (note ? element("p", {}, note) : [])),
@@ -157,7 +165,7 @@ async function openSheet(title, fileName, path, render, { choice, parameters, of
   const { timeZone: zone } = Intl.DateTimeFormat().resolvedOptions();
   const month = element("select", { id: "record-month", "aria-label": "Month" }, ...months().map(value => element("option", { value }, monthName(value))));
   const gap = element("select", { "aria-label": "Gap length" }, ...GAP_LENGTHS.map(value => element("option", { value }, `Gaps over ${value}`)));
-  const content = element("div", { id: "record-sheet" });
+  const content = element("div", { id: "record-sheet", tabindex: "0" });
   const query = () => ({ month: month.value, zone, gap: gap.value, ...parameters() });
 
   // A large site takes longer than other requests may, so a request ends only when nobody wants its answer.

@@ -1,7 +1,7 @@
 // A tile: the name of a series, its main value, its last day as a small line, and in words whatever is wrong with it.
 
 import { dim, drawing, element, topicText } from "./dom.js";
-import { counted, duration, isPlainField, NONE, now, numberOf, quantity, SECOND, shortened } from "./format.js";
+import { counted, duration, hasConsumption, isPlainField, NONE, now, numberOf, quantity, SECOND, shortened } from "./format.js";
 
 /** @import { Child } from "./dom.js" */
 
@@ -95,7 +95,7 @@ function usageText({ main, line, stateLine, startMs, stepMs, isOutdated }) {
     const known = (points ?? []).slice(Math.max(first, 0)).filter(point => point !== null);
     return known.length > 0 ? known.reduce((total, point) => total + point, 0) : null;
   };
-  const amount = sum(stateLine ? stateLine.seconds : main?.counter ? line : null);
+  const amount = sum(stateLine ? stateLine.seconds : hasConsumption(main?.kind) ? line : null);
   if (!main || amount === null || isOutdated) return "";
   if (!stateLine) return `${valueText({ ...main, value: amount, word: null })} ${main.unit ?? ""} ${period}`;
   const name = valueText({ ...main, value: stateLine.value, word: stateLine.word });
@@ -130,7 +130,7 @@ export function tileElement(face, ...actions) {
   // The style sheet makes a long value smaller, so that no digit is cut off.
   const width = Math.ceil(value.length + 0.55 * unit.length);
   const usage = usageText(face);
-  const bars = main?.counter ? (line ?? []) : !line && face.stateLine?.seconds;
+  const bars = hasConsumption(main?.kind) ? (line ?? []) : !line && face.stateLine?.seconds;
   return element("li", { class: `tile ${classes}` },
     element("div", { class: "title" }, element("h3", { class: name.length > NAME_LENGTH_LONG ? "long" : "" }, title, subtitle), ...actions),
     face.watch ? element("div", { class: "range" }, face.watch) : null,

@@ -32,6 +32,22 @@ async function recordOfAPump(page) {
   await press(page, "Close");
 }
 
+async function kinds(page) {
+  for (const [kind, heading] of [["Amount", "DaySum"], ["Gauge", "DayMean over time"], ["Counter", "DayConsumption"]]) {
+    await press(page, "Edit Dam");
+    await page.getByLabel("Field m3").getByLabel("Kind").selectOption(kind);
+    await inspect(page, "kind");
+    await press(page, "Save");
+    await press(page, "Edit Dam");
+    await press(page, "Monthly record");
+    await lastMonth(page);
+    await see(page, "#record-sheet", heading);
+    await inspect(page, `record-${kind}`);
+    await page.click("#record-close");
+    await press(page, "Close");
+  }
+}
+
 async function report(page) {
   await press(page, "Monthly report");
   await lastMonth(page);
@@ -54,6 +70,7 @@ async function main(browser) {
   const page = await open(browser, screen, "ada");
   await seeTile(page, "Dam", "256");
   await recordOfAPump(page);
+  await kinds(page);
   await report(page);
   assert.deepEqual(faults, []);
 }
