@@ -94,7 +94,7 @@ impl<'i> Summarised<'i> {
         Some(Self { catalog, rule, by_summaries })
     }
 
-    /// A series whose readings have all expired has no tile any more, so one is made for it.
+    /// A series whose readings have all expired may have no tile any more, so one is made for it.
     pub fn source(&self, summaries: &Entry) -> Option<Arc<Entry>> {
         let expired = || expired_source(self.rule, summaries, &self.catalog.captions).map(Arc::new);
         let source = self.by_summaries.get(&summaries.origin).copied().cloned().or_else(expired);

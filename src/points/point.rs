@@ -24,6 +24,11 @@ impl Subject {
         Self { shown: Arc::clone(&entry), entry }
     }
 
+    /// Whether only summaries tell which fields it has.
+    pub(crate) fn is_archived(&self) -> bool {
+        self.shown.collection != self.entry.collection
+    }
+
     /// The series whose last values [`Subject::into_point`] takes.
     #[must_use]
     pub fn wanted(&self) -> Vec<Wanted> {
@@ -42,7 +47,7 @@ impl Subject {
     #[must_use]
     pub fn into_point(self, catalog: &Catalog, recent: &[Rc<Recent>]) -> Point {
         let Self { shown, entry } = &self;
-        let archive = catalog.archive(&shown.collection).filter(|_| shown.collection != entry.collection);
+        let archive = catalog.archive(&shown.collection).filter(|_| self.is_archived());
         let (main, values) = match archive {
             Some(rule) => self.summarised_values(rule, &recent[0]),
             None => last_values(shown, &recent[0]),

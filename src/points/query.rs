@@ -79,11 +79,13 @@ impl<'q> TileQuery<'q> {
         Ok(Self { catalog, query, subject })
     }
 
-    /// The series whose last values [`TileQuery::finish`] takes: none, unless a calculation or a state names no field.
+    /// The series whose last values [`TileQuery::finish`] takes: none, unless an aggregate needs the main field.
     #[must_use]
     pub fn wanted(&self) -> Vec<Wanted> {
         let needs_field = |aggregate: &Aggregate| {
-            (aggregate.function == Function::Calculation || aggregate.state().is_some())
+            (self.subject.is_archived()
+                || aggregate.function == Function::Calculation
+                || aggregate.state().is_some())
                 && aggregate.terms().iter().any(|term| term.field.is_none())
         };
         if self.query.aggregates.iter().any(needs_field) { self.subject.wanted() } else { Vec::new() }
@@ -96,6 +98,8 @@ impl<'q> TileQuery<'q> {
     pub fn finish(self, recent: &[Rc<Recent>]) -> Result<Option<Reach>, Refused> {
         let Self { catalog, query, subject } = self;
         let entry = Arc::clone(&subject.entry);
+        let is_of_readings = catalog.archive(&query.collection).is_none();
+        let lacks_readings = is_of_readings && subject.is_archived();
         let mut main = None;
         if !recent.is_empty() {
             let point = subject.into_point(catalog, recent);
@@ -108,11 +112,11 @@ impl<'q> TileQuery<'q> {
         }
 
         for aggregate in &mut query.aggregates {
-            let is_calculation = aggregate.function == Function::Calculation;
+            let takes_main = lacks_readings || aggregate.function == Function::Calculation;
             let mut outcome = Ok(());
             aggregate.change_terms(&mut |term| {
-                // A plain aggregate gets a column for each field, but a calculation has only one.
-                if is_calculation && term.field.is_none() && term.function != Function::Count {
+                // A plain aggregate gets a column for each field of the readings, but a calculation has only one.
+                if takes_main && term.field.is_none() && term.function != Function::Count {
                     term.field.clone_from(&main);
                 }
                 if outcome.is_ok() {
@@ -122,7 +126,6 @@ impl<'q> TileQuery<'q> {
             outcome?;
         }
 
-        let is_of_readings = catalog.archive(&query.collection).is_none();
         Ok(is_of_readings.then(|| Reach::Point(history::of_tile(catalog, entry))))
     }
 }

@@ -65,7 +65,7 @@ fn a_jump_counts_with_a_notice_until_its_meter_change_is_recorded() {
     let note = verb(&daemon, "query readings --agg increase(kwh)");
     assert!(note.contains("jumped from 52001 to 90000 at") && note.contains("--rate-max"), "{note}");
     let (_, command) = note.split_once("(gatewayd ").unwrap();
-    let command = command.split_once(')').unwrap().0.replace("TILE", "Main");
+    let command = command.split_once(')').unwrap().0.replace("NAME", "Main");
     verb(&daemon, &command);
     verb(&daemon, &command);
     assert_eq!(increases(&daemon), [Some(3.0); 4]);
