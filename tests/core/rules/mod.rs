@@ -17,6 +17,7 @@ mod limits;
 mod model;
 mod on_call;
 mod presence;
+mod records;
 mod series;
 mod summaries;
 mod tile_lines;

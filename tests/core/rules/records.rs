@@ -1,0 +1,195 @@
+//! Monthly records and reports: kinds and guesses, the two means, totals, alarms and notes.
+
+use gatewayd_base::time::Wall;
+use gatewayd_test_support::disk::SimDisk;
+use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::points::{edit, get, query, text};
+use gatewayd_test_support::setup::parse_config;
+use serde_json::{Value, json};
+
+use super::{HOUR, MINUTE, Site, config};
+
+/// 2026-11-01 at midnight in UTC.
+const START_MS: u64 = 1_793_491_200_000;
+const MONTH: &str = "month=2026-11&zone=UTC";
+const ARCHIVE: &str = "[rule.hourly]\nevery = '1h'\nkeep = '10y'\n";
+
+/// Its readings expire after two days.
+fn site(tables: &str) -> Site {
+    let mut setup = Setup { config: config(tables), series: true, ..Setup::default() };
+    setup.config.collections.get_mut("readings").unwrap().retention = Some(48 * HOUR);
+    Site { world: World::resume(setup, SimDisk::new(0), Wall(START_MS)), seen: 0 }
+}
+
+fn send_hourly(site: &mut Site, topic: &str, values: &[f64]) {
+    for value in values {
+        site.publish(topic, &json!({ "v": value }).to_string());
+        site.world.pass(HOUR);
+    }
+}
+
+fn expire(site: &mut Site) {
+    site.world.pass(5 * 24 * HOUR);
+    assert!(site.stored("readings").is_empty());
+}
+
+fn record(site: &Site, name: &str) -> Value {
+    get(&site.world, &format!("tiles/{name}/record?{MONTH}")).unwrap()
+}
+
+/// A column of the report's CSV, in its rows of one kind.
+fn report_column(site: &Site, kind: &str, column: &str) -> Vec<String> {
+    let csv = text(&site.world, &format!("report?{MONTH}&format=csv")).unwrap().replace(", ", " ");
+    let rows: Vec<Vec<&str>> = csv.lines().map(|line| line.split(',').collect()).collect();
+    let at = rows[0].iter().position(|name| *name == column).unwrap();
+    rows.iter().filter(|row| row[2] == kind).map(|row| row[at].to_owned()).collect()
+}
+
+#[test]
+fn hourly_amounts_are_a_guessed_counter_until_they_are_declared() {
+    let mut site = site(ARCHIVE);
+    site.caption("topic=sensors/a&name=P&field=v&unit=kWh");
+    send_hourly(&mut site, "sensors/a", &[0.2, 0.2, 0.3, 0.9, 0.4, 0.2, 0.6, 0.3].repeat(3));
+    let figures = |site: &Site| {
+        let record = record(site, "P");
+        json!([record["kind"], record["guessed"], record["total"]["consumption"]])
+    };
+    assert_eq!(figures(&site), json!(["counter", true, 2.5]));
+    assert!(record(&site, "P")["notes"].to_string().contains("--amount yes"));
+
+    site.caption("tile=P&counter=yes");
+    assert_eq!(figures(&site), json!(["counter", false, 2.5]));
+    site.caption("tile=P&amount=yes");
+    assert_eq!(figures(&site), json!(["amount", false, 9.3]));
+
+    site.power_off(0);
+    expire(&mut site);
+    assert_eq!(figures(&site), json!(["amount", false, 9.3]));
+    assert_eq!(report_column(&site, "total", "consumption"), ["9.3"]);
+}
+
+#[test]
+fn a_field_is_a_counter_or_an_amount_by_its_most_specific_caption() {
+    let all = "[caption.all]\ntopic = 'sensors/#'\n";
+    for (inherited, own) in [("counter", "amount"), ("amount", "counter")] {
+        let mut site = site(&format!("{all}{inherited}s = ['v']"));
+        send_hourly(&mut site, "sensors/a", &[1.0]);
+        site.caption("topic=sensors/a&name=P");
+        assert_eq!(record(&site, "P")["kind"], inherited);
+        site.caption(&format!("tile=P&{own}=yes"));
+        assert_eq!(record(&site, "P")["kind"], own);
+        assert!(edit(&mut site.world, "captions?tile=P&counter=yes&amount=yes").is_err());
+    }
+    assert!(parse_config(&format!("{all}counters = ['v']\namounts = ['v']")).is_err());
+}
+
+#[test]
+fn a_total_with_a_guess_also_has_the_sum_of_the_declared_points() {
+    let mut site = site("");
+    site.caption("topic=sensors/a&name=Meter&field=v&unit=m³&counter=yes");
+    site.caption("topic=sensors/b&name=Tank&field=v&unit=m³");
+    send_hourly(&mut site, "sensors/a", &[100.0, 110.0, 123.0]);
+    send_hourly(&mut site, "sensors/b", &[200.0, 300.0, 400.0]);
+    let total = |site: &Site| {
+        ["consumption", "declared_consumption"].map(|name| report_column(site, "total", name).concat())
+    };
+    assert_eq!(total(&site), ["223", "23"]);
+    let notes = report_column(&site, "month", "note");
+    assert!(notes[0].is_empty() && notes[1].contains("--counter no"), "{notes:?}");
+    assert!(report_column(&site, "notice", "text").iter().all(|text| !text.contains("guess")));
+
+    site.caption("tile=Tank&counter=no");
+    assert_eq!(total(&site), ["23", ""]);
+}
+
+#[test]
+fn the_mean_over_time_does_not_depend_on_how_often_a_device_reports() {
+    let mut site = site("");
+    site.caption("topic=sensors/a&name=P&field=v&unit=W&valid_min=0");
+    site.caption("topic=alarms/%23&tile_hidden=yes");
+    // The gap begins at the last valid reading, after one hour.
+    for (value, minutes) in [[(2000, 1)].repeat(15), vec![(0, 30), (0, 15), (0, 1), (-127, 25 * 60)]].concat()
+    {
+        site.publish("sensors/a", &json!({ "v": value }).to_string());
+        site.world.pass(minutes * MINUTE);
+    }
+
+    assert_eq!(report_column(&site, "month", "mean"), ["1666.667"]);
+    assert_eq!(report_column(&site, "month", "time_mean"), ["500.000"]);
+    let record = record(&site, "P");
+    assert_eq!(record["days"][1]["time_mean"], Value::Null);
+    assert_eq!(record["notes"], json!(["1 invalid value is left out"]));
+}
+
+#[test]
+fn the_alarm_of_a_replaced_sensor_stays_when_its_readings_expire() {
+    let mut site = site(ARCHIVE);
+    site.caption("topic=sensors/a&name=P&field=v&high=8");
+    send_hourly(&mut site, "sensors/a", &[12.0, 4.0]);
+    site.publish("sensors/b", r#"{"w":4}"#);
+    site.world.pass(HOUR);
+    site.edit("tiles/P/replace?with=sensors/b");
+    site.caption("tile=P&field=w&stands_for=v");
+    let alarms = record(&site, "P")["alarms"].clone();
+    assert_eq!(alarms.as_array().unwrap().len(), 1);
+
+    expire(&mut site);
+    site.publish("sensors/b", r#"{"w":4}"#);
+    site.world.pass(HOUR);
+    assert_eq!(record(&site, "P")["alarms"], alarms);
+}
+
+#[test]
+fn a_field_takes_over_the_kind_when_its_sensor_is_named_without_its_tags() {
+    let mut site = site("");
+    site.caption("topic=timed/a&name=P&field=v&unit=mm&amount=yes");
+    for (topic, field) in [("timed/a", "v"), ("timed/b", "w")] {
+        site.publish(topic, &json!({ "ts": site.now_ms(), field: 1 }).to_string());
+    }
+    site.world.pass(HOUR);
+    site.edit("tiles/P/replace?with=timed/b");
+    site.caption("topic=timed/b&field=w&stands_for=v");
+    assert_eq!(record(&site, "P")["kind"], "amount");
+}
+
+#[test]
+fn the_command_in_the_note_of_a_jump_works_in_any_zone() {
+    let mut site = site("");
+    site.caption("topic=sensors/a&name=P&field=v&counter=yes");
+    let values: Vec<f64> = (100..120).chain(900_000..900_020).map(f64::from).collect();
+    send_hourly(&mut site, "sensors/a", &values);
+
+    let notes = get(&site.world, "tiles/P/record?zone=Europe/Berlin").unwrap()["notes"].to_string();
+    let (time, _) = notes.split_once("--at ").unwrap().1.split_once(')').unwrap();
+    site.edit(&format!("tiles/P/replace?same_series=true&at={time}"));
+    assert_eq!(record(&site, "P")["total"]["consumption"], 38.0);
+}
+
+#[test]
+fn a_total_of_states_without_readings_has_no_hours() {
+    let mut site = site("");
+    site.power_off(31 * 24 * super::HOUR_MS);
+    site.caption("topic=sensors/a&name=P&field=v&states=1=running");
+    send_hourly(&mut site, "sensors/a", &[1.0]);
+    assert_eq!(report_column(&site, "total", "state"), ["running"]);
+    assert_eq!(report_column(&site, "total", "hours"), [""]);
+}
+
+#[test]
+fn an_expired_meter_has_one_name_in_report_record_and_query() {
+    // With a wildcard, only the archive still knows it.
+    for selection in ["topic = 'sensors/P'\nname = 'P'", "topic = 'sensors/+name'\nname = '{name}'"] {
+        let mut site = site(&format!("{ARCHIVE}[caption.all]\n{selection}\ncounters = ['v']"));
+        send_hourly(&mut site, "sensors/P", &[100.0, 110.0, 123.0]);
+        expire(&mut site);
+
+        assert_eq!(report_column(&site, "month", "consumption"), ["23"]);
+        assert_eq!(record(&site, "P")["total"]["consumption"], 23.0);
+        for aggregate in ["increase(v)", "increase"] {
+            let target = format!("collections/readings/query?tile=P&since=30d&agg={aggregate}");
+            let (rows, _) = query(&site.world, &target).unwrap();
+            let row = rows[0].as_object().unwrap();
+            assert!(row.values().any(|value| *value == 23.0), "{selection}: {rows}");
+        }
+    }
+}
