@@ -46,7 +46,7 @@ function noticeText({ kind, last_at_ms: last, jump }, label) {
     ["archive", `Before ${until}, ${label} comes from the archive.`],
     ["approximate", `Some figures of ${label} are approximate: its summaries are older than its settings, or its sensor was replaced.`],
     ["not_archived", `The archive lacks the states of ${label} before ${until}. A state is archived once it has state words.`],
-    ["uncalibrated", `${label} is shown without its calibration offset.`],
+    ["invalid", `Invalid values of ${label} are left out.`],
     ["irregular_counter", `The counter of ${label} was irregular; only its plausible steps are counted.`],
     ["counter_jump", `The counter of ${label} ${jumped}, which counts as consumption. To exclude it, record a new meter with Replace sensor, or declare a largest rate with gatewayd point set --rate-max.`],
   ]).get(kind);
