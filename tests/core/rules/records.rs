@@ -107,8 +107,8 @@ fn the_mean_over_time_does_not_depend_on_how_often_a_device_reports() {
     let mut site = site("");
     site.caption("topic=sensors/a&name=P&field=v&unit=W&valid_min=0");
     site.caption("topic=alarms/%23&tile_hidden=yes");
-    // The gap begins at the last valid reading, after one hour.
-    for (value, minutes) in [[(2000, 1)].repeat(15), vec![(0, 30), (0, 15), (0, 1), (-127, 25 * 60)]].concat()
+    for (value, minutes) in
+        [[(2000, 1)].repeat(15), vec![(0, 15), (0, 15), (0, 15), (-127, 25 * 60)]].concat()
     {
         site.publish("sensors/a", &json!({ "v": value }).to_string());
         site.world.pass(minutes * MINUTE);

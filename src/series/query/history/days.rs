@@ -83,11 +83,16 @@ impl DailyFigures {
                 tally.add_states(segments.tier(segment), segment, source)?;
             }
         }
-        let Tally { days, covered, mut invalid, states, .. } = tally;
+        let Tally { days, covered, mut invalid, before_invalid, states, .. } = tally;
 
         invalid.extend_from_slice(&covered);
         let silences = pauses(invalid, span, pause_ms_max);
         let mut pauses = pauses(covered, span, pause_ms_max);
+        for times in before_invalid {
+            if let Ok(at) = pauses.binary_search_by_key(&times.start, |pause| pause.start) {
+                pauses[at].start = times.end.max(times.start).min(pauses[at].end);
+            }
+        }
         if kind == PointKind::State {
             pauses = while_unknown(history, &pauses, source)?;
         }
@@ -107,6 +112,8 @@ struct Tally {
     covered: Vec<Range<i64>>,
     /// The same for invalid values.
     invalid: Vec<Range<i64>>,
+    /// The beginnings of long pauses in which the sensor went on reporting. The gap begins with its invalid values.
+    before_invalid: Vec<Range<i64>>,
     states: Vec<State>,
 }
 
@@ -161,29 +168,44 @@ impl Tally {
     ) -> Result<(), QueryError> {
         let mut held =
             if self.kind == PointKind::Gauge { segments.held_at(source, span.start)? } else { None };
+        let mut invalid_ms = None;
         segments.digests(source, &(i64::MIN..span.end), cuts, &mut |digest| {
             // Any sample ends a number, but only the next number tells whether it has held within a gap.
             if let Some(held) = &mut held {
                 held.times.end = held.times.end.min(digest.times.start);
             }
+            if digest.invalid > 0.0 {
+                invalid_ms.get_or_insert(digest.times.start);
+            }
             if let Some(numbers) = &digest.numbers {
                 let before = std::mem::replace(&mut held, segments.held_after(digest));
-                self.add_held(before, &(span.start..numbers.from_ms));
+                self.add_held(before, invalid_ms, &(span.start..numbers.from_ms));
                 self.add(digest, numbers.count, numbers.from_ms..numbers.to_ms + 1);
+                invalid_ms = numbers.ended_ms.filter(|_| digest.invalid > 0.0);
             } else {
                 self.add(digest, 0.0, 0..0);
             }
             true
         })?;
-        self.add_held(held, span);
+        self.add_held(held, invalid_ms, span);
         Ok(())
     }
 
-    /// Counts the time of a number within `span`, which ends at the next one, unless the pause until then is a gap.
-    fn add_held(&mut self, held: Option<HeldNumber>, span: &Range<i64>) {
-        let Some(held) = held.filter(|_| self.kind == PointKind::Gauge) else { return };
+    /// Counts the time of a number within `span`, which ends at the next one, unless that time is a gap. `invalid_ms`
+    /// is the time of the first invalid value since.
+    fn add_held(&mut self, held: Option<HeldNumber>, invalid_ms: Option<i64>, span: &Range<i64>) {
+        let Some(held) = held else { return };
+        let pause = span.start.max(held.times.start + 1)..span.end;
+        if pause.end - pause.start >= self.pause_ms_max {
+            let Some(invalid_ms) = invalid_ms.filter(|time_ms| time_ms - pause.start < self.pause_ms_max)
+            else {
+                return;
+            };
+            self.before_invalid.push(pause.start..invalid_ms);
+        }
+
         let times = intersection(&held.times, span);
-        if times.is_empty() || span.end - span.start.max(held.times.start + 1) >= self.pause_ms_max {
+        if times.is_empty() || self.kind != PointKind::Gauge {
             return;
         }
         for day in self.days_of(&times) {
