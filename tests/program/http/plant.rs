@@ -288,7 +288,7 @@ fn a_replaced_sensor_continues_the_tile_the_chart_and_the_wall() {
         [&json!(-12.0), &json!("raised")]
     );
 
-    assert_eq!(verb(&daemon, "caption rm --tile Fish"), "1 removed\n");
+    assert_eq!(printed(&daemon, &["caption", "rm", "--tile", "Fish"]), "1 removed\n");
     assert_eq!(summary(&tiles(&daemon, 2)[1]), " | sensors/new | air -12.0 null");
     for (words, advice) in [
         ("caption set --topic a/#/b --name x", "topic:"),
