@@ -7,7 +7,7 @@ use gatewayd_base::topic::matches_text;
 pub(super) const SPARKPLUG: &str = "spBv1.0";
 
 /// Discovery, diagnostics, commands and their answers.
-const HOUSEKEEPING_TOPICS: [&str; 10] = [
+const HOUSEKEEPING_TOPICS: [&str; 11] = [
     "homeassistant/#",
     "tasmota/discovery/#",
     "zigbee2mqtt/bridge/#",
@@ -18,6 +18,8 @@ const HOUSEKEEPING_TOPICS: [&str; 10] = [
     "shelly/+/status",
     "cmnd/#",
     "stat/#",
+    // The gateway's own prefix, for set-points and for commands from the cloud.
+    "cmd/#",
 ];
 /// The last levels of such topics, and of those that say whether a device is connected.
 const HOUSEKEEPING_ENDS: [&str; 8] =

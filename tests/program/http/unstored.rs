@@ -47,6 +47,7 @@ const HOUSEKEEPING: &[&str] = &[
     "zigbee2mqtt/cellar/door/action",
     "zigbee2mqtt/cellar/lamp/set/state",
     "esp/boiler/online",
+    "cmd/boiler/valve",
 ];
 
 fn publish_all(daemon: &Daemon, payload: &str) {
