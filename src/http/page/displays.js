@@ -2,7 +2,7 @@
 
 import { get, hasRole, roleButton, send } from "./api.js";
 import { closeDetails, Details } from "./details.js";
-import { button, byId, confirmed, dim, element, keepingFocus, notify, onSubmit, toggleChip, topicText, typedById, update } from "./dom.js";
+import { button, byId, confirmed, dim, element, keepingFocus, notify, onSubmit, topicText, typedById, update } from "./dom.js";
 import { age, isPlainField } from "./format.js";
 import { momentColumn, PagedTable, Table, textColumn } from "./table.js";
 
@@ -54,9 +54,16 @@ function toggleTile(tile) {
 }
 
 /** @param {Api.Tile} tile @param {Api.TileValue} value */
-function valueChip({ id, name, main }, value) {
+function valueChip({ id, name, main, fields }, value) {
   const tile = { id, name, field: value.field === main?.field ? null : value.field };
-  return toggleChip(`Show ${tileLabel(tile)}`, placeOf(tile) >= 0 ? "✓" : null, () => toggleTile(tile), value.name);
+  const attributes = { class: "chip tick", "aria-label": `Show ${tileLabel(tile)}`, "aria-pressed": String(placeOf(tile) >= 0) };
+  if (tileLabel(tile).endsWith(` ${value.name}`)) return button(attributes, () => toggleTile(tile), value.name);
+
+  // The label of a main or a renamed field lacks the visible name, so that is spoken after it.
+  const labelId = `choice-${id}-${fields.indexOf(value)}`;
+  const nameId = `${labelId}-name`;
+  const fieldName = element("span", { id: nameId }, value.name);
+  return button({ ...attributes, id: labelId, "aria-labelledby": `${labelId} ${nameId}` }, () => toggleTile(tile), fieldName);
 }
 
 async function showChoices() {

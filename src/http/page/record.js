@@ -165,7 +165,7 @@ async function openSheet(title, fileName, path, render, { choice, parameters, of
   const { timeZone: zone } = Intl.DateTimeFormat().resolvedOptions();
   const month = element("select", { id: "record-month", "aria-label": "Month" }, ...months().map(value => element("option", { value }, monthName(value))));
   const gap = element("select", { "aria-label": "Gap length" }, ...GAP_LENGTHS.map(value => element("option", { value }, `Gaps over ${value}`)));
-  const content = element("div", { id: "record-sheet", tabindex: "0" });
+  const content = element("div", { id: "record-sheet", role: "region", "aria-label": "Sheet", tabindex: "0" });
   const query = () => ({ month: month.value, zone, gap: gap.value, ...parameters() });
 
   // A large site takes longer than other requests may, so a request ends only when nobody wants its answer.
