@@ -11,6 +11,7 @@ mod cuts;
 mod deadbands;
 mod expectation;
 mod freshness;
+mod histories;
 mod kept_values;
 mod limit_terms;
 mod limits;

@@ -1,21 +1,10 @@
-//! The records of counters and states, against a generator that knows each day's consumption and run hours.
+//! The records of counters and states, as text and as CSV.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use gatewayd::random::Random;
-use gatewayd_test_support::effort;
-use gatewayd_test_support::seeds::Seeds;
-use jiff::civil::{Date, Weekday};
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use super::ahead::Ahead;
-use super::records::{
-    DAY_MS, HOUR_MS, HOURLY, MINUTE_MS, ROUTE, expire, real_now_ms, summarise, total, utc, verb,
-};
-use crate::daemon::{Daemon, program, wait_until};
-use crate::support::http::get;
+use super::records::{DAY_MS, HOUR_MS, HOURLY, MINUTE_MS, ROUTE, real_now_ms, total, utc, verb};
+use crate::daemon::{Daemon, wait_until};
 use crate::support::mqtt::Client;
 
 pub(super) const STEP_MS: i64 = 10 * MINUTE_MS;
@@ -119,123 +108,6 @@ fn a_state_has_its_values_without_words_too_and_no_time_beyond_its_no_data_limit
     for cells in [",UTC,running,1.5,2,\r", ",UTC,stopped,0.5,", ",UTC,'=it's,0.5,1,\r", ",UTC,,,,21.5\r"] {
         assert!(csv.contains(cells), "{cells}\n{csv}");
     }
-}
-
-#[derive(Clone, Copy, PartialEq, Debug, Default)]
-struct Figures {
-    litres: i64,
-    running_s: i64,
-    starts: i64,
-}
-
-/// Six days of a pump around a change of summer time, in which its controller and meter are replaced.
-struct Story {
-    readings: Vec<(String, Value)>,
-    replaced_ms: i64,
-    end_ms: i64,
-    /// By the date in Berlin.
-    truth: BTreeMap<String, Figures>,
-}
-
-impl Story {
-    fn generate(seed: u64) -> Self {
-        let mut random = Random::new(seed);
-        let mut below = |bound: i64| random.below(bound.cast_unsigned()).cast_signed();
-        let is_spring = seed % 2 == 1;
-        let year = TimeZone::UTC.to_datetime(utc(real_now_ms())).year() + 1;
-        let month = Date::new(year, if is_spring { 3 } else { 10 }, 1).unwrap();
-        let sunday = month.nth_weekday_of_month(-1, Weekday::Sunday).unwrap();
-        let change_ms = TimeZone::UTC.to_timestamp(sunday.at(1, 0, 0, 0)).unwrap().as_millisecond();
-        let date = |time_ms: i64| {
-            let is_summer = (time_ms >= change_ms) == is_spring;
-            format!("{:.10}", utc(time_ms + HOUR_MS * (1 + i64::from(is_summer))).to_string())
-        };
-        let start_ms = change_ms - (12 + below(110)) * HOUR_MS;
-        let (replaced_ms, end_ms) = (start_ms + (12 + below(110)) * HOUR_MS, start_ms + 6 * DAY_MS);
-
-        let mut story = Self { readings: Vec::new(), replaced_ms, end_ms, truth: BTreeMap::new() };
-        let (mut totals, mut was_running) = ([120_500_000, 3000], false);
-        for time_ms in (0..6 * 144).map(|step| start_ms + step * STEP_MS) {
-            let day = story.truth.entry(date(time_ms)).or_default();
-            let sensor = usize::from(time_ms >= replaced_ms);
-            let litres = if was_running { 6000 + below(2000) } else { 0 };
-            totals[sensor] += litres;
-
-            // The pump stands at both ends, and while the fitter is there.
-            let must_stand =
-                [start_ms, replaced_ms, end_ms].iter().any(|at_ms| (at_ms - time_ms).abs() <= 2 * STEP_MS);
-            let is_running = !must_stand && was_running != (below(8) == 0);
-            day.litres += litres;
-            day.running_s += i64::from(is_running) * STEP_MS / 1000;
-            day.starts += i64::from(is_running && !was_running);
-            was_running = is_running;
-
-            let payload = json!({"ts": time_ms, "running": is_running, "m3": totals[sensor] as f64 / 1000.0});
-            story.readings.push((format!("sensors/{sensor}"), payload));
-        }
-        story
-    }
-
-    /// Compares each day and each month's total with the truth. Returns how many days came from the archive.
-    fn check(&self, daemon: &Daemon) -> usize {
-        let mut months: BTreeMap<&str, Figures> = BTreeMap::new();
-        for (date, day) in &self.truth {
-            let month = months.entry(date.split_at(7).0).or_default();
-            month.litres += day.litres;
-            month.running_s += day.running_s;
-            month.starts += day.starts;
-        }
-        let whole = |number: f64| format!("{number:.0}").parse::<i64>().unwrap();
-        let figures = |meter: &Value, pump: &Value| Figures {
-            litres: whole(meter["consumption"].as_f64().unwrap_or_default() * 1000.0),
-            running_s: whole(pump["states"][0]["time_s"].as_f64().unwrap()),
-            starts: pump["states"][0]["starts"].as_i64().unwrap(),
-        };
-
-        let mut archived = 0;
-        for (month, right) in months {
-            let query = format!("zone=Europe/Berlin&month={month}");
-            let [meter, pump] = ["m3", "running"].map(|field| {
-                get(daemon, &format!("/api/v1/tiles/Station/record?{query}&field={field}")).json()
-            });
-            assert_eq!(figures(&meter["total"], &pump["total"]), right, "{meter}\n{pump}");
-            assert_eq!(meter["total"]["consumption"], right.litres as f64 / 1000.0);
-            for (meter, pump) in
-                meter["days"].as_array().unwrap().iter().zip(pump["days"].as_array().unwrap())
-            {
-                let right = self.truth.get(meter["date"].as_str().unwrap()).copied().unwrap_or_default();
-                assert_eq!(figures(meter, pump), right, "{meter} {pump}");
-                assert!(meter["approximate"] == false && pump["approximate"] == false, "{meter} {pump}");
-                // The gap of the present day grows between the two requests.
-                let is_past = meter["date"].as_str() < self.truth.keys().last().map(String::as_str);
-                assert!(!is_past || pump["missing_ms"] == meter["missing_ms"], "{meter} {pump}");
-                assert_eq!(pump["readings"], meter["readings"], "{meter} {pump}");
-                archived += usize::from(pump["archived"] == true && meter["archived"] == true);
-            }
-        }
-        archived
-    }
-}
-
-#[test]
-fn consumption_and_run_hours_are_true_before_and_after_the_readings_expire() {
-    Seeds::new(0..effort(1, 4)).run(|seed| {
-        let story = Story::generate(seed);
-        let mut gateway =
-            Ahead::new("usage", &format!("{ROUTE}{HOURLY}[collection.readings]\nretention = '11d'\n"));
-        gateway.pass(Duration::from_millis((story.end_ms + 5 * MINUTE_MS - real_now_ms()).cast_unsigned()));
-        gateway.start(program());
-        let daemon = &gateway.daemon;
-        send(daemon, &story.readings);
-        verb(daemon, "caption set --topic sensors/0 --name Station");
-        declare(daemon, "sensors/0");
-        verb(daemon, &format!("tile replace Station --with sensors/1 --at {}", utc(story.replaced_ms)));
-        summarise(daemon, story.readings.len());
-        assert_eq!(story.check(daemon), 0);
-
-        expire(&mut gateway, HOURLY, 72 + seed * 7 % 60);
-        assert!(story.check(&gateway.daemon) > 0);
-    });
 }
 
 /// Leaves the readings of [`two_days`] only as hourly summaries.
