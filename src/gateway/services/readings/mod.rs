@@ -27,7 +27,7 @@ use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
 use gatewayd_rules::{Rules, SummaryProperties};
 use gatewayd_series::document::Payload;
-use gatewayd_series::{EstimatedBy, FlushTo, with_digests, KeepPolicy};
+use gatewayd_series::{EstimatedBy, FlushTo, KeepPolicy, with_digests};
 
 pub use self::batch::SeriesBatch;
 use self::batch::{Arrival, Lent};
