@@ -80,7 +80,7 @@ def machine(gateway, etc):  # noqa: F811
         users.write("gatewayd:x:0:0::/:/bin/false\nrabbitmq:x:0:0::/:/bin/false\n")
     servers = "".join(f"{address} {name}.example.com\n" for name, address in SERVERS.items())
     (etc / "hosts").write_text(f"127.0.0.1 localhost gw\n{servers}")
-    return lambda script: on_a_machine_of_its_own(gateway, f"set -e\nexport GATEWAYD_CLOCK=trusted\n{script}", timeout=280)
+    return lambda script: on_a_machine_of_its_own(gateway, f"set -e\nexport GATEWAYD_CLOCK=trusted\n{script}", timeout=580)
 
 
 def commands(page):
@@ -196,8 +196,11 @@ def connect(server):
 def provide_rabbitmq(network=""):
     """Its commands run with the `/usr` of Debian 13 that scripts/setup unpacks."""
     usr = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "gatewayd/trixie/usr")
+    # By default, Erlang's idle schedulers spin, which takes the CPU from the other tests.
+    erlang = "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"
     for name in ["rabbitmq-server", "rabbitmqctl"]:
-        stand_in(name, f"""HOME=/var/lib/rabbitmq RABBITMQ_LOG_BASE=/run exec {network} unshare -m sh -c \\
+        stand_in(name, f"""export ERL_FLAGS='{erlang}'
+            HOME=/var/lib/rabbitmq RABBITMQ_LOG_BASE=/run exec {network} unshare -m sh -c \\
             'mount --bind {usr} /usr && exec /usr/lib/rabbitmq/bin/{name} "$@"' - "$@"
         """)
     Path("etc/rabbitmq").mkdir()
@@ -339,6 +342,7 @@ def replace_the_machine():
     """
 
 
+@pytest.mark.timeout(600)
 def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
     steps = {
         "move-from-mosquitto": move_from_mosquitto(),
