@@ -68,6 +68,7 @@ impl<'t> ArchivedCounter<'t> {
             let Some(totals) = row.totals else {
                 if let Some(previous) = &mut previous {
                     previous.has_invalid |= row.has_invalid;
+                    previous.is_estimate |= row.is_estimate;
                 }
                 return true;
             };
@@ -119,10 +120,11 @@ impl<'t> ArchivedCounter<'t> {
         let since_ms =
             self.tier.sensor.since_ms.map_or(i64::MIN, |since_ms| self.archive.window(since_ms).start);
         let earlier = Query { newest_first: true, ..self.tier.query(&(since_ms..until_ms)) };
-        let (mut last, mut has_invalid) = (None, false);
+        let (mut last, mut has_invalid, mut is_estimate) = (None, false, false);
         self.rows(source, &earlier, &mut |row| {
             has_invalid |= row.has_invalid;
-            last = Some(Row { has_invalid, ..row }).filter(|row| row.totals.is_some());
+            is_estimate |= row.is_estimate;
+            last = Some(Row { has_invalid, is_estimate, ..row }).filter(|row| row.totals.is_some());
             last.is_none()
         })?;
         Ok(last)
@@ -143,7 +145,9 @@ impl<'t> ArchivedCounter<'t> {
         // Only the readings could tell a reset or a drop-out, and what follows from it.
         let is_regular = rise == 0.0
             || rise > 0.0 && before.last > 0.0 && before.last >= before.max && !previous.has_left_out;
-        if !is_regular && time_ms.saturating_sub(before.to_ms) > self.tier.retention_ms() {
+        if previous.is_estimate
+            || !is_regular && time_ms.saturating_sub(before.to_ms) > self.tier.retention_ms()
+        {
             self.tell_approximate(&self.archive.window(time_ms));
         }
         if is_regular && can_count(&self.meter, rise, before.to_ms, time_ms) { rise } else { 0.0 }
