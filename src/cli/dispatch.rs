@@ -16,7 +16,7 @@ use crate::setup::{self, CertificateCommand};
 use crate::storage::{self, StorageCommand};
 use crate::target::{StatusCheck, Target};
 use crate::transfer::{self, Pack, Unpack};
-use crate::{demo, manual, profile};
+use crate::{demo, manual, point, profile};
 use gatewayd_config::Config;
 use gatewayd_host::admin::{AdminTask, acl_test, check_config, ingest_test, user};
 use gatewayd_host::client::Client;
@@ -60,7 +60,12 @@ pub(crate) fn job(command: &Command) -> Job<'_> {
 
         // Requests to a running gateway.
         Command::Ask { config, request } => {
-            let job = Job::gateway(config.as_deref(), AskIfRunning, |target, io| target.ask(request, io));
+            let job =
+                Job::gateway(config.as_deref(), AskIfRunning, |target, io| match &request.point_topic {
+                    Some(topic) => point::ask_by_topic(target, request, topic, io),
+                    None if point::is_removal(request) => point::remove(target, request, io),
+                    None => target.ask(request, io),
+                });
             if request.is_endless() { job.one_url("tail does not end: name one gateway") } else { job }
         }
         &Command::Status { ref config, json, check, ignore_losses, strict, ref zone, .. } => {

@@ -16,7 +16,7 @@ use crate::reload::render_reload;
 use crate::request::ApiRequest;
 use crate::status::status_screen;
 use crate::support::{Subject, support};
-use crate::{local_time, point, remote, selection, storage};
+use crate::{local_time, remote, selection, storage};
 use gatewayd_base::time::zone;
 use gatewayd_config::Config;
 use gatewayd_documents::{Finding, Incomplete, Problem, ReloadRefused, Report, Status};
@@ -190,13 +190,6 @@ impl Target {
     }
 
     pub fn ask(&self, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
-        if let Some(topic) = &request.point_topic {
-            return point::ask_by_topic(self, request, topic, io);
-        }
-        if point::is_removal(request) {
-            return point::remove(self, request, io);
-        }
-
         let get = |target: &str| {
             self.client.get(target).ok().and_then(|(status, body)| (status == 200).then_some(body))
         };
