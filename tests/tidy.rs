@@ -131,7 +131,7 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
 
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.
 const PARTIAL_USES: [(&str, &str, &[&str]); 14] = [
-    ("src/host/", "gatewayd_gateway::", &["ProblemKind", "check_topology", "trial"]),
+    ("src/host/", "gatewayd_gateway::", &["ProblemKind", "check_topology", "overridden_settings", "trial"]),
     ("src/host/", "gatewayd_modbus::", &["warnings"]),
     ("src/cli/", "gatewayd_broker::", &["Recovered"]),
     (
