@@ -27,6 +27,10 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
+const fn hour_of(time_ms: i64) -> Range<i64> {
+    time_ms / HOUR_MS * HOUR_MS..(time_ms / HOUR_MS + 1) * HOUR_MS
+}
+
 fn are_equal(figure: Figure, one: Option<f64>, other: Option<f64>) -> bool {
     let tolerance = match figure {
         // The present may count as a millisecond, and a tile's line has six digits.
@@ -97,7 +101,7 @@ impl Comparison<'_> {
         let offsets =
             point.offsets.iter().map(|(_, time_ms, _)| *time_ms).filter(|_| figure != Figure::Increase);
         let mut splits = offsets.chain(story.replaced_ms).filter(|time_ms| time_ms % HOUR_MS != 0);
-        if splits.any(|time_ms| touches(time_ms / HOUR_MS * HOUR_MS..(time_ms / HOUR_MS + 1) * HOUR_MS)) {
+        if splits.any(|time_ms| touches(hour_of(time_ms))) {
             return true;
         }
 
@@ -109,8 +113,29 @@ impl Comparison<'_> {
                 is_undeclared
                     && (point.has_valid_range || story.has_partial_messages || point.kind == Kind::State)
             }
+            Figure::Increase if point.kind == Kind::Counter => is_undeclared || self.has_fault_at_break(span),
             _ => is_undeclared,
         }
+    }
+
+    /// Whether a span has a meter change or the end of the silence, with invalid totals in the summaries beside it.
+    /// Their increase is raw, and their valid extremes tell nothing across such a break.
+    fn has_fault_at_break(&self, span: &Range<i64>) -> bool {
+        let point = self.point;
+        self.story.meter_change_ms.into_iter().chain([self.story.periods[1].start]).any(|break_ms| {
+            let Some(next) = point.valid(&(break_ms..i64::MAX)).next().map(|next| next.time_ms) else {
+                return false;
+            };
+            let hour = hour_of(next);
+            let beside = self.last_hour_before(self.last_hour_before(break_ms).start).start..hour.end;
+            overlap_ms(span, &hour) > 0
+                && point.samples.iter().any(|sample| !sample.is_valid && beside.contains(&sample.time_ms))
+        })
+    }
+
+    /// The hour of the last valid sample before a time.
+    fn last_hour_before(&self, time_ms: i64) -> Range<i64> {
+        hour_of(self.point.valid(&(0..time_ms)).last().map_or(time_ms, |last| last.time_ms))
     }
 
     fn compare(&mut self, place: &str, figure: Figure, span: &Range<i64>, found: &Value, has_notice: bool) {
@@ -249,7 +274,10 @@ impl Comparison<'_> {
             let row = rows.next_if(|row| row["_start"].as_i64().is_none_or(|start_ms| start_ms < window.end));
             for ((figure, name), column) in figures.iter().zip(&names).zip(&mut columns) {
                 let found = row.map_or(&Value::Null, |row| &row[name]);
+                // An older summary with two invalid extremes has no value to hold, and the notice is on that summary.
+                let lacks_held = found.is_null() && matches!(figure, Figure::TimeMean | Figure::Integral);
                 let is_noted = has_notice(&inexact, window)
+                    || lacks_held && has_notice(&inexact, &self.last_hour_before(window.start))
                     || matches!(figure, Figure::Median | Figure::Last) && has_notice(&["retention"], window);
                 self.compare(&format!("query{every}"), *figure, window, found, is_noted);
                 column.push(number(found));
@@ -325,7 +353,8 @@ impl Comparison<'_> {
                 is_approximate || has_note && self.point.kind == Kind::State,
             );
         }
-        let has_reason = self.may_be_inexact(Figure::TimeMean, span);
+        let has_reason =
+            self.may_be_inexact(Figure::TimeMean, span) || self.may_be_inexact(Figure::Increase, span);
         self.require(has_reason || !is_approximate, || format!("needless mark: {row}"));
 
         let has_expired = span.end < self.site.now_ms() - RETENTION_MS - DAY_MS && row["readings"] != 0;
@@ -354,7 +383,7 @@ impl Comparison<'_> {
         let known_ms = if point.kind == Kind::State { point.no_data_ms } else { Some(0) };
         let times_ms: Vec<i64> = point.valid(month).map(|sample| sample.time_ms).collect();
         for pause in times_ms.windows(2).map(|pair| pair[0]..pair[1]) {
-            if self.may_be_inexact(Figure::Count, &pause) {
+            if self.may_be_inexact(Figure::Count, &(pause.start..pause.end + 1)) {
                 continue;
             }
             // A summary hides up to an hour at either end of a pause.

@@ -48,7 +48,7 @@ pub struct Story {
     pub has_partial_messages: bool,
     /// Sensor 1 takes the place of sensor 0. Both also report while they are not in service.
     pub replaced_ms: Option<i64>,
-    meter_change_ms: Option<i64>,
+    pub meter_change_ms: Option<i64>,
     is_spring: bool,
     /// Only a change on the full hour leaves every summary whole.
     change_step_ms: i64,
