@@ -72,7 +72,16 @@ impl<'t> ArchivedCounter<'t> {
                 }
                 return true;
             };
-            let previous = previous.replace(row.clone());
+            let mut previous = previous.replace(row.clone());
+            // In the window of a replacement, the new sensor may have only totals from the shelf.
+            previous.take_if(|previous| previous.totals.is_some_and(|totals| Some(totals.to_ms) < since_ms));
+            // A summary from before the replacement was recorded does not tell.
+            if previous
+                .as_ref()
+                .is_some_and(|one| one.increase.is_none() && Some(one.window.start) < since_ms)
+            {
+                self.tell_approximate(&row.window);
+            }
             if row.has_invalid || previous.as_ref().is_some_and(|previous| previous.has_invalid) {
                 return each(row.window.start, self.valid_increase(previous.as_ref(), &totals, &row.window));
             }

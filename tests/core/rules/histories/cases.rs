@@ -182,6 +182,17 @@ fn an_integral_and_the_bars_of_a_tile_follow_a_renamed_field() {
 }
 
 #[test]
+fn a_total_from_the_shelf_is_not_where_a_new_meter_begins() {
+    let mut case = Case::new("counter=yes");
+    case.send(10, [1000, 1002]);
+    case.send_as(("timed/1", "v"), 10, [500]);
+    case.0.edit("tiles/P/replace?with=timed/1");
+    case.0.pass_until(START_MS + HOUR_MS);
+    case.send_as(("timed/1", "v"), 10, [540, 543]);
+    case.always(|case| assert_eq!(case.figure("increase(v)"), Some(5.0)));
+}
+
+#[test]
 fn a_median_beside_it_leaves_the_maximum_calibrated() {
     let mut case = Case::new("calibration=1");
     case.send(15, [5; 8]);
