@@ -193,3 +193,27 @@ fn an_expired_meter_has_one_name_in_report_record_and_query() {
         }
     }
 }
+
+/// Sends the values as the field `v`, ten minutes apart.
+fn send_six_an_hour(site: &mut Site, values: &Value) {
+    for value in values.as_array().unwrap() {
+        site.publish("sensors/a", &json!({ "v": value }).to_string());
+        site.world.pass(10 * MINUTE);
+    }
+}
+
+#[test]
+fn an_invalid_value_does_not_make_the_archive_misread_a_drop_out_a_spike_or_a_reset() {
+    for values in [
+        json!([5000, 5001, 5002, 5003, 5004, 0, 5006, 5007, 999_999, 5009, 5010, 5011]),
+        json!([5000, 5001, 5002, 5003, 5004, 0, 5006, 5007, "unavailable", 5009, 5010, 5011]),
+        json!([5000, 5001, 5002, 5003, 5004, 5005, 5006, 800_000, 5008, 5009, 999_999, 5011]),
+        json!([24, 26, 27, 28, 29, 30, 0, 1, 2, 999_999, 4, 5]),
+    ] {
+        let mut site = site(ARCHIVE);
+        site.caption("topic=sensors/a&name=P&field=v&counter=yes&valid_max=900000");
+        send_six_an_hour(&mut site, &values);
+        site.world.pass(5 * 24 * HOUR);
+        assert_eq!(record(&site, "P")["total"]["consumption"], 11.0, "{values}");
+    }
+}

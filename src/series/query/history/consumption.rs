@@ -83,7 +83,13 @@ impl<'t> ArchivedCounter<'t> {
                 self.tell_approximate(&row.window);
             }
             if row.has_invalid || previous.as_ref().is_some_and(|previous| previous.has_invalid) {
-                return each(row.window.start, self.valid_increase(previous.as_ref(), &totals, &row.window));
+                if self.needs_valid_totals(previous.as_ref(), &totals, &row) {
+                    return each(
+                        row.window.start,
+                        self.valid_increase(previous.as_ref(), &totals, &row.window),
+                    );
+                }
+                self.tell_approximate(&row.window);
             }
 
             let previous_ms = previous.as_ref().map(|previous| previous.window.start);
@@ -162,6 +168,27 @@ impl<'t> ArchivedCounter<'t> {
         if is_regular && can_count(&self.meter, rise, before.to_ms, time_ms) { rise } else { 0.0 }
     }
 
+    /// Whether the valid totals of a summary next to invalid ones tell more than its own increase. Only that has seen
+    /// the resets, drop-outs and spikes among them, so it stays unless it is too large for those totals.
+    fn needs_valid_totals(&self, previous: Option<&Row>, totals: &Numbers, row: &Row) -> bool {
+        let before = previous.and_then(|previous| previous.totals);
+        let from = before.map_or(totals.first, |before| before.last);
+        let may_follow_drop_out = before.is_some_and(|before| before.last == 0.0 || before.last < before.max);
+        let Some(increase) = row.increase else { return !may_follow_drop_out };
+        if !may_follow_drop_out && only_rises(from, totals) {
+            return true;
+        }
+
+        let rise = with_offset(totals.max, -from).max(0.0);
+        let after_reset = if totals.last < from / 2.0 { totals.last.max(0.0) } else { 0.0 };
+        if increase > with_offset(rise, after_reset) {
+            self.tell_approximate(&row.window);
+            return true;
+        }
+        // Where both agree, the figure needs no notice.
+        increase >= rise && only_rises(from, totals)
+    }
+
     /// The increase of a window from its valid totals alone. It is exact as long as they only rise.
     fn valid_increase(&self, previous: Option<&Row>, totals: &Numbers, window: &Range<i64>) -> f64 {
         let before = previous.and_then(|previous| previous.totals);
@@ -169,8 +196,7 @@ impl<'t> ArchivedCounter<'t> {
             before.map_or((totals.from_ms, totals.first), |before| (before.to_ms, before.last));
         let rise = with_offset(totals.max, -from).max(0.0);
         let is_allowed = can_count(&self.meter, rise, from_ms, totals.to_ms);
-        let only_rises = from <= totals.first && totals.first <= totals.min && totals.max <= totals.last;
-        if !is_allowed || !only_rises || previous.is_some_and(|previous| previous.is_estimate) {
+        if !is_allowed || !only_rises(from, totals) || previous.is_some_and(|previous| previous.is_estimate) {
             self.tell_approximate(window);
         }
         if is_allowed { rise } else { 0.0 }
@@ -247,7 +273,7 @@ impl<'t> ArchivedCounter<'t> {
             each(Row {
                 window,
                 totals: digest.numbers,
-                has_invalid: digest.invalid > 0.0,
+                has_invalid: digest.has_invalid_numbers,
                 is_estimate: digest.estimated == Estimated::All,
                 increase,
                 has_left_out: *left_out == Value::Truth(true),
@@ -328,6 +354,10 @@ fn first_total(
 fn valid_total(raw: &Tier<'_>, time_ms: i64, value: &Value) -> Option<(i64, f64)> {
     let total = value.number().filter(|total| raw.sampler.is_valid_number(time_ms, *total))?;
     time_in_service(raw.sensor).contains(&time_ms).then_some((time_ms, total))
+}
+
+fn only_rises(from: f64, totals: &Numbers) -> bool {
+    from <= totals.first && totals.first <= totals.min && totals.max <= totals.last
 }
 
 fn meter_of(tier: &Tier<'_>) -> Meter {

@@ -91,6 +91,8 @@ pub(super) struct Digest {
     pub first_text: Option<Value>,
     pub last_text: Option<Value>,
     pub invalid: f64,
+    /// Its summary has taken invalid numbers for valid ones. Texts cannot mislead it so.
+    pub has_invalid_numbers: bool,
     /// From the first invalid value to the last. It is not stored.
     pub invalid_times: Option<Range<i64>>,
     /// The invalid numbers next to the valid range. They tell whether a wider one would have changed the digest.
@@ -291,6 +293,7 @@ impl Digest {
             times: time_ms(start.or(from)?)..time_ms(end.or(to)?) + 1,
             texts: texts.unwrap_or_default(),
             invalid: invalid.unwrap_or_default(),
+            has_invalid_numbers: below.is_some() || above.is_some(),
             below,
             above,
             ..Self::default()
@@ -353,6 +356,7 @@ impl Digest {
             return;
         }
 
+        self.has_invalid_numbers = true;
         if let Some(level) = extremes.into_iter().find(is_valid) {
             numbers.count = (numbers.count - 1.0).max(1.0);
             [numbers.min, numbers.max, numbers.first, numbers.last] = [level; 4];
