@@ -8,7 +8,7 @@ use crate::tiles::Entry;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_gateway::{Gateway, tile_id};
 use gatewayd_rules::ArchiveRule;
-use gatewayd_series::captions::{Captions, field_in_query, field_key};
+use gatewayd_series::captions::{Captions, field_in_query};
 use gatewayd_series::history::{Alias, Archive, History, HistoryOf, time_in_service};
 use gatewayd_series::{FieldRef, Origin, Path};
 
@@ -38,11 +38,11 @@ pub(super) fn of_field(
         field: field.clone(),
         sensors: Vec::new(),
         aliases: Vec::new(),
-        declared: entry.caption.declarations(&field.to_string()),
+        declared: entry.caption.declarations(&field.key()),
         hidden: Vec::new(),
         has_hidden_archive: false,
     };
-    let key = field_key(&field.to_string());
+    let key = field.key();
     for mut sensor in entry.sensors(&key, None) {
         if may_read(&sensor.origin) {
             let mut archives_of = |field: &FieldRef| {

@@ -134,10 +134,8 @@ impl<'q> TileQuery<'q> {
 fn replace_word(term: &mut Aggregate, entry: &Entry, main: Option<&FieldRef>) -> Result<(), Refused> {
     let Some(asked) = term.state().cloned() else { return Ok(()) };
     let field = term.field.as_ref().or(main).cloned();
-    let words = entry
-        .caption
-        .field(&field.as_ref().map_or_else(|| DEFAULT_FIELD.to_owned(), FieldRef::to_string))
-        .states;
+    let words =
+        entry.caption.field(&field.as_ref().map_or_else(|| DEFAULT_FIELD.to_owned(), FieldRef::key)).states;
     if words.keys().any(|value| State::of_text(value) == asked) {
         return Ok(());
     }

@@ -125,7 +125,7 @@ impl ArchiveRule {
             .map(|function| self.column(function, field));
         let columns = [count?, mean?, min?, max?];
         let totals = if self.has_default_fields() {
-            Totals::Default(field_key(&field.to_string()).into())
+            Totals::Default(field.key().into())
         } else {
             Totals::Chosen(self.column(Function::Increase, field))
         };
@@ -151,7 +151,7 @@ impl ArchiveRule {
             return Some(first_of(&[name]));
         }
 
-        let key = field_key(&field.to_string());
+        let key = field.key();
         let may_be_taken = [COUNT, LEFT_OUT, SUMMARY_TIME, SUMMARY_REVISION].contains(&&*key)
             || key.ends_with("_min")
             || key.ends_with("_max");

@@ -76,7 +76,7 @@ pub(super) fn alarms(
         if !span.is_empty() {
             // A sensor of another make had its alarms under another field name. Unless that is declared, all count.
             let aliases = history.aliases.iter().filter(|alias| alias.origin == sensor.origin);
-            let mut keys: Vec<String> = aliases.map(|alias| field_key(&alias.field.to_string())).collect();
+            let mut keys: Vec<String> = aliases.map(|alias| alias.field.key()).collect();
             keys.push(field.to_owned());
             let is_other = others.iter().any(|other| other.in_service == in_service && !other.is_continued);
             let is_own = |alarm: &AlarmSpan| is_other || keys.iter().any(|key| concerns(alarm, key, &rules));

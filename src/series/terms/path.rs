@@ -88,6 +88,10 @@ impl Path {
         Self { segments, listed: listed.contains(['.', '[']).then(|| listed.into()) }
     }
 
+    pub(crate) fn listed_name(&self) -> Option<&str> {
+        self.listed.as_deref()
+    }
+
     pub(crate) fn segments(&self) -> &[Segment] {
         &self.segments
     }

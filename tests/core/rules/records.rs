@@ -217,3 +217,15 @@ fn an_invalid_value_does_not_make_the_archive_misread_a_drop_out_a_spike_or_a_re
         assert_eq!(record(&site, "P")["total"]["consumption"], 11.0, "{values}");
     }
 }
+
+#[test]
+fn a_field_in_an_array_has_its_valid_range_and_its_archive() {
+    let mut site = site(ARCHIVE);
+    site.caption("topic=sensors/a&name=P&field=v%5B0%5D&valid_min=0");
+    send_six_an_hour(&mut site, &json!([[1], [-127], [3]]));
+    for _ in 0..2 {
+        let target = "collections/readings/query?tile=P&since=30d&agg=avg(v%5B0%5D)";
+        assert_eq!(query(&site.world, target).unwrap().0[0]["avg(v.0)"], 2.0);
+        site.world.pass(5 * 24 * HOUR);
+    }
+}

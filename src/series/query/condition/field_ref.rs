@@ -4,6 +4,7 @@
 use std::fmt;
 
 use crate::encoding::chunk::within;
+use crate::terms::captions::field_key;
 use crate::terms::origin::Origin;
 use crate::terms::path::Path;
 use crate::terms::reading::Item;
@@ -59,6 +60,15 @@ impl FieldRef {
     #[must_use]
     pub fn default_field() -> Self {
         Self::Field(vec![Path::name(DEFAULT_NAME), Path::name("payload")])
+    }
+
+    /// The name under which captions and summaries have the field. It has `a[0]` where a column's heading has `a.0`.
+    #[must_use]
+    pub fn key(&self) -> String {
+        match self.paths().first().and_then(Path::listed_name) {
+            Some(name) => field_key(name),
+            None => field_key(&self.to_string()),
+        }
     }
 
     /// Its value, if the origin alone determines it.

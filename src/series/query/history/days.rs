@@ -17,7 +17,7 @@ use crate::query::states::{STATES_MAX, State};
 use crate::query::window::Alignment;
 use crate::query::{Query, QueryError, Source};
 use crate::storage::retention::DAY_MS;
-use crate::terms::captions::{PointKind, field_key};
+use crate::terms::captions::PointKind;
 use crate::terms::value::Value;
 
 /// The measured part of a monthly record.
@@ -254,7 +254,7 @@ impl Tally {
 
         // A summary without a digest has only the count of all its readings.
         let mut count = archive.columns[..1].to_vec();
-        count.extend(Digest::stored_fields(&field_key(&tier.field.to_string())).next());
+        count.extend(Digest::stored_fields(&tier.field.key()).next());
         tier.summaries(source, &query, i64::MAX, &count, &mut |Summary { window, digest, members }| {
             let mut digest = digest.unwrap_or_default();
             let mut readings = digest.texts + digest.numbers.take().map_or(0.0, |numbers| numbers.count);

@@ -12,7 +12,7 @@ use crate::query::snapshot::{Member, Snapshot};
 use crate::query::{Query, QueryError, Scan, Source, ordered};
 use crate::storage::kept::KeptValues;
 use crate::storage::retention::Expiry;
-use crate::terms::captions::{Sampler, Sensor, field_key};
+use crate::terms::captions::{Sampler, Sensor};
 use crate::terms::value::Value;
 
 /// Takes the times and the columns of a batch, and some of its rows. It returns false to stop.
@@ -252,7 +252,7 @@ impl<'h> Tier<'h> {
     ) -> Result<(), QueryError> {
         let Some(archive) = self.archive.filter(|_| !query.span().is_empty()) else { return Ok(()) };
         let mut fields = [members, &archive.columns].concat();
-        fields.extend(Digest::stored_fields(&field_key(&self.field.to_string())));
+        fields.extend(Digest::stored_fields(&self.field.key()));
         let in_service = time_in_service(self.sensor);
         self.runs(source, query, &fields, &mut |times, columns, mut rows| {
             let (members, columns) = columns.split_at(members.len());
