@@ -229,3 +229,20 @@ fn a_field_in_an_array_has_its_valid_range_and_its_archive() {
         site.world.pass(5 * 24 * HOUR);
     }
 }
+
+#[test]
+fn an_integral_over_a_part_of_a_summary_is_approximate() {
+    let mut site = site(ARCHIVE);
+    site.caption("topic=sensors/a&name=P&field=v&unit=W");
+    send_six_an_hour(&mut site, &json!([1, 2, 3, 4, 5, 6]));
+    expire(&mut site);
+    for (from, to, every, is_part) in
+        [(0_u64, 60_u64, "1h", false), (0, 60, "15m", true), (0, 30, "1h", true), (30, 60, "1h", true)]
+    {
+        let span =
+            format!("since={}&until={}&every={every}", START_MS + from * 60_000, START_MS + to * 60_000);
+        let target = format!("collections/readings/query?tile=P&{span}&agg=integral(v,1h)");
+        let (_, notices) = query(&site.world, &target).unwrap();
+        assert_eq!(notices.iter().any(|notice| &*notice.kind == "approximate"), is_part, "{span}");
+    }
+}

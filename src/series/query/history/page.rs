@@ -264,6 +264,12 @@ impl Page<'_> {
         let asked = || plan.columns.iter().map(|column| &query.aggregates[*column]);
         let holds_values = asked().any(|aggregate| aggregate.function.holds_values());
         let mut held = if holds_values { segments.held_at(source, span.start)? } else { None };
+        // The span begins within a summary, whose integral counts before it.
+        if let Some(held) = &held
+            && asked().any(|aggregate| aggregate.function == Function::Integral)
+        {
+            segments.tell(ReadingsNotice::APPROXIMATE, &(span.start..held.times.start.min(span.end)));
+        }
 
         segments.digests(source, &span, Cuts { windows: query, pause_max_ms: i64::MAX }, &mut |digest| {
             if holds_values {
@@ -313,8 +319,11 @@ pub(super) fn raw_buckets(
 /// Whether a summary lacks what an aggregate needs.
 fn is_estimate(aggregate: &Aggregate, digest: &Digest, query: &Query) -> bool {
     let lacks_digest = digest.estimated == Estimated::AllButLevels;
+    let end_ms = || window_at(query, digest.time_ms()).end.ms.min(query.until.unwrap_or(i64::MAX));
     match aggregate.function {
         _ if digest.estimated == Estimated::All => true,
+        // All of it counts in the window in which its summary begins.
+        Function::Integral if digest.times.end > end_ms() => true,
         Function::TimeAverage | Function::Integral => digest.estimated != Estimated::Nothing,
         // The summary's own count includes the readings that lack the field.
         Function::Count | Function::Sum => {
