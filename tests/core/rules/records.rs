@@ -246,3 +246,13 @@ fn an_integral_over_a_part_of_a_summary_is_approximate() {
         assert_eq!(notices.iter().any(|notice| &*notice.kind == "approximate"), is_part, "{span}");
     }
 }
+
+#[test]
+fn a_shorter_longest_gap_also_shortens_an_integral_from_the_archive() {
+    let mut site = site(ARCHIVE);
+    site.caption("topic=sensors/a&name=P&field=v&unit=W");
+    send_six_an_hour(&mut site, &json!([10, 10, 10, 10, 10, 10]));
+    expire(&mut site);
+    let target = "collections/readings/query?tile=P&since=30d&agg=integral(v,1h,5m)";
+    assert_eq!(query(&site.world, target).unwrap().0[0]["integral(v, 1h, 5m)"], 5.0);
+}

@@ -315,6 +315,12 @@ impl Digest {
             pause_ms: duration_ms(pause?),
         });
         if limit.map(duration_ms) != (numbers.pause_ms > limit_ms).then_some(limit_ms) {
+            // No number holds for longer than the present limit.
+            let covered_ms = numbers.covered_ms.min(duration_ms(limit_ms as f64 * (count - 1.0)));
+            if covered_ms < numbers.covered_ms {
+                numbers.area = Sum::of(numbers.area.total() * covered_ms as f64 / numbers.covered_ms as f64);
+                numbers.covered_ms = covered_ms;
+            }
             digest.estimated = Estimated::Integral;
         }
         Some(digest)
