@@ -13,6 +13,7 @@ use gatewayd_base::text::excerpt;
 use gatewayd_base::time::moment::{self, Assumption, Moment};
 use gatewayd_base::time::{Wall, calendar, zone};
 use gatewayd_base::topic::doubt;
+use gatewayd_documents::Removals;
 use gatewayd_host::display::printable;
 use gatewayd_host::terminal::Io;
 use gatewayd_http::routes::{Call, Operation, Route};
@@ -69,14 +70,21 @@ pub(crate) fn print_notes(
     }
     let count = count(&call, get);
     let what = describe(&call, &bounds, count, shown_zone);
-    if request.is_confirmed || io.ask.is_none() || count == Some(0) {
+    let warnings = deletion_warnings(&call, get).unwrap_or_default();
+    for warning in &warnings {
+        writeln!(io.err, "note: {}", printable(warning))?;
+    }
+
+    let removes_nothing = count == Some(0) && warnings.is_empty();
+    if request.is_confirmed || io.ask.is_none() || removes_nothing {
         // Without a count the gateway probably refuses the request, and says why.
         if count.is_some() {
             writeln!(io.err, "deleting {what}")?;
         }
         return Ok(true);
     }
-    confirm(&what, io)
+    let kept = if warnings.is_empty() { "" } else { ", and these last values" };
+    confirm(&format!("{what}{kept}"), io)
 }
 
 /// Says so if a recent reading has a text or a boolean where an aggregate needs a number.
@@ -151,6 +159,15 @@ fn query(call: &Call, kept: &[&str], key: &str, value: &str, get: &Get<'_>) -> O
 fn count(call: &Call, get: &Get<'_>) -> Option<u64> {
     let rows = query(call, &["since", "until", "topic", "tags", "zone"], "agg", "count", get)?;
     rows.lines().map(|row| serde_json::from_str::<Value>(row).ok()?["count"].as_u64()).sum()
+}
+
+/// What a deletion removes beside readings. `None` from an earlier version, which keeps nothing else.
+fn deletion_warnings(call: &Call, get: &Get<'_>) -> Option<Vec<String>> {
+    let keys = ["since", "until", "topic", "tags"];
+    let parameters: Vec<_> =
+        keys.iter().filter_map(|key| Some((*key, call.parameter(key)?.to_owned()))).collect();
+    let body = get(&Route::of(Operation::PreviewDeletion).target(&[call.name()], &parameters))?;
+    Some(serde_json::from_str::<Removals>(&body).ok()?.warnings)
 }
 
 fn describe(call: &Call, bounds: &[(&str, Moment)], count: Option<u64>, zone: &TimeZone) -> String {

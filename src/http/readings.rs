@@ -186,6 +186,17 @@ pub(super) static ROUTES: &[Route] = &[
         ..PLAIN
     },
     Route {
+        access: Access::Admin,
+        parameters: &[SINCE, UNTIL, TOPIC, TAGS],
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..json::<documents::Removals>(
+            Operation::PreviewDeletion,
+            "/api/v1/collections/{collection}/removals",
+            "previewDeletion",
+            "Show what a deletion would remove beside readings",
+        )
+    },
+    Route {
         operation: Operation::ImportReadings,
         method: "POST",
         path: "/api/v1/collections/{collection}/readings",

@@ -70,6 +70,7 @@ pub enum Operation {
     InfluxFlux,
     TailCollection,
     TailTopic,
+    PreviewDeletion,
     DeleteReadings,
     ImportReadings,
     PreviewRemovals,

@@ -88,6 +88,7 @@ impl Scope {
             | O::RemoveUser
             | O::AddBan
             | O::LiftBan
+            | O::PreviewDeletion
             | O::DeleteReadings
             | O::ImportReadings
             | O::PreviewRemovals => Self::Everything,

@@ -217,6 +217,23 @@ fn no_single_bad_page_costs_a_kept_value() {
 }
 
 #[test]
+fn a_deletion_warns_of_exactly_the_kept_values_that_it_removes() {
+    for (query, is_removed) in [
+        (everything(), true),
+        (Query { topic: Some("b".into()), ..everything() }, false),
+        (Query { until: Some(NOW), ..everything() }, false),
+        (Query { since: Some(NOW), ..everything() }, true),
+    ] {
+        let disk = SimDisk::new(1);
+        let mut store = expired(&disk, r#"{"v": 1}"#);
+        let warning = KeptValues::deletion_warning(&store.take_snapshot(&query).unwrap().unwrap(), &query);
+        let span = query.since.unwrap_or(0)..query.until.unwrap_or(NOW + DAY);
+        assert_eq!(store.delete("readings", &|origin| query.takes_all_of(origin), span).unwrap(), 0);
+        assert_eq!((warning.is_some(), kept(&store, "a", "v").is_none()), (is_removed, is_removed));
+    }
+}
+
+#[test]
 fn kept_values_are_bounded_and_go_with_their_reason() {
     let settings = SeriesOptions { bytes_max: 16 << 20, ..options(Some(HOUR)) };
     let mut store = SeriesStore::open(SimDisk::new(1).disk(), settings).unwrap().0;

@@ -99,6 +99,7 @@ pub(super) async fn answer(
         Operation::PreviewRemovals => collections::removals(state, &caller, request).await?,
         Operation::ImportReadings => super::import::readings(state, call, &caller, request).await?,
         Operation::MonthlyRecord => super::record::answer(state, call, &caller).await?,
+        Operation::PreviewDeletion => collections::preview_deletion(state.core(), call).await?,
         Operation::DeleteReadings => collections::delete(state, call).await?,
         // The answers below are streamed, or have headers of their own.
         Operation::Rule(operation) => return rules::answer(state, operation, call, &caller).await,

@@ -12,12 +12,13 @@ use super::state::HttpState;
 use crate::core::Core;
 use crate::stores::collections::flush_received;
 use crate::stores::query_thread::QueryGaps;
+use crate::stores::running_query::JobOwner;
 use gatewayd_documents::{Collection, Deleted, Removals};
 use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::{Response, collections};
 use gatewayd_ingest::last_values::Latest;
 use gatewayd_rules::DeclaredMeters;
-use gatewayd_series::{Format, Margins, Query};
+use gatewayd_series::{Format, KeptValues, Margins, Query};
 
 const LATEST_ROWS_DEFAULT: usize = 100;
 
@@ -102,6 +103,19 @@ pub(super) async fn delete(state: &HttpState, call: &Call) -> Result<Response, A
     let may_list = true;
     let query = query_of_existing(state.core(), call, may_list).await?;
     Ok(ok(&Deleted { deleted: delete_selected(state, query, Margins::default()).await? }))
+}
+
+/// Warns of the kept values that a deletion would remove, which no count of readings includes.
+pub(super) async fn preview_deletion(core: &Core, call: &Call) -> Result<Response, ApiError> {
+    let may_list = true;
+    let query = Box::new(query_of_existing(core, call, may_list).await?);
+    let warning = core
+        .series()
+        .compute(JobOwner::Client, move |source| {
+            Ok(source.snapshot(&query)?.and_then(|snapshot| KeptValues::deletion_warning(&snapshot, &query)))
+        })
+        .await?;
+    Ok(ok(&Removals { warnings: warning.into_iter().collect() }))
 }
 
 /// Counts the readings that the limits in the body would remove.

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use crate::query::Query;
 use crate::query::condition::FieldRef;
 use crate::query::snapshot::{Member, Snapshot};
 use crate::storage::kept::KeptValues;
 use crate::terms::origin::Origin;
 use crate::terms::reading::Item;
+use crate::terms::time::Margins;
 use crate::terms::value::Value;
 
 impl KeptValues {
@@ -19,6 +21,26 @@ impl KeptValues {
     /// Those of all series, each with its collection and origin.
     pub fn all(snapshot: &Snapshot) -> impl Iterator<Item = (&str, &Origin, &Self)> {
         snapshot.file.kept.iter().map(|series| (&*series.collection, &series.origin, &series.values))
+    }
+
+    /// Says which kept values would go if the readings that `query` selects were deleted.
+    #[must_use]
+    pub fn deletion_warning(snapshot: &Snapshot, query: &Query) -> Option<String> {
+        let span = Margins::default().cut(query.since, query.until);
+        let mut selected = snapshot.file.kept.iter().filter(|series| {
+            *series.collection == *query.collection
+                && query.takes_all_of(&series.origin)
+                && series.values.readings.iter().any(|reading| span.contains(&reading.time))
+        });
+        let topic = &selected.next()?.origin.topic;
+        let others = match selected.count() {
+            0 => String::new(),
+            count => format!(" and {count} more series"),
+        };
+        Some(format!(
+            "this also deletes the last values of {topic}{others}, which were kept beyond the retention; \
+             a point without newer readings loses its tile"
+        ))
     }
 
     /// The time of the newest reading that has expired.
