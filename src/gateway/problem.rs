@@ -71,6 +71,7 @@ problem_kinds! {
     DeviceClock: "device_clock", "collection", Warning;
     SitesMerged: "sites_merged", "collection", Warning;
     ReadingsOverdue: "readings_overdue", "collection", Warning;
+    LastValuesFull: "last_values_full", "collection", Warning;
 
     RuleStalled: "rule_stalled", "rule", Warning;
     RuleWaitsForClock: "rule_waits_for_clock", "rule", Warning;

@@ -248,8 +248,10 @@ fn kept_values_are_bounded_and_go_with_their_reason() {
         |store: &SeriesStore| KeptValues::all(&store.take_snapshot(&everything()).unwrap().unwrap()).count();
     assert!((100..130).contains(&count(&store)), "{} in 256 KiB", count(&store));
     assert!(store.take_warnings().concat().contains("no room to keep the last values"));
+    assert!(KeptValues::is_full(&store, "readings") && !KeptValues::is_full(&store, "other"));
 
     keep(&mut store, &[]);
     store.trim(NOW + 3 * HOUR).unwrap();
     assert_eq!(count(&store), 0);
+    assert!(!KeptValues::is_full(&store, "readings"));
 }

@@ -64,7 +64,11 @@ impl HealthPoll {
         let is_of_collections = |name: &str| {
             matches!(
                 ProblemKind::named(name),
-                Some(ProblemKind::ReadingsOverdue | ProblemKind::ReadingsNotStored)
+                Some(
+                    ProblemKind::ReadingsOverdue
+                        | ProblemKind::ReadingsNotStored
+                        | ProblemKind::LastValuesFull
+                )
             )
         };
         if has_traffic

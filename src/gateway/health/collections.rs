@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use gatewayd_documents::{Collection, Problem};
 use gatewayd_ingest::overview;
+use gatewayd_series::KeptValues;
 
 use crate::{ProblemKind, SeriesWorker};
 
@@ -29,6 +30,15 @@ impl SeriesWorker {
                 let advice =
                     format!("to keep them, raise retention or bytes_max of collection.{name} and reload");
                 health.problems.push(ProblemKind::ReadingsOverdue.about(name, what, &advice));
+            }
+            if KeptValues::is_full(store, name) {
+                let what = format!(
+                    "collection {name}: the room for last values is used up, so further points lose their tiles when their readings expire"
+                );
+                let advice = format!(
+                    "delete the series that are no longer used: gatewayd delete {name} --topic TOPIC"
+                );
+                health.problems.push(ProblemKind::LastValuesFull.about(name, what, &advice));
             }
             for failing in overview::failing_routes(self.collector(), name) {
                 let what = format!(

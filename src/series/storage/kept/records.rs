@@ -17,6 +17,7 @@ use crate::storage::change::Change;
 use crate::storage::database::{Rows, get, put, remove};
 use crate::storage::keys;
 use crate::storage::registry::{Series, SeriesId};
+use crate::storage::store::SeriesStore;
 use crate::storage::tail::Pending;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
@@ -24,6 +25,37 @@ use crate::terms::time::ExactTime;
 /// All kept values together have at most so many bytes, and at most this part of the room for readings.
 const BYTES_MAX: usize = 4 << 20;
 const SHARE_OF_FILE: u64 = 16;
+/// A series gets its first record only within so many eighths of that.
+const CAPTION_EIGHTHS: usize = 7;
+const ALARM_EIGHTHS: usize = 4;
+
+fn bytes_max(usable_bytes: u64) -> usize {
+    BYTES_MAX.min((usable_bytes / SHARE_OF_FILE).try_into().unwrap_or(usize::MAX))
+}
+
+impl KeptValues {
+    /// Whether the room for kept values is used up, and this collection has some. It follows from the records, so
+    /// it outlasts a restart and ends with a deletion.
+    #[must_use]
+    pub fn is_full(store: &SeriesStore, collection: &str) -> bool {
+        let kept = &store.kept;
+        let eighth = bytes_max(store.usable_bytes()) / 8;
+        // A refused record leaves a rest that was too small for it.
+        let bytes = kept.table.bytes + eighth / 8;
+        if bytes <= eighth * ALARM_EIGHTHS {
+            return false;
+        }
+
+        // Captions alone may go beyond the share of alarms without any loss.
+        let is_full_for_all = kept.has_warned || bytes > eighth * CAPTION_EIGHTHS;
+        kept.table.iter().filter(|series| *series.collection == *collection).any(|series| {
+            let has_chunks = series.values.first_chunk_ms.is_some();
+            let reason =
+                kept.policy.as_ref().and_then(|policy| policy.reason(collection, &series.origin, has_chunks));
+            is_full_for_all || reason == Some(Reason::Alarm)
+        })
+    }
+}
 
 /// What one transaction does to the kept values.
 #[derive(Debug, Default)]
@@ -99,11 +131,11 @@ impl Change<'_> {
     /// Any device can open alarms under a pattern, so those leave room for the points that people have named. New
     /// series leave room for the values of the others to get longer.
     fn has_room_to_keep(&self, bytes: usize, reason: Reason, is_known: bool) -> bool {
-        let bytes_max = BYTES_MAX.min((self.usable_bytes / SHARE_OF_FILE).try_into().unwrap_or(usize::MAX));
+        let bytes_max = bytes_max(self.usable_bytes);
         let eighths = match reason {
             _ if is_known => 8,
-            Reason::Caption => 7,
-            Reason::Alarm => 4,
+            Reason::Caption => CAPTION_EIGHTHS,
+            Reason::Alarm => ALARM_EIGHTHS,
         };
         let KeptChanges { added_bytes, removed_bytes, .. } = self.outcome.kept;
         self.kept.table.bytes + added_bytes - removed_bytes + bytes <= bytes_max / 8 * eighths
