@@ -7,6 +7,7 @@
 //! ```
 //!
 //! An edit changes one caption, which is one memo. So it takes effect whole or not at all, also at a power cut.
+//! Only the removal of a point may change several, and it can be repeated.
 //!
 //! | module | owns |
 //! |---|---|
@@ -170,6 +171,8 @@ impl<'k> Known<'k> {
 #[derive(Debug)]
 pub struct Change {
     pub caption: Caption,
+    /// What a removal leaves of the other captions of the same device.
+    further: Vec<Caption>,
     /// For the audit log. The request alone tells neither the old limits nor the topic behind a tile's id.
     pub audit_notes: Vec<String>,
     outcome: Outcome,
@@ -205,12 +208,17 @@ pub fn apply(known: &Known<'_>, edit: &Edit) -> Result<Change, Stop> {
             "topic: limits need live readings, not imports or summaries; add a route that stores this topic",
         );
     }
-    Ok(Change { audit_notes: changes_of_limits(&old, new), ..change })
+
+    let mut audit_notes = changes_of_limits(&old, new);
+    for rest in &change.further {
+        audit_notes.extend(changes_of_limits(&known.stored_or(rest.clone()), rest));
+    }
+    Ok(Change { audit_notes, ..change })
 }
 
 impl Change {
     const fn new(caption: Caption, outcome: Outcome) -> Self {
-        Self { caption, audit_notes: Vec::new(), outcome, meter_change: None }
+        Self { caption, further: Vec::new(), audit_notes: Vec::new(), outcome, meter_change: None }
     }
 
     /// Puts it in force, and returns the answer as JSON. The caller commits, and sends it when that is on flash.
@@ -230,6 +238,9 @@ impl Change {
             DeclaredMeters::revise_summaries(rules, context.now, context.broker, tile.place(), at_ms);
         }
 
+        for rest in self.further {
+            services.set_caption(context, rest).map_err(|why| Refused::Conflict(why.to_string()))?;
+        }
         let kept =
             services.set_caption(context, self.caption).map_err(|why| Refused::Conflict(why.to_string()))?;
         Ok(match self.outcome {

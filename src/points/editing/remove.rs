@@ -7,53 +7,69 @@ use super::edit::{Removal, RemovalScope};
 use super::subject::Subject;
 use super::{Change, IndexKind, Known, Outcome, Stop, field_text, may_read};
 use crate::Refused;
+use crate::tiles::Entry;
 
 pub(super) fn remove(known: &Known<'_>, subject: &Subject, removal: &Removal) -> Result<Change, Stop> {
-    let empty = selected_caption(known, subject, removal.scope)?;
-    let stored = known.stored_or(empty.clone());
     let field =
         removal.field.as_ref().or(subject.point.as_ref()).filter(|_| removal.scope != RemovalScope::Device);
-    let is_one_device = !is_pattern(&stored.topic) && stored.in_group.is_none();
 
-    let rest = if let Some(key) = field {
-        let mut rest = stored.clone();
-        rest.fields.remove(key);
-        rest
-    } else if removal.scope == RemovalScope::Point && is_one_device {
-        without_main_point(known, subject, &stored)
-    } else if stored.replaces.iter().any(|old| !may_read(known.allowed, &old.topic)) {
-        let why = "this would undo the replacement of a sensor that you may not read; ask an admin";
-        return Err(Refused::Forbidden(why.to_owned()).into());
-    } else {
-        empty
-    };
+    // A point's name selects all tags of its series, and its topic none. So its settings may lie in several captions.
+    let mut device = subject.empty_caption();
+    let mut selected = vec![known.stored_or(device.clone())];
+    if removal.scope != RemovalScope::Caption
+        && let Some(own) = only_device(known, subject)?
+    {
+        let named_tags = std::mem::replace(&mut device.tags, own.tags());
+        selected.extend(
+            same_device(known, &device).filter(|one| !one.declared && one.tags != named_tags).cloned(),
+        );
+    }
+
+    let mut rests = Vec::new();
+    for stored in &selected {
+        let is_one_device = !is_pattern(&stored.topic) && stored.in_group.is_none();
+        rests.push(if let Some(key) = field {
+            let mut rest = stored.clone();
+            rest.fields.remove(key);
+            rest
+        } else if removal.scope == RemovalScope::Point && is_one_device {
+            without_main_point(known, subject, &device, stored)
+        } else if stored.replaces.iter().any(|old| !may_read(known.allowed, &old.topic)) {
+            let why = "this would undo the replacement of a sensor that you may not read; ask an admin";
+            return Err(Refused::Forbidden(why.to_owned()).into());
+        } else {
+            Caption { tags: stored.tags.clone(), ..subject.empty_caption() }
+        });
+    }
 
     let mut notes = Vec::new();
     if removal.explains {
-        notes = removed_parts(&stored, &rest);
-        if field.is_none() && !(rest.replaces.is_empty() && rest.meter_changes.is_empty()) {
+        for (stored, rest) in selected.iter().zip(&rests) {
+            notes.extend(removed_parts(stored, rest));
+        }
+        if field.is_none()
+            && rests.iter().any(|rest| !(rest.replaces.is_empty() && rest.meter_changes.is_empty()))
+        {
             notes.push("kept the device's changes of sensor and meter; --all removes them too".to_owned());
         }
         let has_settings = |one: &Caption| field.is_none_or(|key| one.fields.contains_key(key));
-        if same_device(known, &stored).any(|one| one.declared && has_settings(one)) {
-            notes.push(format!("kept what the configuration sets for {}", stored.topic));
+        if same_device(known, &device).any(|one| one.declared && has_settings(one)) {
+            notes.push(format!("kept what the configuration sets for {}", device.topic));
         }
     }
-    let removed = usize::from(rest != stored);
-    Ok(Change::new(rest, Outcome::Removed { removed, notes }))
+
+    let removed = usize::from(rests != selected);
+    let first = rests.remove(0);
+    Ok(Change { further: rests, ..Change::new(first, Outcome::Removed { removed, notes }) })
 }
 
-/// The caption to change, without settings. A point's name selects all tags of its series, but the only series of a topic
-/// has usually been named by that topic alone.
-fn selected_caption(known: &Known<'_>, subject: &Subject, scope: RemovalScope) -> Result<Caption, Stop> {
-    let mut empty = subject.empty_caption();
-    if scope != RemovalScope::Caption && known.gateway.captions().stored(&empty).is_none() {
-        let of_topic = known.index(IndexKind::OfSeries)?.of_topic(&subject.topic);
-        if !of_topic.is_empty() && of_topic.len() == subject.covered.len() {
-            empty.tags.clear();
-        }
+/// The subject's series, if no other device shares its topic.
+fn only_device<'s>(known: &Known<'_>, subject: &'s Subject) -> Result<Option<&'s Entry>, Stop> {
+    let of_topic = known.index(IndexKind::OfSeries)?.of_topic(&subject.topic);
+    if subject.in_group.is_some() || of_topic.is_empty() {
+        return Ok(None);
     }
-    Ok(empty)
+    Ok(subject.own().filter(|own| of_topic.iter().all(|one| one.tags() == own.tags())))
 }
 
 /// The captions for the very topic of `stored` that apply wherever it does.
@@ -66,7 +82,7 @@ fn same_device<'k>(known: &Known<'k>, stored: &'k Caption) -> impl Iterator<Item
 
 /// What the other points of a device need of its caption. That includes the changes of its sensor and meter, without
 /// which their history would differ, and a replaced sensor would raise alarms again.
-fn without_main_point(known: &Known<'_>, subject: &Subject, stored: &Caption) -> Caption {
+fn without_main_point(known: &Known<'_>, subject: &Subject, device: &Caption, stored: &Caption) -> Caption {
     let mut rest =
         Caption { name: None, group: None, main: None, hidden: None, exempt: None, ..stored.clone() };
     rest.fields.clear();
@@ -76,9 +92,9 @@ fn without_main_point(known: &Known<'_>, subject: &Subject, stored: &Caption) ->
         Some(own) if written.contains('{') => own.group().to_owned(),
         _ => written.clone(),
     });
-    let all_settings = |key| same_device(known, stored).filter_map(move |one| one.fields.get::<String>(key));
+    let all_settings = |key| same_device(known, device).filter_map(move |one| one.fields.get::<String>(key));
     for (key, named) in
-        same_device(known, stored).flat_map(|one| &one.fields).filter(|(_, one)| one.point.is_some())
+        same_device(known, device).flat_map(|one| &one.fields).filter(|(_, one)| one.point.is_some())
     {
         let mut point = rest.fields.get(key).or_else(|| stored.fields.get(key)).cloned().unwrap_or_default();
 

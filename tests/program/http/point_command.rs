@@ -109,3 +109,20 @@ fn the_name_of_a_point_selects_its_alarms_and_no_others() {
     assert_eq!(verb(&daemon, "alarm unmute --point Flow"), "0 unmuted\n");
     assert_eq!(verb(&daemon, "alarm unmute --point Energy"), "1 unmuted\n");
 }
+
+#[test]
+fn a_point_is_removed_whether_it_was_set_by_name_or_by_topic() {
+    let daemon = station("point-rm-both", "[ingest.readings]\ntopics = 'sensors/+station'");
+    for name in ["Flow", "Energy"] {
+        verb(&daemon, &format!("point set {name} --low 1"));
+    }
+    for name in ["Flow", "Energy"] {
+        assert_eq!(outcome(&daemon, &format!("point rm {name}")).1, "1 removed\n");
+        assert_eq!(get(&daemon, &format!("/api/v1/tiles/{name}")).status, 404, "{name}");
+    }
+
+    verb(&daemon, "point set Pump --no-data 1h");
+    verb(&daemon, "point rm --topic sensors/ps1 --all");
+    verb(&daemon, "point rm --in-group Station");
+    assert_eq!(get(&daemon, "/api/v1/captions").json(), json!([]));
+}
