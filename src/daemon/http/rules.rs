@@ -97,7 +97,9 @@ pub(super) async fn answer(
             act(core, |rules, now, broker| {
                 let mut last = Mute::default();
                 for series in &filters {
+                    let covered_before = last.series;
                     last = rules.mute(now, broker, call.name(), (series, length), by)?;
+                    last.series += covered_before;
                 }
                 Ok(last)
             })

@@ -108,6 +108,13 @@ fn the_name_of_a_point_selects_its_alarms_and_no_others() {
     assert_eq!(fields_with("muted_until_ms"), json!(["kwh"]));
     assert_eq!(verb(&daemon, "alarm unmute --point Flow"), "0 unmuted\n");
     assert_eq!(verb(&daemon, "alarm unmute --point Energy"), "1 unmuted\n");
+
+    // Without its own point, the field belongs to the main one.
+    verb(&daemon, "point rm Energy");
+    verb(&daemon, "point set Flow --field kwh --high 40");
+    wait_until("both fields are counted", || {
+        verb(&daemon, "alarm mute --point Flow --for 1h").starts_with("2 series muted")
+    });
 }
 
 #[test]
