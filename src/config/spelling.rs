@@ -51,7 +51,7 @@ const COUNTERPARTS: &[(&str, &str, &[&str])] = &[
     ("ingest", "topics", &["source"]),
     ("ingest", "time_zone", &["zone"]),
     ("collection", "retention", &["keep", "age_max", "time_to_live"]),
-    ("queue", "bind", &["topics", "source"]),
+    ("queue", "bind", &["topics", "topic", "source"]),
     ("queue", "time_to_live", &["age_max", "retention"]),
     ("poll", "publish", &["topic"]),
     ("driver", "publish", &["topic"]),

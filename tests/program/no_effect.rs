@@ -140,10 +140,10 @@ fn a_key_of_another_table_gets_its_counterpart_suggested() {
     let text = "[uplink.c]\nurl = 'amqp://127.0.0.1:1'\ntopics = ['sensors/#']\n\
                 [rule.r]\nraise = 'value > 1'\nno_data = '1h'\ndelay = '1m'\n\
                 [rule.s]\nevery = '1d'\ntime_zone = 'UTC'\n[rule.t]\nraise = 'value > 1'\nzone = 'UTC'\n\
-                [caption.c]\ntopic = 'a'\nsilent = '1h'";
+                [caption.c]\ntopic = 'a'\nsilent = '1h'\n[queue.q]\ntopic = 'a'";
     let (_, _, err) = run(&Daemon::new("counterparts", text), &["check-config"]);
     let meant: Vec<_> = err.lines().filter_map(|line| Some(line.split_once("did you mean ")?.1)).collect();
-    assert_eq!(meant, ["source?", "silent?", "for?", "zone?", "time_zone?", "no_data?"], "{err}");
+    assert_eq!(meant, ["source?", "silent?", "for?", "zone?", "time_zone?", "no_data?", "bind?"], "{err}");
 }
 
 #[test]
