@@ -125,14 +125,16 @@ impl CaptionService {
         self.stored.get(&key_of(like)).map(|(_, caption)| &**caption)
     }
 
-    /// The captions as they would be with `caption` in place of the stored one for the same series.
+    /// The captions as they would be with `caption` and `further` in place of the stored ones for the same series.
     #[must_use]
-    pub fn with(&self, caption: &Caption) -> Captions {
+    pub fn with(&self, caption: &Caption, further: &[Caption]) -> Captions {
         let mut captions = Captions::clone(&self.in_force);
-        if let Some((_, old)) = self.stored.get(&key_of(caption)) {
-            captions.remove(old);
+        for new in std::iter::once(caption).chain(further) {
+            if let Some((_, old)) = self.stored.get(&key_of(new)) {
+                captions.remove(old);
+            }
+            captions.insert(&Arc::new(new.clone()));
         }
-        captions.insert(&Arc::new(caption.clone()));
         captions
     }
 

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! An edit changes one caption, which is one memo. So it takes effect whole or not at all, also at a power cut.
-//! Only the removal of a point may change several, and it can be repeated.
+//! Only for a device that was edited both by name and by topic may it change several, and then it can be repeated.
 //!
 //! | module | owns |
 //! |---|---|
@@ -15,11 +15,13 @@
 //! | `settings` | the table of settings: the parameter, the parser and the text of each |
 //! | `subject` | which series and which field it means |
 //! | `set`, `remove`, `replace` | the new caption |
+//! | `overlap` | which other captions of the device must change with it |
 //! | `inheritance` | what a sensor or a field takes over from another |
 //! | `warnings` | what the answer says of the result |
 
 mod edit;
 mod inheritance;
+mod overlap;
 mod remove;
 mod replace;
 mod set;
@@ -171,7 +173,7 @@ impl<'k> Known<'k> {
 #[derive(Debug)]
 pub struct Change {
     pub caption: Caption,
-    /// What a removal leaves of the other captions of the same device.
+    /// The other captions of the same device that change with it.
     further: Vec<Caption>,
     /// For the audit log. The request alone tells neither the old limits nor the topic behind a tile's id.
     pub audit_notes: Vec<String>,
@@ -238,11 +240,12 @@ impl Change {
             DeclaredMeters::revise_summaries(rules, context.now, context.broker, tile.place(), at_ms);
         }
 
+        // Only this one may be new, so it is the likeliest to be refused.
+        let kept =
+            services.set_caption(context, self.caption).map_err(|why| Refused::Conflict(why.to_string()))?;
         for rest in self.further {
             services.set_caption(context, rest).map_err(|why| Refused::Conflict(why.to_string()))?;
         }
-        let kept =
-            services.set_caption(context, self.caption).map_err(|why| Refused::Conflict(why.to_string()))?;
         Ok(match self.outcome {
             Outcome::Set { series, warning } => {
                 let caption = kept.map(|caption| visible_part(caption, allowed));

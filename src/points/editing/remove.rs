@@ -5,9 +5,8 @@ use gatewayd_series::captions::is_pattern;
 
 use super::edit::{Removal, RemovalScope};
 use super::subject::Subject;
-use super::{Change, IndexKind, Known, Outcome, Stop, field_text, may_read};
+use super::{Change, Known, Outcome, Stop, field_text, may_read};
 use crate::Refused;
-use crate::tiles::Entry;
 
 pub(super) fn remove(known: &Known<'_>, subject: &Subject, removal: &Removal) -> Result<Change, Stop> {
     let field =
@@ -17,7 +16,7 @@ pub(super) fn remove(known: &Known<'_>, subject: &Subject, removal: &Removal) ->
     let mut device = subject.empty_caption();
     let mut selected = vec![known.stored_or(device.clone())];
     if removal.scope != RemovalScope::Caption
-        && let Some(own) = only_device(known, subject)?
+        && let Some(own) = subject.only_device(known)?
     {
         let named_tags = std::mem::replace(&mut device.tags, own.tags());
         selected.extend(
@@ -61,15 +60,6 @@ pub(super) fn remove(known: &Known<'_>, subject: &Subject, removal: &Removal) ->
     let removed = usize::from(rests != selected);
     let first = rests.remove(0);
     Ok(Change { further: rests, ..Change::new(first, Outcome::Removed { removed, notes }) })
-}
-
-/// The subject's series, if no other device shares its topic.
-fn only_device<'s>(known: &Known<'_>, subject: &'s Subject) -> Result<Option<&'s Entry>, Stop> {
-    let of_topic = known.index(IndexKind::OfSeries)?.of_topic(&subject.topic);
-    if subject.in_group.is_some() || of_topic.is_empty() {
-        return Ok(None);
-    }
-    Ok(subject.own().filter(|own| of_topic.iter().all(|one| one.tags() == own.tags())))
 }
 
 /// The captions for the very topic of `stored` that apply wherever it does.

@@ -12,6 +12,7 @@ use jiff::tz::TimeZone;
 
 use super::edit::Form;
 use super::inheritance::{hand_back, inherit, set_limits, stand_in, superseded_keys};
+use super::overlap::{Overlap, overlaps};
 use super::settings::{
     Given, OF_FIELD, OF_LIMITS, OF_POINT, OF_SERIES, parse_answer, parse_number, parse_states,
 };
@@ -40,16 +41,10 @@ pub(super) fn set(known: &Known<'_>, subject: &Subject, form: &Form) -> Result<C
         draft.caption.topic.clone_from(&subject.topic);
     }
 
-    let name_before = draft.caption.name.clone();
-    draft.change_tile(&field)?;
-    draft.change_field(&field, &form.given)?;
-    draft.change_exemption(&field)?;
-    let is_renamed = draft.caption.name != name_before;
+    let is_renamed = draft.change_first_part(&field)?;
 
     // The further fields follow what a new name brings along, so that a form can change a part of that.
-    let parts: Vec<(&str, &Given)> = std::iter::once((field.as_str(), &form.given))
-        .chain(form.fields.iter().map(|(key, given)| (key.as_str(), given)))
-        .collect();
+    let parts = parts_of(form, &field);
     let about_retirement = draft.return_to_service(is_renamed, &parts);
     let about_name = draft.join_namesake(is_renamed)?;
     for (key, given) in &form.fields {
@@ -60,14 +55,51 @@ pub(super) fn set(known: &Known<'_>, subject: &Subject, form: &Form) -> Result<C
     }
 
     let Draft { caption, .. } = draft;
-    let first = match about_name.or(about_retirement) {
+    let (others, about_others) = overlaps(known, subject, form, &field)?;
+    let mut further = Vec::new();
+    for other in &others {
+        further.push(change_other(known, subject, other, &field, &caption)?);
+    }
+
+    let first = match about_name.or(about_retirement).or(about_others) {
         None => warnings::about_request(known, subject, form, &caption, &parts)?,
         about_sensor => about_sensor,
     };
-    let all: Vec<String> =
-        first.into_iter().chain(warnings::about_limits(known, subject, form, &caption, &parts)?).collect();
+    let all: Vec<String> = first
+        .into_iter()
+        .chain(warnings::about_limits(known, subject, form, &caption, &further, &parts)?)
+        .collect();
     let warning = (!all.is_empty()).then(|| all.join("; "));
-    Ok(Change::new(caption, Outcome::Set { series: subject.covered.len(), warning }))
+    Ok(Change { further, ..Change::new(caption, Outcome::Set { series: subject.covered.len(), warning }) })
+}
+
+fn parts_of<'f>(form: &'f Form, field: &'f str) -> Vec<(&'f str, &'f Given)> {
+    std::iter::once((field, &form.given))
+        .chain(form.fields.iter().map(|(key, given)| (key.as_str(), given)))
+        .collect()
+}
+
+/// Lays its part of the form over another caption of the same device.
+fn change_other(
+    known: &Known<'_>,
+    subject: &Subject,
+    other: &Overlap<'_>,
+    field: &str,
+    named: &Caption,
+) -> Result<Caption, Stop> {
+    let form = &other.form;
+    let mut draft = Draft { known, subject, form, caption: other.caption.clone() };
+    let is_renamed = draft.change_first_part(field)?;
+    draft.return_to_service(is_renamed, &parts_of(form, field));
+    if other.is_above && form.is_naming() {
+        // The rights of whoever gave the old name do not hold for the new one.
+        draft.caption.namesakes.clone_from(&named.namesakes);
+    }
+
+    for (key, given) in &form.fields {
+        draft.change_field(key, given)?;
+    }
+    Ok(draft.caption)
 }
 
 /// Refuses settings that the subject cannot have.
@@ -94,6 +126,16 @@ fn check_form(subject: &Subject, form: &Form) -> Result<(), Stop> {
 }
 
 impl Draft<'_> {
+    /// Applies the settings beside the parameter `fields`. Returns whether the name of the series has changed.
+    fn change_first_part(&mut self, field: &str) -> Result<bool, Stop> {
+        let form = self.form;
+        let name_before = self.caption.name.clone();
+        self.change_tile(field)?;
+        self.change_field(field, &form.given)?;
+        self.change_exemption(field)?;
+        Ok(self.caption.name != name_before)
+    }
+
     /// Changes the name and the group of the series, or of the point whose tile was named.
     fn change_tile(&mut self, field: &str) -> Result<(), Stop> {
         let given = &self.form.given;

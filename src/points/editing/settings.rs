@@ -32,19 +32,26 @@ pub struct Setting<T> {
     pub label: Label,
     /// `None` removes it. The error is the end of a sentence about the text.
     set: fn(&mut T, Option<&str>) -> Result<(), String>,
+    is_set: fn(&T) -> bool,
     /// Its value for people, in the tables that are shown row by row.
     pub show: fn(&T) -> Option<String>,
 }
 
 macro_rules! setting {
     ($name:literal, $member:ident, $parse:expr, $summary:literal) => {
-        Setting { show: |_| None, label: label($name, $summary), set: setting!(@set $member, $parse) }
+        Setting {
+            show: |_| None,
+            label: label($name, $summary),
+            set: setting!(@set $member, $parse),
+            is_set: |all| all.$member.is_some(),
+        }
     };
     ($name:literal, $member:ident, $parse:expr, $show:expr, $summary:literal) => {
         Setting {
             show: |all| all.$member.as_ref().map($show),
             label: label($name, $summary),
             set: setting!(@set $member, $parse),
+            is_set: |all| all.$member.is_some(),
         }
     };
     (@set $member:ident, $parse:expr) => {
@@ -170,6 +177,11 @@ fn field_names() -> impl Iterator<Item = &'static str> {
 pub fn is_field_setting(name: &str) -> bool {
     let limits = OF_LIMITS.iter().map(|setting| setting.label.name);
     field_names().chain(limits).chain(["calibrated_at"]).any(|known| known == name)
+}
+
+/// Whether `table` has a setting of this name, and `target` a value for it.
+pub(super) fn is_set<T>(table: &[Setting<T>], name: &str, target: &T) -> bool {
+    table.iter().any(|setting| setting.label.name == name && (setting.is_set)(target))
 }
 
 /// The texts that a request has for some settings, by name. An empty one removes its setting.

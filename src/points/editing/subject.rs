@@ -97,6 +97,15 @@ impl Subject {
         self.covered.first().map(|entry| &**entry)
     }
 
+    /// Its series, if no other device shares its topic.
+    pub fn only_device(&self, known: &Known<'_>) -> Result<Option<&Entry>, Stop> {
+        let of_topic = known.index(IndexKind::OfSeries)?.of_topic(&self.topic);
+        if self.in_group.is_some() || of_topic.is_empty() {
+            return Ok(None);
+        }
+        Ok(self.own().filter(|own| of_topic.iter().all(|one| one.tags() == own.tags())))
+    }
+
     pub fn sampled(&self) -> &[Arc<Entry>] {
         &self.covered[..self.covered.len().min(SAMPLED_MAX)]
     }

@@ -75,7 +75,7 @@ fn declared<'k>(known: &Known<'k>, caption: &'k Caption) -> impl Iterator<Item =
     let filter = plain_filter(&caption.topic);
     captions.exact_for(&caption.topic).chain(captions.patterns()).filter(move |one| {
         one.declared
-            && one.tags == caption.tags
+            && one.tags.iter().all(|(tag, value)| caption.tags.get(tag) == Some(value))
             && one.in_group == caption.in_group
             && plain_filter(&one.topic) == filter
     })
@@ -147,7 +147,7 @@ pub(super) fn about_replacement(
     caption: &Caption,
     sent: &[SentField],
 ) -> Option<String> {
-    let captions = [SeriesCaption::default(), known.gateway.captions().with(caption).of(&new.origin)];
+    let captions = [SeriesCaption::default(), known.gateway.captions().with(caption, &[]).of(&new.origin)];
     let limited = captions[1].limits().into_iter().map(|(key, _)| key);
     let missing: Vec<String> = limited.filter(|key| sent.iter().all(|field| field.key != *key)).collect();
     let about_missing = (!missing.is_empty()).then(|| {
@@ -169,13 +169,14 @@ pub(super) fn about_limits(
     subject: &Subject,
     form: &Form,
     caption: &Caption,
+    further: &[Caption],
     parts: &Parts<'_>,
 ) -> Result<Vec<String>, Stop> {
     let joins_group = form.given.sets_any(&["group"]);
     if !joins_group && !form.parts().any(|given| given.is_about_limits() || given.has("stands_for")) {
         return Ok(Vec::new());
     }
-    let after = known.gateway.captions().with(caption);
+    let after = known.gateway.captions().with(caption, further);
     let limited = subject.covered.iter().filter(|entry| after.of(&entry.origin).expects_limits());
     let mut examined: Vec<_> = limited.take(EXAMINED_MAX + 1).cloned().collect();
     let is_complete = examined.len() <= EXAMINED_MAX;

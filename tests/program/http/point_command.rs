@@ -133,3 +133,38 @@ fn a_point_is_removed_whether_it_was_set_by_name_or_by_topic() {
     verb(&daemon, "point rm --in-group Station");
     assert_eq!(get(&daemon, "/api/v1/captions").json(), json!([]));
 }
+
+#[test]
+fn the_later_edit_applies_whether_it_names_the_point_or_its_topic() {
+    let daemon = station("point-set-both", "[ingest.readings]\ntopics = 'sensors/+station'");
+    for (words, member, expected) in [
+        ("Flow --high=", "/main/limits/high", Value::Null),
+        ("Flow --high 5 --unit l --group East", "/main/limits/high", json!(5.0)),
+        ("--topic sensors/ps1 --high 3", "/main/limits/high", json!(3.0)),
+        ("--topic sensors/ps1 --high=", "/main/limits/high", Value::Null),
+        ("--topic sensors/ps1 --group West", "/group", json!("West")),
+        (r#"--topic sensors/ps1 --fields {"flow":{"unit":"hl"}}"#, "/main/unit", json!("hl")),
+        ("Flow --unit= --low 4", "/main/unit", Value::Null),
+    ] {
+        verb(&daemon, &format!("point set {words}"));
+        let tile = get(&daemon, "/api/v1/tiles/Flow").json();
+        assert_eq!(tile["name"], "Flow", "{words}");
+        assert_eq!(tile.pointer(member).unwrap_or(&Value::Null), &expected, "{words}");
+    }
+    assert!(outcome(&daemon, "point set --topic sensors/ps1 --high 3").2.contains("above the high limit"));
+
+    verb(&daemon, "point set Energy --name=");
+    assert_eq!(get(&daemon, "/api/v1/tiles/Energy").status, 404);
+}
+
+#[test]
+fn an_edit_that_a_table_with_other_tags_defeats_says_so() {
+    let daemon = station(
+        "point-set-declared",
+        "[ingest.readings]\ntopics = 'sensors/+station'\n\
+         [caption.a]\ntopic = 'sensors/ps1'\nlow = { flow = 1 }\n\
+         [caption.b]\ntopic = 'sensors/ps1'\ntags = { station = 'ps1' }\nunits = { flow = 'l' }",
+    );
+    assert!(verb(&daemon, "point set Flow --low=").contains("the configuration still sets low"));
+    assert!(verb(&daemon, "point set --topic sensors/ps1 --unit hl").contains("has no effect"));
+}
