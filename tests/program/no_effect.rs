@@ -181,3 +181,16 @@ fn a_worker_that_may_read_no_message_is_a_problem_until_it_gets_the_right() {
     done(&daemon, &["reload"]);
     assert!(!status().contains("queue_unreadable"));
 }
+
+#[test]
+fn of_two_commands_only_the_one_in_force_is_named() {
+    let daemon = Daemon::started("override-twice", "[caption.a]\ntopic = 'sensors/m'\nhigh.t = 1\nlow.t = 0");
+    for parameters in ["high=2&low=-1", "tags=dev%3Dm&high=3", "tags=dev%3Dn&high=1"] {
+        let target = format!("/api/v1/captions?topic=sensors/m&field=t&{parameters}");
+        assert_eq!(Request::new("POST", &target).send(&daemon).status, 200);
+    }
+
+    let found = notes(&daemon, "reload");
+    assert_eq!(found.len(), 2, "{found:?}");
+    assert!(found.concat().contains("{ t = 3") && found.concat().contains("{ t = -1"), "{found:?}");
+}

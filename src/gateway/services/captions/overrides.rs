@@ -2,7 +2,7 @@
 //!
 //! A caption for fewer topics is no such case: the wider one still holds for the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_config::table::entries;
 use gatewayd_config::{DeclaredCaption, KeyLocations, SiteConfig, key_path, overridden_by_files};
@@ -29,18 +29,27 @@ pub fn overridden_settings(config: &SiteConfig, places: &KeyLocations, captions:
 
     for (name, caption) in &declared {
         let before = winners.entry(subject(caption)).or_default();
-        let (same, others): (Vec<_>, Vec<_>) =
-            before.iter().partition(|(_, other)| other.tags == caption.tags);
-        add_notes(&mut notes, places, (name, caption), &same);
+        let (same, mut narrower): (Vec<_>, Vec<_>) =
+            before.iter().copied().partition(|(_, other)| other.tags == caption.tags);
 
-        // A command that names a point stores all tags of its series, though the table may have none.
-        for &(table, other) in &others {
-            if table.is_none() && caption.tags.iter().all(|(tag, value)| other.tags.get(tag) == Some(value)) {
-                add_notes(&mut notes, places, (name, caption), &[(table, other)]);
-            }
+        // A command that names a point stores all tags of its series, though the table may have none. It wins over the rest.
+        narrower.retain(|(table, other)| {
+            table.is_none() && caption.tags.iter().all(|(tag, value)| other.tags.get(tag) == Some(value))
+        });
+        if narrower.is_empty() {
+            add_notes(&mut notes, places, (name, caption), &same);
+        }
+        for of_point in narrower {
+            let mut layers = same.clone();
+            layers.insert(0, of_point);
+            add_notes(&mut notes, places, (name, caption), &layers);
         }
         before.push((Some(name), caption));
     }
+
+    // What overrides a table for a whole topic was found once for each of its devices.
+    let mut seen = BTreeSet::new();
+    notes.retain(|note| seen.insert(note.clone()));
     notes
 }
 
