@@ -26,9 +26,9 @@ use gatewayd_documents::{
 };
 use gatewayd_http::Response;
 use gatewayd_http::collections::tag_pairs;
-use gatewayd_http::routes::Call;
+use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::rules::RuleOperation;
-use gatewayd_points::selection::alarm_filters;
+use gatewayd_points::selection::{alarm_filters, muted_filters};
 use gatewayd_rules::{
     ActionRefused, Actor, AlarmFilter, Output, ReplayRefused, Rules, SeriesFilter, history_complete_after_ms,
     run_trial,
@@ -211,7 +211,11 @@ async fn alarms_of(state: &HttpState, call: &Call, caller: &Caller) -> Result<Ve
     }
 
     let point = catalog_with(state, name, caller.allowed.as_ref()).await?.tile(name)?;
-    let filters = alarm_filters(&point, call.name());
+    let mut filters = alarm_filters(&point, call.name());
+    if matches!(call.route.operation, Operation::Rule(RuleOperation::Unmute)) {
+        let mutes = state.core().gateway().rules().mutes(caller.allowed.as_ref());
+        filters.extend(muted_filters(&point, call.name(), &mutes));
+    }
     if filters.is_empty() {
         let why = "this point has no limits; for the alarm of a rule, name that rule too, as gatewayd alarm ls shows it";
         return Err(ApiError::Conflict(why.to_owned()));

@@ -168,3 +168,17 @@ fn an_edit_that_a_table_with_other_tags_defeats_says_so() {
     assert!(verb(&daemon, "point set Flow --low=").contains("the configuration still sets low"));
     assert!(verb(&daemon, "point set --topic sensors/ps1 --unit hl").contains("has no effect"));
 }
+
+#[test]
+fn a_mute_is_ended_although_its_limit_is_gone() {
+    let daemon = station("point-unmute", "");
+    verb(&daemon, "point set Flow --field battery --low 10");
+    verb(&daemon, "alarm mute --point Flow --for 1h");
+    verb(&daemon, "alarm mute --point Pump --for 1h");
+    verb(&daemon, "point set Flow --field battery --low=");
+    verb(&daemon, "point set Pump --no-data=");
+
+    assert_eq!(verb(&daemon, "alarm unmute --point Flow"), "2 unmuted\n");
+    assert_eq!(verb(&daemon, "alarm unmute --point Pump"), "1 unmuted\n");
+    assert_eq!(verb(&daemon, "alarm mutes"), "no mutes\n");
+}
