@@ -37,7 +37,10 @@ impl Document<'_> {
                 Some(section) => written.not_a_table(&section.header()),
                 None => {
                     let what = if is_table { "table" } else { "key" };
-                    let nearest = nearest(name, &known).map(|name| format!("[{name}]"));
+                    let nearest = match counterpart("", name, &known) {
+                        Some(meant) => Some(format!("[{meant}.NAME]")),
+                        None => nearest(name, &known).map(|name| format!("[{name}]")),
+                    };
                     let belongs_in = if is_table { None } else { section_of_key(name) };
                     written.report_key(key, Problem::Unknown { what, nearest, belongs_in });
                 }

@@ -27,8 +27,10 @@ const ELSEWHERE: [(&str, &str); 20] = [
     ("persistent_client_expiration", "session_expiry_max"),
 ];
 
-/// A section, one of its keys, and the keys that do the same job in other sections.
+/// A section, one of its keys, and the keys that do the same job in other sections. Without a section, it is about
+/// the names of the sections themselves.
 const COUNTERPARTS: &[(&str, &str, &[&str])] = &[
+    ("", "caption", &["point", "points"]),
     ("uplink", "source", &["topics", "topic"]),
     ("uplink", "time_zone", &["zone"]),
     ("uplink", "age_max", &["time_to_live", "retention"]),

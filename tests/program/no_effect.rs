@@ -194,3 +194,9 @@ fn of_two_commands_only_the_one_in_force_is_named() {
     assert_eq!(found.len(), 2, "{found:?}");
     assert!(found.concat().contains("{ t = 3") && found.concat().contains("{ t = -1"), "{found:?}");
 }
+
+#[test]
+fn a_table_for_a_point_gets_its_section_suggested() {
+    let (_, _, err) = run(&Daemon::new("point-table", "[point.a]\ntopic = 'a'"), &["check-config"]);
+    assert!(err.contains("unknown table; did you mean [caption.NAME]?"), "{err}");
+}
