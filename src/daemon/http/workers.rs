@@ -117,7 +117,12 @@ pub(super) async fn declare(core: &Core, call: &Call, caller: &Caller) -> Result
 pub(super) async fn delete(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
     super::messages::wait_for_dead_letters(core, call.name(), Some("queue")).await;
     let deleted = core.with_services(|services, context| {
-        services.workers.remove_queue(context, caller.user.as_deref(), call.name())
+        // The control socket has no user name, so the ACL would take it for an anonymous client.
+        if caller.from_control {
+            services.workers.remove_any_queue(context, call.name())
+        } else {
+            services.workers.remove_queue(context, caller.user.as_deref(), call.name())
+        }
     });
     let (purged, ticket) = deleted?;
     once_kept(core, ticket, Purged { purged }).await

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::daemon::{Daemon, wait_until};
 use crate::support::http::{Answer, Request, get, publish};
+use crate::support::verbs::done;
 
 fn ask(daemon: &Daemon, method: &str, target: &str) -> Answer {
     Request::new(method, &format!("/api/v1/{target}")).send(daemon)
@@ -200,4 +201,8 @@ fn workers_have_the_rights_of_amqp_clients() {
     assert_eq!(message["topic"], "open/news");
     let ack = format!("deliveries/{}/ack", message["receipt"].as_str().unwrap());
     assert_eq!(["ann", "bob"].map(|user| by(user, "POST", &ack).status), [404, 200]);
+
+    // The control socket needs no line in the ACL.
+    done(&daemon, &["queue", "rm", "payroll"]);
+    assert_eq!(by("ann", "DELETE", "queues/payroll").status, 404);
 }

@@ -9,7 +9,7 @@ use gatewayd_broker::{
     QueueSettings, ReadyOverflow, Target, TopologyRefused,
 };
 
-use super::{WorkRefused, Workers, refuse_spool, require, shared_queue};
+use super::{WorkRefused, Workers, find_shared_queue, refuse_spool, require};
 use crate::{ServiceContext, Ticket};
 
 /// No client can declare a name that begins with `amq.`, so nobody can take these names first.
@@ -101,7 +101,20 @@ impl Workers {
         user: Option<&str>,
         name: &str,
     ) -> Result<(usize, Ticket), WorkRefused> {
-        let queue = shared_queue(context, user, Right::Configure, name)?;
+        require(context, user, Right::Configure, name)?;
+        self.remove_any_queue(context, name)
+    }
+
+    /// As [`Self::remove_queue`], for a caller to whom the ACL does not apply.
+    ///
+    /// # Errors
+    /// The queue is missing, or belongs to an AMQP connection.
+    pub fn remove_any_queue(
+        &mut self,
+        context: &mut ServiceContext<'_>,
+        name: &str,
+    ) -> Result<(usize, Ticket), WorkRefused> {
+        let queue = find_shared_queue(context, Right::Configure, name)?;
         let if_unused = false;
         let if_empty = false;
         let (count, gate) = context.broker.delete_queue(context.now, queue, if_unused, if_empty)?;

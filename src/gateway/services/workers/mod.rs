@@ -330,6 +330,15 @@ fn shared_queue(
     name: &str,
 ) -> Result<QueueIndex, WorkRefused> {
     require(context, user, right, name)?;
+    find_shared_queue(context, right, name)
+}
+
+/// As [`shared_queue`], without asking the ACL.
+fn find_shared_queue(
+    context: &ServiceContext<'_>,
+    right: Right,
+    name: &str,
+) -> Result<QueueIndex, WorkRefused> {
     refuse_spool(context, name)?;
     let missing = || WorkRefused::Missing(format!("no queue {name}; PUT /api/v1/queues/NAME declares one"));
     let queue = context.broker.named_queue(name).ok_or_else(missing)?;
