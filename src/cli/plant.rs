@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::argument::{Argument, parameter, renamed, word};
 use crate::command::Command;
 use crate::local_time;
-use crate::printer::Layout::{Count, Text, TextInZone, WiderOnTerminal};
+use crate::printer::Layout::{self, Count, Text, TextInZone, WiderOnTerminal};
 use crate::table::render_table;
 use crate::verb::{Given, Verb, ask, group, routed};
 use gatewayd_documents::{
@@ -62,7 +62,8 @@ pub(super) const CAPTION: Verb = group(
     "caption",
     "Set display names, groups, units and alarm limits of series",
     &[
-        ask("ls", Plant(Captions), Text(captions_text)).examples(&["gatewayd caption ls"]),
+        ask("ls", Plant(Captions), Text(|answer| captions_text(answer, "no captions")))
+            .examples(&["gatewayd caption ls"]),
         ask("set", Plant(SetCaption), Text(set_text)).examples(&[
             "gatewayd caption set --topic sensors/0x15a2 --name 'Fish freezer' --group 'Cold store'",
             "gatewayd caption set --topic 'sensors/+/temp' --unit °C --decimals 1",
@@ -98,30 +99,38 @@ pub(super) const DISPLAY: Verb = group(
     ],
 );
 
-pub(super) fn list_tiles(given: Given<'_>) -> Command {
+fn list_tiles(given: Given<'_>) -> Command {
+    ask_for_tiles(
+        given,
+        WiderOnTerminal {
+            piped: |answer| tiles_text(answer, false, "no tiles"),
+            terminal: |answer| tiles_text(answer, true, "no tiles"),
+        },
+    )
+}
+
+pub(super) fn ask_for_tiles(given: Given<'_>, layout: Layout) -> Command {
     let mut parameters = given.parameters();
     if let Some(words) = given.text("POINT") {
         parameters.retain(|(name, _)| *name != "search");
         parameters.push(("search", format!("{words} {}", given.word("search"))));
     }
     parameters.push(("lines", "false".to_owned()));
-    given.ask(
-        parameters,
-        WiderOnTerminal {
-            piped: |answer| tiles_text(answer, false),
-            terminal: |answer| tiles_text(answer, true),
-        },
-    )
+    given.ask(parameters, layout)
 }
 
-pub(super) fn replace(given: Given<'_>) -> Command {
+fn replace(given: Given<'_>) -> Command {
+    ask_to_replace(given, Text(set_text))
+}
+
+pub(super) fn ask_to_replace(given: Given<'_>, layout: Layout) -> Command {
     let parameters = given.parameters();
     if parameters.iter().filter(|(name, _)| matches!(*name, "with" | "same_series")).count() != 1 {
         return Command::misuse(
             "give either --with, for a sensor with another topic, or --same-series, for a new meter on the same one",
         );
     }
-    given.ask(parameters, Text(set_text))
+    given.ask(parameters, layout)
 }
 
 /// A table without the columns that are empty in every row.
@@ -166,7 +175,7 @@ fn watched_text(tile: &Tile) -> String {
     }
 }
 
-fn tiles_text(answer: &[u8], is_for_terminal: bool) -> serde_json::Result<String> {
+pub(super) fn tiles_text(answer: &[u8], is_for_terminal: bool, if_empty: &str) -> serde_json::Result<String> {
     let Tiles { now_ms, total, tiles, .. } = serde_json::from_slice(answer)?;
     let row = |tile: &Tile| {
         let time_ms = tile.main.as_ref().map_or(tile.last_at_ms, |main| main.time_ms);
@@ -192,7 +201,7 @@ fn tiles_text(answer: &[u8], is_for_terminal: bool) -> serde_json::Result<String
     let text = table(
         &rows,
         &["group", "name", "field", "value", "age_ms", "state", "topic", "id", "watched"],
-        "no tiles",
+        if_empty,
     );
     let is_whole = total <= tiles.len();
     Ok(if is_whole {
@@ -206,7 +215,7 @@ fn meter_change_text(MeterChange { at_ms, field, .. }: &MeterChange) -> String {
     field.iter().fold(local_time::show(*at_ms, None), |time, field| format!("{time} ({field})"))
 }
 
-fn caption_table(captions: &[Caption]) -> String {
+fn caption_table(captions: &[Caption], if_empty: &str) -> String {
     let row = |caption: &Caption| {
         json!({
             "topic": caption.topic,
@@ -240,24 +249,28 @@ fn caption_table(captions: &[Caption]) -> String {
             "meter_changes",
             "from",
         ],
-        "no captions",
+        if_empty,
     )
 }
 
-pub(super) fn captions_text(answer: &[u8]) -> serde_json::Result<String> {
-    Ok(caption_table(&serde_json::from_slice::<Vec<Caption>>(answer)?))
+pub(super) fn captions_text(answer: &[u8], if_empty: &str) -> serde_json::Result<String> {
+    Ok(caption_table(&serde_json::from_slice::<Vec<Caption>>(answer)?, if_empty))
 }
 
 pub(super) fn exported_text(answer: &[u8]) -> serde_json::Result<String> {
     Ok(serde_json::from_slice::<CaptionsExported>(answer)?.toml)
 }
 
-pub(super) fn set_text(answer: &[u8]) -> serde_json::Result<String> {
+fn set_text(answer: &[u8]) -> serde_json::Result<String> {
+    edited_text(answer, "nothing is left of the caption")
+}
+
+pub(super) fn edited_text(answer: &[u8], if_empty: &str) -> serde_json::Result<String> {
     let CaptionSet { caption, series, warning } = serde_json::from_slice(answer)?;
     let shown = if caption.is_some() {
-        format!("{}it covers {series} series\n", caption_table(caption.as_slice()))
+        format!("{}it covers {series} series\n", caption_table(caption.as_slice(), if_empty))
     } else {
-        "nothing is left of the caption\n".to_owned()
+        format!("{if_empty}\n")
     };
     Ok(warning.iter().fold(shown, |shown, warning| format!("{shown}! {}\n", printable(warning))))
 }

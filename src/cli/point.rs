@@ -4,8 +4,8 @@ use std::io;
 
 use crate::argument::{Argument, Kind, option, parameter, renamed};
 use crate::command::Command;
-use crate::plant::{self, captions_text, exported_text, set_text};
-use crate::printer::Layout::{self, Count, Text};
+use crate::plant::{self, captions_text, edited_text, exported_text, tiles_text};
+use crate::printer::Layout::{self, Count, Text, WiderOnTerminal};
 use crate::printer::unreadable_answer;
 use crate::request::ApiRequest;
 use crate::target::Target;
@@ -31,7 +31,7 @@ pub(super) const POINT: Verb = group(
     "point",
     "List and name measuring points, set their limits, and print their records",
     &[
-        routed("ls", Plant(PlantOperation::Tiles), plant::list_tiles)
+        routed("ls", Plant(PlantOperation::Tiles), list)
             .only(&[
                 option("POINT", Kind::OptionalWord, "Only the points whose names contain these words"),
                 IN_GROUP,
@@ -53,7 +53,7 @@ pub(super) const POINT: Verb = group(
             "gatewayd point set --topic 'sensors/+/temp' --unit °C --decimals 1",
             "gatewayd point set --in-group 'Cold store' --field temperature --high -18",
         ]),
-        ask("settings", Plant(Captions), Text(captions_text))
+        ask("settings", Plant(Captions), Text(|answer| captions_text(answer, "no settings")))
             .with(&[NAME])
             .examples(&["gatewayd point settings", "gatewayd point settings 'Fish freezer'"]),
         routed("rm", Plant(RemoveCaption), removal)
@@ -66,7 +66,7 @@ pub(super) const POINT: Verb = group(
                 option("all", Kind::Flag, "Remove all points of the device, and its changes of sensor and meter"),
             ])
             .examples(&["gatewayd point rm 'Fish freezer'", "gatewayd point rm --topic sensors/ps1 --all"]),
-        routed("replace", Plant(ReplaceSensor), |given| of_one_point(given, plant::replace))
+        routed("replace", Plant(ReplaceSensor), |given| of_one_point(given, replace))
             .with(&[NAME_IN_PATH, TOPIC])
             .examples(&[
                 "gatewayd point replace 'Fish freezer' --with sensors/0x77b0",
@@ -91,6 +91,24 @@ fn wrong_selection(given: Given<'_>) -> Option<Command> {
     let has = |name| given.text(name).is_some();
     let is_right = if has("POINT") { !has("topic") && !has("tags") } else { has("topic") || has("in-group") };
     (!is_right).then(|| Command::misuse("give either the name of a point, or --topic, or --in-group"))
+}
+
+fn list(given: Given<'_>) -> Command {
+    plant::ask_for_tiles(
+        given,
+        WiderOnTerminal {
+            piped: |answer| tiles_text(answer, false, "no points"),
+            terminal: |answer| tiles_text(answer, true, "no points"),
+        },
+    )
+}
+
+fn set_text(answer: &[u8]) -> serde_json::Result<String> {
+    edited_text(answer, "done; gatewayd point settings shows what still applies")
+}
+
+fn replace(given: Given<'_>) -> Command {
+    plant::ask_to_replace(given, Text(set_text))
 }
 
 fn set(given: Given<'_>) -> Command {

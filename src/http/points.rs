@@ -155,7 +155,7 @@ fn fields_of(json: &str) -> Result<BTreeMap<String, Given>, String> {
         || r#"fields: it is no JSON object such as {"temperature": {"high": -15, "unit": "°C"}}"#.to_owned();
     let Ok(Value::Object(all)) = serde_json::from_str(json) else { return Err(wrong()) };
     if all.len() > FIELDS_MAX {
-        return Err(format!("fields: a caption has at most {FIELDS_MAX}"));
+        return Err(format!("fields: a device has settings for at most {FIELDS_MAX}"));
     }
 
     let mut fields = BTreeMap::new();

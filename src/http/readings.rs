@@ -96,7 +96,7 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         parameters: &[
             MONTH,
-            text("field", "The field [default: the tile's main value]"),
+            text("field", "The field [default: the point's main value]"),
             RECORD_ZONE,
             GAP,
             RECORD_FORMAT,

@@ -60,7 +60,7 @@ impl Catalog {
         }
 
         let shown = subject.entry;
-        let why = "this tile shows summaries; ask for the tile of their readings";
+        let why = "this point shows summaries; ask for the point of their readings";
         let entry = self.source_of(&shown).ok_or_else(|| Refused::BadRequest(why.to_owned()))?;
         Ok(Subject { shown, entry })
     }

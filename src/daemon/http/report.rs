@@ -33,7 +33,7 @@ pub(super) async fn answer(state: &HttpState, call: &Call, caller: Caller) -> Re
     let with_days = call.parameter("days") == Some("true");
     if with_days && !matches!(request.format, Format::Csv(_)) {
         return Err(ApiError::bad_request(
-            "days needs the format csv; the record of a tile has its days in JSON too",
+            "days needs the format csv; the record of a point has its days in JSON too",
         ));
     }
     let permit = state.request_limits.acquire_job(&caller).await?;

@@ -50,7 +50,7 @@ impl fmt::Display for NotKept {
             Self::TooManyCaptions => {
                 write!(
                     f,
-                    "there may be {CAPTIONS_MAX} captions, {PATTERNS_MAX} of them patterns: remove one first"
+                    "there may be settings for {CAPTIONS_MAX} topics, {PATTERNS_MAX} of them patterns: remove one first"
                 )
             }
             Self::TooManyDisplays => f.write_str("there are too many displays: remove one first"),

@@ -35,7 +35,7 @@ pub(super) fn replace(known: &Known<'_>, tile: &str, with: &str, at_ms: Option<i
     {
         let why = format!(
             "with: {} has a name of its own, and what it measures would be left without a sensor; \
-             remove its caption first",
+             remove its points first, with gatewayd point rm --all",
             new.origin.topic
         );
         return Err(Refused::Conflict(why).into());

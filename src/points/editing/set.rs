@@ -117,7 +117,7 @@ fn check_form(subject: &Subject, form: &Form) -> Result<(), Stop> {
         return invalid("point names a field of one sensor: give a topic without wildcards");
     }
     if subject.point.is_some() && (given.has("main") || given.has("tile_hidden")) {
-        return invalid("the tile of a point always shows its field; an empty name removes it");
+        return invalid("the point of a field always shows that field; an empty name removes it");
     }
     if form.parts().any(|given| given.has("calibrated_at") && !given.has("calibration")) {
         return invalid("calibrated_at needs a calibration");

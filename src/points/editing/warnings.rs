@@ -213,7 +213,7 @@ pub(super) fn about_limits(
     let mut warnings = findings.into_warnings();
     if !is_complete {
         warnings.push(format!(
-            "only the first {EXAMINED_MAX} tiles were checked: gatewayd point ls --state unwatched lists all that are missed"
+            "only the first {EXAMINED_MAX} points were checked: gatewayd point ls --state unwatched lists all that are missed"
         ));
     }
     Ok(warnings)

@@ -43,7 +43,7 @@ pub struct RecordRequest {
 /// There is neither.
 pub fn chosen_field(point: &Point, named: Option<&str>) -> Result<String, Refused> {
     let key = named.map(field_key).or_else(|| point.main.clone());
-    key.ok_or_else(|| Refused::BadRequest("the tile has no main value; name a field".to_owned()))
+    key.ok_or_else(|| Refused::BadRequest("the point has no main value; name a field".to_owned()))
 }
 
 /// A misspelt field or a free text must not pass for a month without readings.

@@ -445,7 +445,7 @@ pub fn only(mut found: Vec<&Arc<Entry>>, id_or_name: &str) -> Result<Arc<Entry>,
             "no tile has the name or id `{name}`; gatewayd point ls lists them"
         ))),
         [first, second, ..] => Err(Refused::Conflict(format!(
-            "several tiles have the name `{name}`: give an id, such as {} or {}",
+            "several points have the name `{name}`: give an id, such as {} or {}",
             first.id, second.id
         ))),
     }

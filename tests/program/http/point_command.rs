@@ -182,3 +182,19 @@ fn a_mute_is_ended_although_its_limit_is_gone() {
     assert_eq!(verb(&daemon, "alarm unmute --point Pump"), "1 unmuted\n");
     assert_eq!(verb(&daemon, "alarm mutes"), "no mutes\n");
 }
+
+#[test]
+fn each_subcommand_answers_in_its_own_terms() {
+    let daemon = Daemon::started("point-terms", "");
+    for (words, beginning) in [
+        ("point ls", "no points\n"),
+        ("tile ls", "no tiles\n"),
+        ("point settings", "no settings\n"),
+        ("caption ls", "no captions\n"),
+        ("point set --topic sensors/a --name=", "done; gatewayd point settings"),
+        ("caption set --topic sensors/a --name=", "nothing is left of the caption\n"),
+    ] {
+        let (_, out, err) = outcome(&daemon, words);
+        assert!(out.starts_with(beginning), "{words}: {out}{err}");
+    }
+}
