@@ -28,7 +28,7 @@ pub fn begin(
     if let Some(group) = group.as_deref().filter(|_| subjects.is_empty()) {
         let group = excerpt(group);
         return Err(Refused::NotFound(format!(
-            "no tile is in the group `{group}`; gatewayd point ls lists them"
+            "no point is in the group `{group}`; gatewayd point ls lists them"
         )));
     }
 

@@ -442,7 +442,7 @@ pub fn only(mut found: Vec<&Arc<Entry>>, id_or_name: &str) -> Result<Arc<Entry>,
     match found[..] {
         [one] => Ok(Arc::clone(one)),
         [] => Err(Refused::NotFound(format!(
-            "no tile has the name or id `{name}`; gatewayd point ls lists them"
+            "no point has the name or id `{name}`; gatewayd point ls lists them"
         ))),
         [first, second, ..] => Err(Refused::Conflict(format!(
             "several points have the name `{name}`: give an id, such as {} or {}",

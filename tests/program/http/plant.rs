@@ -295,7 +295,7 @@ fn a_replaced_sensor_continues_the_tile_the_chart_and_the_wall() {
         ("caption set --topic a", "nothing to set"),
         ("caption set --topic a --decimals 10", "0 to 9"),
         ("caption set --topic a --name a\u{202e}b", "visible characters"),
-        ("caption set --tile Meat --name x", "no tile has the name"),
+        ("caption set --tile Meat --name x", "no point has the name"),
         ("display add Hall --groups Cold", "has this name already"),
         ("display add Yard --groups Warm", "no tile is in the group"),
         ("display set Yard --groups Cold", "no display"),

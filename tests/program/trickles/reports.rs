@@ -83,7 +83,7 @@ fn a_report_has_each_point_once_and_adds_up_only_like_units() {
     assert!(short.lines().all(|line| long.contains(line)), "{long}");
     assert_eq!(long.matches(",UTC,252,").count(), 6, "{long}");
 
-    for (option, why) in [("--group=Nroth", "no tile is in the group"), ("--days", "needs the format csv")] {
+    for (option, why) in [("--group=Nroth", "no point is in the group"), ("--days", "needs the format csv")] {
         let (code, _, said) = run(&daemon, &["tile", "report", option]);
         assert!(code != Some(0) && said.contains(why), "{option}: {said}");
     }
