@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_documents::json::Object;
 use gatewayd_series::Origin;
-use gatewayd_series::captions::has_valid_range;
+use gatewayd_series::captions::{DEFAULT_FIELD, has_valid_range};
 
 use super::judgement::Verdict;
 use super::points::{limits_of, series_of};
+use super::terms::Limits;
 use super::watch::{Phase, Start, State, Watch};
 use super::{Alarms, Subject};
 use crate::plan::Plan;
@@ -230,6 +232,29 @@ impl Watch {
         }
         self.point_state.has_no_data = has_no_data;
         self.point_state.sends_invalid &= has_valid_range(&limits.values);
-        saved != Some(checksum) || self.point_state != before
+        let is_cleared = self.review_words(&limits, now);
+        is_cleared || saved != Some(checksum) || self.point_state != before
+    }
+
+    /// Ends an alarm that the hysteresis has held at a value that now has a word, as a reading of that value would.
+    /// A closed door sends nothing more until it opens. True if that has changed the phase.
+    fn review_words(&mut self, limits: &Limits, now: Moment) -> bool {
+        let Some((_, value)) = self.alarm().known.iter().next() else { return false };
+        if self.phase != Phase::Raised || !limits.clears_by_word(value) {
+            return false;
+        }
+        let mut reading = Object::default();
+        reading.raw(DEFAULT_FIELD, &value.json());
+
+        if self.alarm().change.state == State::Silent {
+            self.phase = Phase::Normal;
+        } else if limits.terms.clear_for_ms > 0 {
+            self.phase = Phase::Clearing(Start::at(now.listened_ms));
+            self.alarm_mut().clearing_reading = reading.into_string();
+        } else {
+            self.phase = Phase::Normal;
+            self.alarm_mut().reading = reading.into_string();
+        }
+        true
     }
 }

@@ -95,6 +95,12 @@ impl Limits {
         }
     }
 
+    /// Whether a value ends an alarm only because it has a word.
+    pub(super) fn clears_by_word(&self, value: &Value) -> bool {
+        value.number().is_some_and(|number| self.states.contains(&number) && !self.normal.contains(&number))
+            && self.verdict(value) == Some(Verdict::Clears)
+    }
+
     /// `None` for a value that is invalid, or that the limits cannot be compared with.
     pub(super) fn verdict(&self, value: &Value) -> Option<Verdict> {
         if let Some(number) = comparable_number(value).filter(|number| !self.normal.contains(number)) {

@@ -81,6 +81,29 @@ fn a_value_with_a_word_ends_the_alarm_whatever_the_hysteresis() {
 }
 
 #[test]
+fn a_word_for_the_last_value_ends_an_alarm_that_the_hysteresis_has_held() {
+    for delay in ["", "&clear_delay=5m"] {
+        let mut site = Site::new("");
+        site.caption(&format!("topic=sensors/door&field=value&high=0&hysteresis=2{delay}"));
+        site.publish("sensors/door", "1");
+        site.publish("sensors/door", "0");
+        site.caption("topic=sensors/door&field=value&states=1=open");
+        site.world.pass(HOUR);
+        site.power_off(0);
+        assert_eq!(states(&mut site), ["raised"]);
+
+        site.caption("topic=sensors/door&field=value&states=0=closed,1=open");
+        site.world.pass(MINUTE);
+        assert_eq!(site.open_alarms().is_empty(), delay.is_empty());
+        site.world.pass(5 * MINUTE);
+        let (_, end) = site.published().pop().unwrap();
+        assert_eq!(json!([end["state"], end["reading"]]), json!(["ok", {"value": 0}]));
+        site.publish("sensors/door", "1");
+        assert_eq!(states(&mut site), ["raised"]);
+    }
+}
+
+#[test]
 fn equal_limits_do_not_share_the_words_of_their_points() {
     let mut site = Site::new("");
     site.caption("topic=sensors/door/temp&field=value&high=0&hysteresis=1&states=0=ok,1=fault");
