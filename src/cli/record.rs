@@ -18,6 +18,10 @@ use gatewayd_series::captions::{PointKind, with_decimals};
 
 const DECIMALS_DEFAULT: u8 = 2;
 
+/// The readings cannot tell such a device from one that has failed.
+pub(super) const GAP_ADVICE: &str =
+    "if a device reports only changes, choose a --gap longer than its silences, such as --gap 25h";
+
 pub(super) const RECORD: Verb = routed("record", Operation::MonthlyRecord, record)
     .with(&[
         word("TILE", "Name or id of the tile"),
@@ -30,7 +34,11 @@ pub(super) const RECORD: Verb = routed("record", Operation::MonthlyRecord, recor
     ]);
 
 pub(super) fn record(given: Given<'_>) -> Command {
-    ask_in_format(given, Layout::Text(record_text))
+    let layout = Layout::WiderOnTerminal {
+        piped: |answer| record_text(answer, false),
+        terminal: |answer| record_text(answer, true),
+    };
+    ask_in_format(given, layout)
 }
 
 /// `text` is the layout without `--format`.
@@ -42,7 +50,7 @@ pub(super) fn ask_in_format(given: Given<'_>, text: Layout) -> Command {
     }
 }
 
-fn record_text(answer: &[u8]) -> serde_json::Result<String> {
+fn record_text(answer: &[u8], is_terminal: bool) -> serde_json::Result<String> {
     let record: MonthlyRecord = serde_json::from_slice(answer)?;
     let MonthlyRecord { name, field, month, zone, .. } = &record;
     let unit = record.unit.as_ref().map(|unit| format!(" in {unit}")).unwrap_or_default();
@@ -52,6 +60,16 @@ fn record_text(answer: &[u8]) -> serde_json::Result<String> {
     let total = Some(&record.total).filter(|_| PointKind::of_name(&record.kind) != PointKind::Gauge);
     text += &text_table(record.days.iter().chain(total).map(|day| day_row(&record, day)));
     text.extend(record.notes.iter().map(|note| format!("\nnote: {}\n", printable(note))));
+    if is_terminal && mean_omits_gaps(&record.total) {
+        let covered = cell("covered_ms", &covered_ms(&record.total), None);
+        text.extend([
+            "\nnote: the time mean leaves out the gaps, and covers ",
+            covered.as_str(),
+            " of the month; ",
+            GAP_ADVICE,
+            "\n",
+        ]);
+    }
 
     for (title, lines) in sections(&record, zone::named(zone).ok().as_ref()) {
         text.extend(["\n", title, if lines.is_empty() { ": none\n" } else { ":\n" }]);
@@ -72,7 +90,9 @@ fn day_row(record: &MonthlyRecord, day: &RecordDay) -> Vec<(String, String)> {
         ("source", json!(day.remark())),
     ]);
     match PointKind::of_name(&record.kind) {
-        PointKind::Gauge => members.push(("time_mean", number(day.time_mean))),
+        PointKind::Gauge => {
+            members.extend([("time_mean", number(day.time_mean)), ("covered_ms", covered_ms(day))]);
+        }
         PointKind::Counter => members.push(("consumption", number(day.consumption))),
         PointKind::Amount => members.push(("sum", number(day.consumption))),
         PointKind::State => {}
@@ -87,6 +107,15 @@ fn day_row(record: &MonthlyRecord, day: &RecordDay) -> Vec<(String, String)> {
     }
     row.extend(day.other_s.map(|other_s| ("other or unknown".to_owned(), hours(other_s))));
     row
+}
+
+pub(super) const fn mean_omits_gaps(period: &RecordDay) -> bool {
+    period.time_mean.is_some() && period.missing_ms > 0
+}
+
+/// The time that the mean over time covers, if there is one.
+pub(super) fn covered_ms(period: &RecordDay) -> Value {
+    json!(period.time_mean.is_some().then_some(period.covered_ms))
 }
 
 pub(super) fn cells(members: &[(&str, Value)]) -> Vec<(String, String)> {
@@ -139,4 +168,39 @@ fn sections(record: &MonthlyRecord, zone: Option<&TimeZone>) -> [(&'static str, 
         line
     });
     [("gaps", gaps.collect()), ("alarms", alarms), ("sensors and calibration", events.collect())]
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_documents::{Document, MonthlyReport, ReportPoint};
+
+    use super::*;
+    use crate::report::report_text;
+
+    #[test]
+    fn only_a_terminal_gets_the_note_on_a_mean_with_gaps() {
+        for (missing_ms, is_terminal, has_note) in [(1, true, true), (1, false, false), (0, true, false)] {
+            let day = || RecordDay {
+                time_mean: Some(2000.0),
+                covered_ms: 600_000,
+                missing_ms,
+                ..RecordDay::default()
+            };
+            let record = MonthlyRecord {
+                kind: "gauge".to_owned(),
+                days: vec![day()],
+                total: day(),
+                ..MonthlyRecord::default()
+            };
+            let points = vec![ReportPoint { total: day(), ..ReportPoint::default() }];
+            let report = MonthlyReport { points, ..MonthlyReport::default() };
+            for text in [
+                record_text(record.to_json().as_bytes(), is_terminal).unwrap(),
+                report_text(report.to_json().as_bytes(), is_terminal).unwrap(),
+            ] {
+                assert!(text.contains(&cell("covered_ms", &json!(600_000), None)), "{text}");
+                assert_eq!(text.contains("--gap"), has_note, "{text}");
+            }
+        }
+    }
 }

@@ -5,7 +5,9 @@ use serde_json::json;
 use crate::argument::{Kind, option};
 use crate::command::Command;
 use crate::printer::Layout;
-use crate::record::{ask_in_format, cells, fixed, hours, time_and_starts};
+use crate::record::{
+    GAP_ADVICE, ask_in_format, cells, covered_ms, fixed, hours, mean_omits_gaps, time_and_starts,
+};
 use crate::table::text_table;
 use crate::verb::{Given, Verb, routed};
 use gatewayd_documents::{MonthlyRecord, MonthlyReport, ReportPoint, ReportTotal};
@@ -21,10 +23,14 @@ pub(super) const REPORT: Verb = routed("report", Operation::MonthlyReport, repor
     ]);
 
 fn report(given: Given<'_>) -> Command {
-    ask_in_format(given, Layout::Text(report_text))
+    let layout = Layout::WiderOnTerminal {
+        piped: |answer| report_text(answer, false),
+        terminal: |answer| report_text(answer, true),
+    };
+    ask_in_format(given, layout)
 }
 
-fn report_text(answer: &[u8]) -> serde_json::Result<String> {
+pub(super) fn report_text(answer: &[u8], is_terminal: bool) -> serde_json::Result<String> {
     let report: MonthlyReport = serde_json::from_slice(answer)?;
     let subject = match report.group.as_deref() {
         None => "All points",
@@ -50,6 +56,10 @@ fn report_text(answer: &[u8]) -> serde_json::Result<String> {
     if has_guess {
         notes.push(format!("guessed counter: {}", MonthlyRecord::GUESSED));
     }
+    if is_terminal && report.points.iter().any(|point| mean_omits_gaps(&point.total)) {
+        notes
+            .push(format!("a time mean leaves out the gaps, and is of the covered time alone; {GAP_ADVICE}"));
+    }
     let lacks_alarms = report.points.iter().any(|point| point.alarms_known_since_ms.is_some());
     notes.extend(
         lacks_alarms.then(|| "+ means that earlier alarms of the month are not available".to_owned()),
@@ -72,6 +82,7 @@ fn point_row(point: &ReportPoint, is_grouped: bool, has_guess: bool) -> Vec<(Str
         ("alarms", json!(format!("{}{more_alarms}", point.alarms))),
         ("source", json!(total.remark())),
         ("time_mean", json!(fixed(total.time_mean, point.decimals))),
+        ("covered_ms", covered_ms(total)),
     ];
     if has_guess {
         members.push(("kind", json!(if point.guessed { "guessed counter" } else { &point.kind })));

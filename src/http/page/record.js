@@ -10,6 +10,7 @@ const MONTHS_OFFERED = 120;
 const MEAN_DECIMALS = 2;
 /** The default comes first. An hourly sensor needs a longer one, or each report that is a second late makes a gap. */
 const GAP_LENGTHS = ["1h", "2h", "6h", "25h"];
+const GAP_ADVICE = "If a device reports only changes, set “Gaps over” (--gap) longer than its silences";
 
 /** @import { Query } from "./api.js" */
 
@@ -47,6 +48,9 @@ const timeAndStarts = state => `${hours(state.time_s)}, ${counted(state.starts, 
 /** @param {{archived?: boolean, approximate: boolean}} period */
 const marks = ({ archived, approximate }) => (approximate ? " **" : archived ? " *" : "");
 
+/** @param {Api.RecordDay} period */
+const meanOmitsGaps = period => period.time_mean !== null && period.missing_ms > 0;
+
 /** @param {Api.RecordDay[]} periods */
 const footnotes = periods => element("p", {}, [
   periods.some(one => one.archived) && "* From the summaries in the archive, which do not show short gaps.",
@@ -75,7 +79,8 @@ function dailyValues({ days, total, kind, guessed, unit, decimals, notes }) {
     day.readings > 0 ? count(day.readings) : NONE,
     day.missing_ms > 0 ? duration(day.missing_ms) : "",
   ]);
-  return [...section(`Daily values${unit ? ` in ${unit}` : ""}`, headings, rows), footnotes(days), ...notes.map(note => element("p", {}, `Note: ${note}.`))];
+  const coverage = meanOmitsGaps(total) ? [`the mean over time leaves out the gaps, and covers ${duration(total.covered_ms)} of the month. ${GAP_ADVICE}`] : [];
+  return [...section(`Daily values${unit ? ` in ${unit}` : ""}`, headings, rows), footnotes(days), ...[...notes, ...coverage].map(note => element("p", {}, `Note: ${note}.`))];
 }
 
 /** What people have done about an alarm. @param {Api.AlarmSpan} alarm */
@@ -110,7 +115,8 @@ function monthFigures({ kind, guessed, unit, decimals, total }) {
 
   const [min, mean, max] = extremesAndMean(total, decimals);
   const timeMean = shown(total.time_mean, decimals ?? MEAN_DECIMALS);
-  return total.mean === null ? NONE : `${min} to ${max}${unit ? ` ${unit}` : ""}, mean over time ${timeMean}, of readings ${mean}`;
+  const coverage = meanOmitsGaps(total) ? ` (covers ${duration(total.covered_ms)})` : "";
+  return total.mean === null ? NONE : `${min} to ${max}${unit ? ` ${unit}` : ""}, mean over time ${timeMean}${coverage}, of readings ${mean}`;
 }
 
 /** @param {Api.ReportPoint} point */
@@ -142,6 +148,7 @@ function reportSheet({ group, month, zone, created_ms: created, points, totals, 
     points.filter(point => (point.group ?? "") === name).map(pointRow));
   const notes = [
     ...points.flatMap(point => point.notes.map(note => `${point.name}, ${point.field_name}: ${note}.`)),
+    points.some(point => meanOmitsGaps(point.total)) && `A mean over time leaves out the gaps. ${GAP_ADVICE}.`,
     points.some(point => point.alarms_known_since_ms !== null) && "+ Earlier alarms of the month are not available.",
     hidden > 0 && "The access rules hide some tiles, which are in neither the list nor the totals.",
   ];

@@ -87,7 +87,7 @@ fn a_meter_has_its_consumption_and_a_pump_its_run_hours() {
 
     // A gauge's table and CSV have no row for the month.
     verb(&daemon, "caption set --topic sensors/ps1 --field kwh --counter no");
-    has(record("--field kwh"), &["gaps source time mean\n"]);
+    has(record("--field kwh"), &["gaps source time mean covered\n"]);
     let csv = record("--field kwh --format csv");
     assert!(csv.contains(",note,zone,time_mean,invalid\r\n") && !csv.contains(",month,"), "{csv}");
 }
