@@ -136,7 +136,7 @@ impl<'o> Writer<'o> {
             format,
             collection: query.collection.to_string(),
             by: query.by.iter().map(ToString::to_string).collect(),
-            aggregates: query.aggregates.iter().map(ToString::to_string).collect(),
+            aggregates: query.headings().iter().map(ToString::to_string).collect(),
             out,
             text: Vec::from(if dialect.byte_order_mark { "\u{feff}" } else { "" }),
             results: 0,
@@ -160,7 +160,7 @@ impl<'o> Writer<'o> {
     #[must_use]
     pub fn with_captions(self, query: &Query, captions: Option<CsvCaptions>) -> Self {
         let Some(captions) = captions else { return self };
-        let aggregates = query.aggregates.iter().map(|aggregate| captions.heading(aggregate)).collect();
+        let aggregates = query.headings().iter().map(|aggregate| captions.heading(aggregate)).collect();
         Self { by: captions.group_headings(query), aggregates, captions: Some(captions), ..self }
     }
 

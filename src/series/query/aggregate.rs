@@ -1,5 +1,6 @@
 //! Aggregate functions and their arguments.
 
+use crate::query::Query;
 use crate::query::calculation::Calculation;
 use crate::query::condition::FieldRef;
 use crate::query::states::State;
@@ -122,5 +123,24 @@ impl Aggregate {
     /// The field that is aggregated; `None` for the count of readings, and for a calculation.
     pub(crate) fn field_ref(&self) -> Option<FieldRef> {
         self.field.clone().or_else(|| self.is_of_default_field().then(FieldRef::default_field))
+    }
+}
+
+impl Query {
+    /// The aggregates as their columns name them. The plain `count` of a field's own point is called `count(FIELD)`,
+    /// unless the query also asks for that, which leaves out invalid values.
+    pub(crate) fn headings(&self) -> Vec<Aggregate> {
+        let mut headings = self.aggregates.clone();
+        for plain in headings.iter_mut().filter(|one| one.argument == Argument::WithInvalid) {
+            let name = plain.to_string();
+            if self
+                .aggregates
+                .iter()
+                .any(|other| other.argument == Argument::None && other.to_string() == name)
+            {
+                plain.field = None;
+            }
+        }
+        headings
     }
 }

@@ -256,3 +256,19 @@ fn a_shorter_longest_gap_also_shortens_an_integral_from_the_archive() {
     let target = "collections/readings/query?tile=P&since=30d&agg=integral(v,1h,5m)";
     assert_eq!(query(&site.world, target).unwrap().0[0]["integral(v, 1h, 5m)"], 5.0);
 }
+
+#[test]
+fn the_two_counts_of_a_fields_own_point_have_different_headings() {
+    let mut site = site("");
+    site.caption("topic=sensors/a&field=v&point=P&valid_min=0");
+    for value in [1, -127, 3] {
+        site.publish("sensors/a", &json!({ "u": 1, "v": value }).to_string());
+        site.world.pass(MINUTE);
+    }
+    for (aggregates, row) in
+        [("count", json!({"count(v)": 3})), ("count,count(v)", json!({"count": 3, "count(v)": 2}))]
+    {
+        let target = format!("collections/readings/query?tile=P&agg={aggregates}");
+        assert_eq!(query(&site.world, &target).unwrap().0[0], row);
+    }
+}
