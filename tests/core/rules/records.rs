@@ -272,3 +272,24 @@ fn the_two_counts_of_a_fields_own_point_have_different_headings() {
         assert_eq!(query(&site.world, &target).unwrap().0[0], row);
     }
 }
+
+#[test]
+fn archived_invalid_values_are_counted_only_if_the_query_reads_the_archive() {
+    let mut site = site(ARCHIVE);
+    site.caption("topic=sensors/a&name=P&field=v&valid_min=0");
+    send_six_an_hour(&mut site, &json!([1, -127, -127, 3]));
+    site.world.pass(5 * 24 * HOUR);
+    send_six_an_hour(&mut site, &json!([1, -127, 3]));
+    for (asked, count) in [
+        ("min(v)", 3),
+        ("median(v),min(v)", 3),
+        ("median(v)", 1),
+        ("min(v)&by=topic", 1),
+        ("min(v)&where=v%3C20", 1),
+    ] {
+        let target = format!("collections/readings/query?tile=P&since=30d&agg={asked}");
+        let (_, notices) = query(&site.world, &target).unwrap();
+        let notice = notices.iter().find(|notice| notice.kind == "invalid").unwrap();
+        assert!(notice.reason.as_ref().unwrap().starts_with(&format!("{count} invalid")), "{asked}");
+    }
+}

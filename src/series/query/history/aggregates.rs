@@ -136,6 +136,21 @@ const fn kind_of(aggregate: &Aggregate) -> Option<PointKind> {
     }
 }
 
+/// A summary cannot be divided by a group or a condition.
+fn takes_whole_summaries(query: &Query, history: &History) -> bool {
+    query.by.is_empty() && history.sensors.iter().all(|(sensor, _)| query.takes_all_of(&sensor.origin))
+}
+
+fn can_use_summaries(aggregate: &Aggregate, history: &History) -> bool {
+    match kind_of(aggregate) {
+        // The times of a state were summed up with the point's own limit.
+        Some(PointKind::State) => {
+            aggregate.gap_max_ms.is_none() || aggregate.gap_max_ms == history.declared.no_data_ms
+        }
+        kind => kind.is_some(),
+    }
+}
+
 /// The history of a field, with those sensors that a query selects.
 fn selected(history_of: &dyn Fn(&FieldRef) -> History, field: &FieldRef, query: &Query) -> History {
     let mut history = history_of(field);
@@ -206,22 +221,18 @@ fn answer_point(
         gaps.add_notice(Notice::of_span(ReadingsNotice::HIDDEN, &times));
     }
     add_reader(history_of, &whole, &mut query, source)?;
-    // A summary cannot be divided by a group or a condition.
-    let takes_all =
-        query.by.is_empty() && whole.sensors.iter().all(|(sensor, _)| query.takes_all_of(&sensor.origin));
+    let takes_all = takes_whole_summaries(&query, &whole);
 
     // Aggregates that would read the same segments share them.
     let mut histories: Vec<(History, PointKind, Vec<usize>)> = Vec::new();
     for (column, aggregate) in query.aggregates.iter().enumerate() {
         let Some(kind) = kind_of(aggregate).filter(|_| takes_all) else { continue };
         let mut history = selected(history_of, &field_of(aggregate), &query);
-        if aggregate.function.holds_values() && aggregate.gap_max_ms != history.declared.no_data_ms {
+        if !can_use_summaries(aggregate, &history) {
+            history.remove_archives();
+        }
+        if aggregate.function.holds_values() {
             history.declared.no_data_ms = aggregate.gap_max_ms;
-            // The times of a state were summed up with the point's own limit.
-            if kind == PointKind::State {
-                history.sensors.iter_mut().for_each(|(_, archives)| archives.clear());
-                history.aliases.iter_mut().for_each(|alias| alias.archives.clear());
-            }
         }
         let end_of =
             |column: usize| held_until_ms.filter(|_| query.aggregates[column].function.holds_values());
@@ -348,11 +359,21 @@ fn report_invalid(
     let wants_last_only = query.every_ms.is_none() && query.aggregates.iter().all(|one| one.function == Last);
     for aggregate in &query.aggregates {
         let field = field_of(aggregate);
-        let history = selected(history_of, &field, query);
+        let mut history = selected(history_of, &field, query);
         let is_affected =
             history.declared.valid.is_declared() && View::of(aggregate, &history.declared) != View::Raw;
         if !is_affected || counted.contains(&field) || notices == INVALID_FIELDS_MAX {
             continue;
+        }
+
+        let reads_archive = takes_whole_summaries(query, &history)
+            && query.aggregates.iter().any(|one| {
+                field_of(one) == field
+                    && View::of(one, &history.declared) != View::Raw
+                    && can_use_summaries(one, &history)
+            });
+        if !reads_archive {
+            history.remove_archives();
         }
 
         let mut span = span_of(query);

@@ -55,6 +55,11 @@ impl History {
         Sampler { offsets: sensor.offsets.clone(), valid: self.declared.valid }
     }
 
+    fn remove_archives(&mut self) {
+        self.sensors.iter_mut().for_each(|(_, archives)| archives.clear());
+        self.aliases.iter_mut().for_each(|alias| alias.archives.clear());
+    }
+
     /// The longest time for which a value holds.
     fn limit_ms(&self) -> i64 {
         self.declared.no_data_ms.unwrap_or(i64::MAX)
