@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use gatewayd_config::rules::{RuleKind, SUMMARY_REVISION, SUMMARY_TIME};
-use gatewayd_series::captions::field_key;
 use gatewayd_series::history::{Archive, INCREASE_ENDING, LEFT_OUT, STATES_ENDING, Totals};
 use gatewayd_series::{Aggregate, FieldRef, Function, Origin, Path};
 
@@ -113,7 +112,7 @@ impl ArchiveRule {
                 | Function::Integral
                 | Function::Calculation
         );
-        is_level.then(|| (field_key(&field.unwrap_or_else(FieldRef::default_field).to_string()), function))
+        is_level.then(|| (field.unwrap_or_else(FieldRef::default_field).key(), function))
     }
 
     /// `None` unless the summaries tell the whole truth about the field. With `where` they may lack its peaks.

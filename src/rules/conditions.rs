@@ -12,7 +12,7 @@ use gatewayd_config::rules::RuleKind;
 use gatewayd_documents::{
     Alarm, AlarmLimit, AlarmSpan, PointLimits, RuleConditions, TileAlarm, TileAlarms, json,
 };
-use gatewayd_series::captions::{field_in_query, field_key, has_tag};
+use gatewayd_series::captions::{field_in_query, has_tag};
 use gatewayd_series::{Alignment, Origin};
 
 use crate::alarm::{FIELD_TAG, Limits, comparisons};
@@ -41,7 +41,7 @@ impl OpenAlarm<'_> {
         if let Some((field, _)) = self.point {
             return vec![field.to_owned()];
         }
-        self.rule.plan.condition_fields.iter().map(|(name, _)| field_key(name)).collect()
+        self.rule.plan.condition_fields.iter().flat_map(|(_, field)| field.keys()).collect()
     }
 
     /// Its document, as if it were the only alarm of its series.
@@ -238,7 +238,7 @@ fn limits_of(plan: &Plan) -> Vec<AlarmLimit> {
     let limits = plan.settings.raise.iter().flat_map(|raise| raise.value.limits());
     let limits = limits.map(|(field, operator, value)| AlarmLimit {
         rule: plan.name.clone(),
-        field: field_in_query(&field_key(&field.to_string())),
+        field: field_in_query(&field.key()),
         operator: operator.to_owned(),
         value,
     });

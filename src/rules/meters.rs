@@ -6,7 +6,7 @@ use std::sync::Arc;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
-use gatewayd_series::captions::{Captions, Meter, RateMax, field_key};
+use gatewayd_series::captions::{Captions, Meter, RateMax};
 use gatewayd_series::{FieldRef, Function, Meters, Origin};
 
 use crate::rule::Machine;
@@ -21,7 +21,7 @@ pub struct DeclaredMeters {
     archives: Vec<ArchiveRule>,
     /// The rate of a query, for all its counters. It takes the place of those of the points.
     pub query_rate: Option<RateMax>,
-    /// The same for a rule, by the key of the field.
+    /// The same for a rule, by either of the [keys](FieldRef::keys) of the field.
     pub(crate) rule_rates: BTreeMap<String, RateMax>,
 }
 
@@ -117,9 +117,18 @@ impl DeclaredMeters {
 
 impl Meters for DeclaredMeters {
     fn of(&self, collection: &str, origin: &Origin, field: &FieldRef) -> Meter {
-        let key = field_key(&field.to_string());
-        let meter = self.of_point(collection, origin, &key);
-        let own_rate = self.query_rate.or_else(|| self.rule_rates.get(&key).copied());
+        let keys = field.keys();
+        let mut meter = Meter::default();
+        for key in &keys {
+            let declared = self.of_point(collection, origin, key);
+            meter.rate_max = meter.rate_max.or(declared.rate_max);
+            if meter.changes_ms.is_empty() {
+                meter.changes_ms = declared.changes_ms;
+            }
+        }
+
+        let own_rate =
+            self.query_rate.or_else(|| keys.iter().find_map(|key| self.rule_rates.get(key).copied()));
         Meter { rate_max: own_rate.or(meter.rate_max), ..meter }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gatewayd_series::captions::{Captions, Unwatched, field_key};
+use gatewayd_series::captions::{Captions, Unwatched};
 use gatewayd_series::{KeepPolicy, Origin};
 
 use crate::Rules;
@@ -80,7 +80,7 @@ pub fn watchers<'r>(rules: &'r Rules, collection: &str, origin: &Origin) -> Vec<
             if plan.settings.condition.is_some() && !alarms.has_heard(origin) {
                 continue;
             }
-            let fields = plan.condition_fields.iter().map(|(name, _)| field_key(name)).collect();
+            let fields = plan.condition_fields.iter().flat_map(|(_, field)| field.keys()).collect();
             watchers.push(Watcher::Rule { rule: &plan.name, fields });
         } else if plan.tagging.stores(&origin.topic) {
             watchers.push(Watcher::Limits { unwatched: alarms.survey.unwatched.of(origin) });

@@ -8,7 +8,6 @@ use gatewayd_base::time::zone;
 use gatewayd_base::topic::matches_text;
 use gatewayd_base::units::{DAY, show_duration};
 use gatewayd_ingest::route::{Filter, Path, Route, TimeFormat, Zone};
-use gatewayd_series::captions::field_key;
 use gatewayd_series::{Alignment, FieldRef, Function};
 
 use super::collisions::{self, hides_id_tag};
@@ -139,7 +138,7 @@ pub(crate) fn check_counting(config: &mut SiteConfig, findings: &mut Findings) {
             .values()
             .flat_map(gatewayd_series::Aggregate::terms)
             .filter(|one| matches!(one.function, Function::Increase | Function::Rate))
-            .map(|one| field_key(&one.field.clone().unwrap_or_else(FieldRef::default_field).to_string()))
+            .flat_map(|one| one.field.clone().unwrap_or_else(FieldRef::default_field).keys())
             .collect();
         if let Some(field) = counting.rate_max.keys().find(|field| !counted.contains(field)) {
             let why = format!(

@@ -53,7 +53,9 @@ fn concerns(alarm: &AlarmSpan, field: &str, rules: &[RuleConditions]) -> bool {
     }
     let rule = rules.iter().find(|rule| rule.rule == alarm.rule && alarm.state == "raised");
     let raise = rule.and_then(|rule| Condition::parse(rule.raise.as_ref()?).ok());
-    raise.is_none_or(|raise| raise.field_refs().iter().any(|named| field_key(&named.to_string()) == field))
+    raise.is_none_or(|raise| {
+        raise.field_refs().iter().flat_map(gatewayd_series::FieldRef::keys).any(|key| key == field)
+    })
 }
 
 /// The alarms that each sensor had while it measured the point, and the limits of the present one.

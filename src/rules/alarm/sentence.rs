@@ -32,15 +32,15 @@ impl<'w> Wording<'w> {
     pub fn of(plan: &'w Plan, origin: &'w Origin, watch: &'w Watch) -> Self {
         let point = watch.field(origin);
         let sensor = &*watch.sensor(origin);
-        let field = match (point, &plan.condition_fields[..]) {
-            (Some(point), _) => Some(point.to_owned()),
-            (None, [(name, _)]) => Some(field_key(name)),
-            (None, _) => None,
-        };
-
         let mut caption = plan.captions.of(sensor);
         let units = watch.alarm().units.iter().map(|(key, unit)| (point.map_or(key, str::to_owned), unit));
         caption.add_sent_units(units);
+
+        let field = match (point, &plan.condition_fields[..]) {
+            (Some(point), _) => Some(point.to_owned()),
+            (None, [(_, field)]) => Some(field.key_in(&caption)),
+            (None, _) => None,
+        };
         let name = name_of(&caption, sensor, plan.tagging.own_tags(sensor), field.as_deref());
         Self { plan, watch, topic: &origin.topic, caption, field, name }
     }
@@ -156,10 +156,16 @@ impl<'w> Wording<'w> {
 
     fn listed(&self, known: &Known, verb: &str) -> String {
         let values = shown_values(known).map(|(name, value)| {
-            let field = self.field.clone().unwrap_or_else(|| field_key(name));
+            let field = self.field.clone().unwrap_or_else(|| self.key_of(name));
             format!("{} {verb} {}", self.label(&field), self.words(&field, value))
         });
         shortened(&values.collect::<Vec<_>>().join(", "), PART_CHARS_MAX).to_owned()
+    }
+
+    /// The key of the field that has this name among the known values.
+    fn key_of(&self, name: &str) -> String {
+        let named = self.plan.condition_fields.iter().find(|(known, _)| known == name);
+        named.map_or_else(|| field_key(name), |(_, field)| field.key_in(&self.caption))
     }
 
     fn only_value<'k>(&self, known: &'k Known) -> Option<(&str, &'k Value)> {
@@ -183,13 +189,13 @@ impl<'w> Wording<'w> {
             return comparisons(&limits.values).collect();
         }
         let all = self.plan.settings.raise.iter().flat_map(|raise| raise.value.limits());
-        let own = all.filter(|(limited, ..)| field_key(&limited.to_string()) == field);
+        let own = all.filter(|(limited, ..)| limited.key_in(&self.caption) == field);
         own.map(|(_, operator, limit)| (operator, limit)).collect()
     }
 
     fn first_limit(&self) -> Option<String> {
         let (field, _, limit) = *self.plan.settings.raise.as_ref()?.value.limits().first()?;
-        Some(self.with_unit(&field.to_string(), &words_of(&Value::Number(limit))))
+        Some(self.with_unit(&field.key_in(&self.caption), &words_of(&Value::Number(limit))))
     }
 
     /// Such as "above" and "-10 °C".

@@ -1,13 +1,13 @@
 //! The units that a device has sent for the fields of a rule's conditions.
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
-use gatewayd_series::captions::{DEFAULT_FIELD, field_key, unit_sign_in};
+use gatewayd_series::captions::{DEFAULT_FIELD, unit_sign_in};
 use gatewayd_series::document::Payload;
 use gatewayd_series::{Item, Path, sparkplug};
 
 use crate::plan::Plan;
 
-/// Signs by [`field_key`].
+/// Signs by the keys of their fields.
 #[derive(PartialEq, Debug, Default)]
 pub(super) struct SentUnits(Vec<(String, String)>);
 
@@ -18,7 +18,7 @@ impl SentUnits {
     pub fn note_birth(&mut self, plan: &Plan, item: &Item<'_>) -> bool {
         let Payload::Object(json) = Payload::of(item.payload) else { return false };
         let unit_of = |key: String| sparkplug::units_in(json).find(|(named, _)| *named == key);
-        self.set(plan.condition_fields.iter().filter_map(|(name, _)| unit_of(field_key(name))).collect())
+        self.set(plan.condition_fields.iter().filter_map(|(_, field)| unit_of(field.key())).collect())
     }
 
     /// Takes the member `unit`, which is that of the value, as in SenML. True when it has changed.

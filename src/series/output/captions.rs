@@ -73,11 +73,11 @@ impl CsvCaptions {
         let function = Aggregate { field: None, ..aggregate.clone() }.to_string();
         let series_name = common(self.series.values().map(|(name, _)| Some(name)));
         let prefix = series_name.map(|name| format!("{name}: ")).unwrap_or_default();
-        let Some(field) = aggregate.field_ref().map(|field| field_key(&field.to_string())) else {
+        let Some(field) = aggregate.field_ref() else {
             return prefix + &function;
         };
-        let fields = || self.series.values().map(|(_, caption)| caption.field(&field));
-        let name = common(fields().map(|field| field.name)).unwrap_or_else(|| field.clone());
+        let fields = || self.series.values().map(|(_, caption)| caption.field(&field.key_in(caption)));
+        let name = common(fields().map(|field| field.name)).unwrap_or_else(|| field.heading_key());
         let unit = common(fields().map(|field| field.unit)).and_then(|unit| match aggregate.function {
             // The unit of an integral is that of its field times a time, which only the user can name.
             Function::Count | Function::CountDistinct | Function::Starts | Function::Integral => None,

@@ -293,3 +293,31 @@ fn archived_invalid_values_are_counted_only_if_the_query_reads_the_archive() {
         assert!(notice.reason.as_ref().unwrap().starts_with(&format!("{count} invalid")), "{asked}");
     }
 }
+
+#[test]
+fn the_largest_rate_of_a_counter_in_an_array_applies_in_either_spelling() {
+    let rule = "[rule.used]\nevery = '1h'\nkeep = '1y'\nfields = { used = 'increase(v[0])' }\n";
+    for key in ["v[0]", "v.0"] {
+        for table in ["", "[caption.a]\ntopic = 'sensors/a'\n"] {
+            let mut site = site(&format!("{rule}{table}rate_max = {{ '{key}' = '60/h' }}"));
+            send_six_an_hour(&mut site, &json!([[100], [101], [102], [5000], [5001], [5002]]));
+            site.world.pass(2 * HOUR);
+            let (rows, _) = query(&site.world, "collections/used/query?agg=sum(used)").unwrap();
+            assert_eq!(rows[0]["sum(used)"], 4.0, "{table}{key}");
+        }
+    }
+}
+
+#[test]
+fn a_field_in_an_array_has_the_alarms_of_its_rule_and_the_peak_of_its_summaries() {
+    let mut site = site(&format!("{ARCHIVE}[rule.warm]\nraise = 'v[0] > 5'"));
+    site.caption("topic=sensors/a&name=P&field=v%5B0%5D&unit=bar");
+    send_six_an_hour(&mut site, &json!([[1], [9], [2]]));
+    site.world.pass(2 * HOUR);
+
+    let record = record(&site, "P");
+    assert_eq!(record["limits"][0]["value"], 5.0);
+    assert!(record["alarms"][0]["text"].to_string().contains("9 bar, above 5 bar"), "{record}");
+    let (rows, _) = query(&site.world, "collections/hourly/query?agg=max(v%5B0%5D)").unwrap();
+    assert_eq!(rows[0]["max(v.0)"], 9.0);
+}

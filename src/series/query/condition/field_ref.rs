@@ -4,7 +4,7 @@
 use std::fmt;
 
 use crate::encoding::chunk::within;
-use crate::terms::captions::field_key;
+use crate::terms::captions::{SeriesCaption, field_key};
 use crate::terms::origin::Origin;
 use crate::terms::path::Path;
 use crate::terms::reading::Item;
@@ -65,10 +65,32 @@ impl FieldRef {
     /// The name under which captions and summaries have the field. It has `a[0]` where a column's heading has `a.0`.
     #[must_use]
     pub fn key(&self) -> String {
-        match self.paths().first().and_then(Path::listed_name) {
-            Some(name) => field_key(name),
-            None => field_key(&self.to_string()),
-        }
+        let listed = self.paths().first().and_then(|path| {
+            // Only the heading has `a[n=x]` for `a[n = 'x']`.
+            path.listed_name().filter(|name| !(path.selects() && name.contains(['\'', ' '])))
+        });
+        listed.map_or_else(|| self.heading_key(), field_key)
+    }
+
+    /// Its [key](Self::key), and then its heading if that differs. Settings may name the field by either.
+    #[must_use]
+    pub fn keys(&self) -> Vec<String> {
+        let mut keys = vec![self.key(), self.heading_key()];
+        keys.dedup();
+        keys
+    }
+
+    /// Its key if a caption declares that, or else its heading.
+    #[must_use]
+    pub fn key_in(&self, caption: &SeriesCaption) -> String {
+        let key = self.key();
+        let is_declared =
+            caption.main() == Some(key.as_str()) || caption.field_keys().any(|known| known == key);
+        if is_declared { key } else { self.heading_key() }
+    }
+
+    pub(crate) fn heading_key(&self) -> String {
+        field_key(&self.to_string())
     }
 
     /// Its value, if the origin alone determines it.

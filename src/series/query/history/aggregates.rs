@@ -22,7 +22,7 @@ use crate::query::gaps::Gaps;
 use crate::query::notices::Notice;
 use crate::query::point::{PointField, PointReader, SensorField, View};
 use crate::query::{Bucket, Query, QueryError, Sink, Source, Succession};
-use crate::terms::captions::{PointKind, field_key};
+use crate::terms::captions::PointKind;
 use crate::terms::path::Path;
 
 /// The fields whose invalid values the notices of one answer count. They share an HTTP header.
@@ -109,7 +109,7 @@ fn with_true_extremes(mut query: Query) -> Query {
             _ => continue,
         };
         let field = field_of(aggregate);
-        let extreme = Path::name(&(field_key(&field.to_string()) + ending));
+        let extreme = Path::name(&(field.key() + ending));
         aggregate.field = Some(FieldRef::Field([&[extreme], field.paths()].concat()));
     }
     query
