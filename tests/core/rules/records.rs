@@ -321,3 +321,35 @@ fn a_field_in_an_array_has_the_alarms_of_its_rule_and_the_peak_of_its_summaries(
     let (rows, _) = query(&site.world, "collections/hourly/query?agg=max(v%5B0%5D)").unwrap();
     assert_eq!(rows[0]["max(v.0)"], 9.0);
 }
+
+#[test]
+fn a_valid_range_that_is_newer_than_the_summaries_leaves_each_hour_its_consumption() {
+    let (low, high) = (0, 999_999);
+    for faults in [
+        vec![(2, low)],
+        vec![(2, high)],
+        vec![(20, high)],
+        vec![(8, high), (14, high), (20, low)],
+        vec![(19, low), (21, high)],
+    ] {
+        let mut totals: Vec<i32> = (1000..1024).collect();
+        for &(at, value) in &faults {
+            totals[at] = value;
+        }
+        let mut site = site(ARCHIVE);
+        site.caption("topic=sensors/a&name=P&field=v&counter=yes");
+        send_six_an_hour(&mut site, &json!(totals));
+        expire(&mut site);
+        site.caption("topic=sensors/a&field=v&valid_min=1&valid_max=900000");
+
+        for (from, to, used) in [(0_u64, 4_u64, 23.0), (0, 1, 5.0), (1, 2, 6.0), (2, 3, 6.0), (3, 4, 6.0)] {
+            let span = format!("since={}&until={}", START_MS + from * 3_600_000, START_MS + to * 3_600_000);
+            let target = format!("collections/readings/query?tile=P&{span}&agg=increase(v)");
+            assert_eq!(
+                query(&site.world, &target).unwrap().0[0]["increase(v)"],
+                used,
+                "{faults:?} {from}..{to}"
+            );
+        }
+    }
+}

@@ -28,6 +28,8 @@ struct Row {
     window: Range<i64>,
     /// `None` if no total was valid.
     totals: Option<Numbers>,
+    /// The minimum and the maximum of all totals, valid or not.
+    extremes: [Option<f64>; 2],
     has_invalid: bool,
     is_estimate: bool,
     increase: Option<f64>,
@@ -60,7 +62,8 @@ impl<'t> ArchivedCounter<'t> {
 
         let mut to_estimate: Vec<Range<i64>> = Vec::new();
         let mut is_estimating = false;
-        self.rows(source, &self.tier.query(span), &mut |row| {
+        self.rows(source, &self.tier.query(span), &mut |mut row| {
+            self.restore_totals(previous.as_ref(), &mut row);
             let was_estimating = std::mem::take(&mut is_estimating);
             if row.is_estimate {
                 self.tell_approximate(&row.window);
@@ -135,14 +138,66 @@ impl<'t> ArchivedCounter<'t> {
         let since_ms =
             self.tier.sensor.since_ms.map_or(i64::MIN, |since_ms| self.archive.window(since_ms).start);
         let earlier = Query { newest_first: true, ..self.tier.query(&(since_ms..until_ms)) };
-        let (mut last, mut has_invalid, mut is_estimate) = (None, false, false);
+        let mut from_ms = until_ms;
+        // Estimated totals follow from those before them.
         self.rows(source, &earlier, &mut |row| {
-            has_invalid |= row.has_invalid;
-            is_estimate |= row.is_estimate;
-            last = Some(Row { has_invalid, is_estimate, ..row }).filter(|row| row.totals.is_some());
-            last.is_none()
+            from_ms = row.window.start;
+            row.totals.is_none() || row.is_estimate
+        })?;
+
+        let mut last: Option<Row> = None;
+        self.rows(source, &self.tier.query(&(from_ms..until_ms)), &mut |mut row| {
+            self.restore_totals(last.as_ref(), &mut row);
+            if row.totals.is_some() {
+                last = Some(row);
+            } else if let Some(last) = &mut last {
+                last.has_invalid |= row.has_invalid;
+                last.is_estimate |= row.is_estimate;
+            }
+            true
         })?;
         Ok(last)
+    }
+
+    /// Of a summary that is older than the valid range, an invalid extreme leaves one total at most. Its increase
+    /// tells the others, unless it has counted the invalid one.
+    fn restore_totals(&self, previous: Option<&Row>, row: &mut Row) {
+        let Some(increase) = row.increase.filter(|_| row.is_estimate) else { return };
+        let before = previous
+            .and_then(|previous| previous.totals)
+            .filter(|before| Some(before.to_ms) >= self.tier.sensor.since_ms);
+        let Some(level) = row.totals.or(before).map(|totals| totals.last) else { return };
+        let is_invalid = |total: &f64| !self.tier.sampler.is_valid_number(row.window.start, *total);
+        let [below, above] = row.extremes.map(|total| total.filter(is_invalid));
+
+        // It has then counted the distance to that value, or mostly the total itself, as after a reset.
+        let has_counted_invalid =
+            below.into_iter().chain(above).any(|total| increase >= (total - level).abs())
+                || (level..2.0 * level).contains(&increase);
+        if has_counted_invalid {
+            return;
+        }
+
+        let (from_ms, to_ms) = (row.window.start, row.window.end - 1);
+        let totals = row.totals.get_or_insert_with(|| Numbers {
+            min: level,
+            first: level,
+            last: level,
+            from_ms,
+            to_ms,
+            ..Numbers::default()
+        });
+        let from = before.map_or(level, |before| before.last);
+        let reached = with_offset(from, increase).max(level);
+        match (before, above) {
+            (None, None) => [totals.first, totals.min] = [with_offset(level, -increase); 2],
+            (Some(_), None) => totals.max = reached,
+            (Some(before), Some(_)) if from > 0.0 && from >= before.max && from <= level => {
+                [totals.last, totals.max] = [reached; 2];
+            }
+            // The last total is unknown. As it stays below the maximum, the next summary keeps its own increase.
+            (_, Some(_)) => totals.max = with_offset(from.max(level), increase),
+        }
     }
 
     /// Whether a summary whose own window explains its increase may have begun without the total before a silence.
@@ -253,6 +308,7 @@ impl<'t> ArchivedCounter<'t> {
     ) -> Result<(), QueryError> {
         let member = |name: &str| FieldRef::Field(vec![Path::name(name)]);
         let mut fields = vec![member(LEFT_OUT)];
+        fields.extend_from_slice(&self.archive.columns[2..]);
         match &self.archive.totals {
             Totals::Default(key) => {
                 let name = format!("{key}{INCREASE_ENDING}");
@@ -262,7 +318,9 @@ impl<'t> ArchivedCounter<'t> {
         }
 
         self.tier.summaries(source, query, i64::MAX, &fields, &mut |Summary { window, digest, members }| {
-            let (Some(digest), [left_out, increases @ ..]) = (digest, &members[..]) else { return true };
+            let (Some(digest), [left_out, lowest, highest, increases @ ..]) = (digest, &members[..]) else {
+                return true;
+            };
             let increase = match increases {
                 // If the name has a minimum, it is that of a field of the device, and the increase has `_` in front.
                 [renamed, min, plain] => {
@@ -273,6 +331,7 @@ impl<'t> ArchivedCounter<'t> {
             each(Row {
                 window,
                 totals: digest.numbers,
+                extremes: [lowest.number(), highest.number()],
                 has_invalid: digest.has_invalid_numbers,
                 is_estimate: digest.estimated == Estimated::All,
                 increase,
