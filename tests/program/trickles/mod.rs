@@ -4,6 +4,7 @@
 //! With `TRICKLE_EARLIER_PROGRAM`, that program plays them, and this one has to open and drain what is left.
 
 pub mod ahead;
+mod kept;
 mod pumps;
 mod records;
 mod report_cost;
