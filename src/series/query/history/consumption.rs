@@ -247,11 +247,17 @@ impl<'t> ArchivedCounter<'t> {
     /// The increase of a window from its valid totals alone. It is exact as long as they only rise.
     fn valid_increase(&self, previous: Option<&Row>, totals: &Numbers, window: &Range<i64>) -> f64 {
         let before = previous.and_then(|previous| previous.totals);
-        let (from_ms, from) =
+        let (from_ms, mut from) =
             before.map_or((totals.from_ms, totals.first), |before| (before.to_ms, before.last));
+        // A summary with restored totals has counted up to its maximum.
+        let is_restored = previous.is_some_and(|previous| previous.is_estimate);
+        if let Some(before) = before.filter(|before| is_restored && before.max <= totals.min) {
+            from = before.max;
+        }
+
         let rise = with_offset(totals.max, -from).max(0.0);
         let is_allowed = can_count(&self.meter, rise, from_ms, totals.to_ms);
-        if !is_allowed || !only_rises(from, totals) || previous.is_some_and(|previous| previous.is_estimate) {
+        if !is_allowed || !only_rises(from, totals) || is_restored {
             self.tell_approximate(window);
         }
         if is_allowed { rise } else { 0.0 }
