@@ -41,7 +41,17 @@ impl OpenAlarm<'_> {
         if let Some((field, _)) = self.point {
             return vec![field.to_owned()];
         }
-        self.rule.plan.condition_fields.iter().flat_map(|(_, field)| field.keys()).collect()
+        let plan = &self.rule.plan;
+        let mut fields = Vec::new();
+        for (_, field) in &plan.condition_fields {
+            let mut keys = field.keys();
+            // Two names would count as two fields, and could put the alarm on a second tile.
+            if keys.len() > 1 && plan.captions.of(&self.origin).field_keys().any(|known| known == keys[1]) {
+                keys.reverse();
+            }
+            fields.push(keys.swap_remove(0));
+        }
+        fields
     }
 
     /// Its document, as if it were the only alarm of its series.
