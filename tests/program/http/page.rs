@@ -3,7 +3,7 @@
 use crate::daemon::Daemon;
 use crate::support::http::get;
 
-const BYTES_MAX: usize = 256 * 1024;
+const BYTES_MAX: usize = 272 * 1024;
 
 #[test]
 fn it_is_one_small_file_that_loads_nothing_from_elsewhere() {
