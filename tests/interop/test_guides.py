@@ -378,7 +378,7 @@ def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
 
 
 def test_getting_started_gives_a_new_gateway_its_first_users(machine):
-    remove_queue = re.search(r"`(gatewayd .* queue rm work)`", (ROOT / "docs/guides/getting-started.md").read_text())[1]
+    remove_queue = re.search(r"`(sudo gatewayd queue rm work)`", (ROOT / "docs/guides/getting-started.md").read_text())[1]
     machine(f"""
         systemctl start gatewayd
         {typed("getting-started", "--until '## 7.'")}
