@@ -33,18 +33,27 @@ pub(super) fn of_field(
     may_read: &dyn Fn(&Origin) -> bool,
     field: &FieldRef,
 ) -> History {
+    // A field in an array may be declared as `a[0]` or as `a.0`.
+    let keys = field.keys();
+    let declared = keys.iter().find(|key| entry.caption.field_keys().any(|known| known == key.as_str()));
+    let key = declared.cloned().unwrap_or_else(|| field.key());
+
     let mut history = History {
         collection: (*entry.collection).into(),
         field: field.clone(),
         sensors: Vec::new(),
         aliases: Vec::new(),
-        declared: entry.caption.declarations(&field.key()),
+        declared: entry.caption.declarations(&key),
         hidden: Vec::new(),
         has_hidden_archive: false,
     };
-    let key = field.key();
     for mut sensor in entry.sensors(&key, None) {
         if may_read(&sensor.origin) {
+            for other in &keys {
+                if *other != key && sensor.offsets.is_empty() {
+                    sensor.offsets = entry.offsets_of(&sensor.origin, other);
+                }
+            }
             let mut archives_of = |field: &FieldRef| {
                 let archives = rules.iter().filter_map(|rule| rule.archive(&sensor.origin, field));
                 let (readable, hidden): (Vec<Archive>, _) =

@@ -134,8 +134,9 @@ impl<'q> TileQuery<'q> {
 fn replace_word(term: &mut Aggregate, entry: &Entry, main: Option<&FieldRef>) -> Result<(), Refused> {
     let Some(asked) = term.state().cloned() else { return Ok(()) };
     let field = term.field.as_ref().or(main).cloned();
-    let words =
-        entry.caption.field(&field.as_ref().map_or_else(|| DEFAULT_FIELD.to_owned(), FieldRef::key)).states;
+    let keys = field.as_ref().map_or_else(|| vec![DEFAULT_FIELD.to_owned()], FieldRef::keys);
+    let mut declared = keys.iter().map(|key| entry.caption.field(key).states);
+    let words = declared.find(|words| !words.is_empty()).unwrap_or_default();
     if words.keys().any(|value| State::of_text(value) == asked) {
         return Ok(());
     }

@@ -353,3 +353,19 @@ fn a_valid_range_that_is_newer_than_the_summaries_leaves_each_hour_its_consumpti
         }
     }
 }
+
+#[test]
+fn a_field_in_an_array_may_be_declared_with_a_dot() {
+    for (settings, aggregate, expected) in [
+        ("valid_min=0&calibration=10", "avg(v%5B0%5D)", 12.0),
+        ("states=1%3Doff,3%3Don", "starts(v%5B0%5D,on)", 1.0),
+    ] {
+        let mut site = site("");
+        site.caption(&format!("topic=sensors/a&name=P&field=v.0&{settings}"));
+        send_six_an_hour(&mut site, &json!([[1], [3], [-127]]));
+        let target = format!("collections/readings/query?tile=P&since=1d&agg={aggregate}");
+        let rows = query(&site.world, &target).unwrap().0;
+        let values: Vec<f64> = rows[0].as_object().unwrap().values().filter_map(Value::as_f64).collect();
+        assert_eq!(values, [expected], "{settings}");
+    }
+}
