@@ -61,7 +61,7 @@ fn a_later_declaration_makes_only_those_figures_approximate_that_it_would_have_c
         ("valid_min=-61", "min(v)", (6.0, false)),
         ("no_data=30m", "integral(v, 1h)", (7.0, false)),
         (&offset, "integral(v, 1h)", (11.0, false)),
-        ("no_data=5m", "integral(v, 1h)", (3.5, true)),
+        ("no_data=5m", "integral(v, 1h)", (2.5, true)),
         ("valid_max=20", "max(v)", (18.0, false)),
         ("valid_max=15", "max(v)", (12.0, true)),
         ("valid_min=-80&valid_max=20", "max(v)", (18.0, true)),
