@@ -371,7 +371,7 @@ impl Comparison<'_> {
         let right = point.figure(figure, span, gaps).filter(|_| point.valid(span).next().is_some());
         // A gap begins a millisecond after a reading. Whether that counts shows on a day with only seconds of values.
         let wider: Vec<_> = gaps.iter().map(|gap| gap.start - 1..gap.end).collect();
-        let also_right = right.and(point.figure(figure, span, &wider)).or(right);
+        let also_right = right.and_then(|_| point.figure(figure, span, &wider)).or(right);
         let is_right =
             [right, also_right].iter().any(|one| are_equal(figure, day["time_mean"].as_f64(), *one));
         self.require(is_right, || format!("time_mean: {day} lacks {right:?}"));

@@ -60,6 +60,7 @@ impl Site {
         }
     }
 
+    #[expect(clippy::print_stdout, reason = "the trace is for a person")]
     fn play(&mut self, time_ms: i64, event: &Event) {
         if is_traced() {
             println!("{} {event:?}", utc(time_ms));
