@@ -15,6 +15,8 @@ fn main() {
     if variable("PROFILE") == "release" && links_with_lld() {
         let script = Path::new(&variable("CARGO_MANIFEST_DIR")).join(SCRIPT);
         println!("cargo::rustc-link-arg-bins=-T{}", script.display());
+        // Generic functions often compile to the same code, and nothing compares their addresses.
+        println!("cargo::rustc-link-arg-bins=-Wl,--icf=all");
     }
 }
 
