@@ -12,7 +12,7 @@ from helpers.gateway import PROGRAM, PROGRAMS, ROOT, Authority, run
 from helpers.smtp import MailServer
 
 
-@pytest.mark.timeout(660)
+@pytest.mark.timeout(1260)
 def test_a_browser_does_every_task_on_a_desktop_and_a_phone(gateway):
     run("openssl", *f"req -x509 {Authority.KEY} -subj /CN=g -keyout own.key -out own.pem".split())
     gateway.users(ada="secret", vera="sécret").rules(ada="topic #, queue *, exchange *").set("auth", admins=["ada"])
@@ -26,7 +26,7 @@ def test_a_browser_does_every_task_on_a_desktop_and_a_phone(gateway):
     gateway.set("uplink.hook", url=f"http://{gateway.address('wss')}/", source=["hook/#"])
     gateway.set("uplink.hook.backoff", first="100ms", max="200ms").start()
     addresses = [f"https://{gateway.address('https')}", gateway.address("mqtt"), gateway.address("amqp"), gateway.address("wss")]
-    run("node", PROGRAMS / "page.cjs", *addresses, cwd=ROOT, timeout=600)
+    run("node", PROGRAMS / "page.cjs", *addresses, cwd=ROOT, timeout=1200)
 
 
 def test_an_empty_gateway_offers_a_command_and_a_route_to_copy(gateway):

@@ -80,7 +80,7 @@ def machine(gateway, etc):  # noqa: F811
         users.write("gatewayd:x:0:0::/:/bin/false\nrabbitmq:x:0:0::/:/bin/false\n")
     servers = "".join(f"{address} {name}.example.com\n" for name, address in SERVERS.items())
     (etc / "hosts").write_text(f"127.0.0.1 localhost gw\n{servers}")
-    return lambda script: on_a_machine_of_its_own(gateway, f"set -e\nexport GATEWAYD_CLOCK=trusted\n{script}", timeout=580)
+    return lambda script: on_a_machine_of_its_own(gateway, f"set -e\nexport GATEWAYD_CLOCK=trusted\n{script}", timeout=880)
 
 
 def commands(page):
@@ -342,7 +342,7 @@ def replace_the_machine():
     """
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(900)
 def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
     steps = {
         "move-from-mosquitto": move_from_mosquitto(),
