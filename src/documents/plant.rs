@@ -398,6 +398,9 @@ documents! {
         pub operator: String,
         /// The number.
         pub value: f64,
+        /// The field's other spelling, such as `a[0]` for `a.0`. Left out if it has none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub field_alias: Option<String>,
     }
 
     /// A time in alarm.

@@ -6,9 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use gatewayd_base::sort::CollectTree;
-use gatewayd_documents::{Tile, TileAlarm, TileAlarms};
+use gatewayd_documents::{AlarmLimit, Tile, TileAlarm, TileAlarms};
 use gatewayd_gateway::Gateway;
 use gatewayd_rules::OpenAlarm;
+use gatewayd_series::captions::field_key;
 use gatewayd_series::{Allowed, Origin};
 
 use crate::Catalog;
@@ -16,6 +17,12 @@ use crate::tiles::{self, Alarmed, Entry, Index, Recent, Wanted};
 
 /// The alarm on a tile, if any, with the keys of the fields that it is about.
 pub type ShownAlarm = Option<(TileAlarm, Vec<String>)>;
+
+/// Whether a limit is about the field with this key, in either spelling.
+pub(crate) fn is_limit_of(limit: &AlarmLimit, key: &str) -> bool {
+    field_key(&limit.field) == key
+        || limit.field_alias.as_deref().is_some_and(|alias| field_key(alias) == key)
+}
 
 /// The tiles of an index that have an open alarm.
 #[must_use]

@@ -238,6 +238,7 @@ fn point_limits(plan: &Plan, field: &str, limits: &PointLimits) -> Vec<AlarmLimi
     let limits = comparisons(limits).map(|(operator, value)| AlarmLimit {
         rule: plan.name.clone(),
         field: field_in_query(field),
+        field_alias: None,
         operator: operator.to_owned(),
         value,
     });
@@ -248,7 +249,8 @@ fn limits_of(plan: &Plan) -> Vec<AlarmLimit> {
     let limits = plan.settings.raise.iter().flat_map(|raise| raise.value.limits());
     let limits = limits.map(|(field, operator, value)| AlarmLimit {
         rule: plan.name.clone(),
-        field: field_in_query(&field.key()),
+        field: field_in_query(&field.heading_key()),
+        field_alias: (field.key() != field.heading_key()).then(|| field_in_query(&field.key())),
         operator: operator.to_owned(),
         value,
     });

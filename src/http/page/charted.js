@@ -63,7 +63,7 @@ export function forgetTiles() {
 /** The fields of a tile that a rule's condition names. @param {Api.RuleConditions | undefined} rule @param {Api.Tile} tile */
 export function watchedFields(rule, tile) {
   const names = rule?.raise?.match(/"[^"]*"|'[^']*'|[\p{L}_][\p{L}\d_.[\]/-]*/gu) ?? [];
-  return tile.fields.filter(({ field }) => rule?.limits.some(limit => limit.field === field) || names.some(name => name === field));
+  return tile.fields.filter(({ field }) => rule?.limits.some(limit => [limit.field, limit.field_alias].includes(field)) || names.some(name => name === field));
 }
 
 export class Charted {
@@ -252,7 +252,7 @@ export class Charted {
       this.#alarms = { answer, span, rules: answer.spans.length > 0 ? await get(["conditions"]) : [] };
     }
     const { answer: { limits, spans }, rules } = this.#alarms;
-    const own = limits.filter(limit => limit.field === this.field);
+    const own = limits.filter(limit => limit.field === this.field || limit.field_alias === this.field);
     /** @param {Api.AlarmSpan} span */
     const concerns = ({ rule, state, field: point }) => {
       if (point) return point.replaceAll('"', "") === this.field.replaceAll('"', "");

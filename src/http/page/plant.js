@@ -64,7 +64,7 @@ async function loadTiles() {
 function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const { id, name, main, stale, alarm } = tile;
   // Among many, the list beside the chart is narrowed to this series, so that its other values are at hand.
-  const values = tile.fields.filter(({ field }) => field === main?.field || alarm?.limits.some(limit => limit.field === field));
+  const values = tile.fields.filter(({ field }) => field === main?.field || alarm?.limits.some(limit => [limit.field, limit.field_alias].includes(field)));
   // A counter or an amount opens with its consumption. Bars have no limits or times in alarm, so an alarm needs its values.
   const hasBars = hasConsumption(main?.kind) && !alarm;
   const href = chartAddress(tile, values, { span: hasBars ? "30d" : "1d", ...(total > PAGE_ROWS ? { search: name } : null) }, hasBars ? "day" : undefined);

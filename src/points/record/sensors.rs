@@ -10,6 +10,7 @@ use gatewayd_series::captions::field_key;
 use gatewayd_series::history::{History, time_in_service};
 
 use crate::Point;
+use crate::alarms::is_limit_of;
 use crate::tiles::Entry;
 
 /// The main field of an earlier sensor that lacks the record's field, as one of another make may.
@@ -88,7 +89,7 @@ pub(super) fn alarms(
         }
     }
 
-    all.limits.retain(|limit| field_key(&limit.field) == field);
+    all.limits.retain(|limit| is_limit_of(limit, field));
     all.spans.compact_sort_by_key(|alarm| alarm.since_ms);
     all.known_since_ms.take_if(|since_ms| *since_ms <= month.start);
     all

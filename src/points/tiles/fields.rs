@@ -101,7 +101,7 @@ pub fn field_in_alarm(
     let main = chosen_value(wanted, recent).map(|main| field_key(&main.field));
     let rank = |key: &&String| {
         let number = value_of(&wanted.entry.caption, recent, key).and_then(|value| value.value.as_f64());
-        let own = || limits.iter().filter(|limit| field_key(&limit.field) == **key);
+        let own = || limits.iter().filter(|limit| crate::alarms::is_limit_of(limit, key));
         let is_beyond = number.is_some_and(|number| {
             own().any(|limit| match limit.operator.as_str() {
                 ">" => number > limit.value,

@@ -369,3 +369,13 @@ fn a_field_in_an_array_may_be_declared_with_a_dot() {
         assert_eq!(values, [expected], "{settings}");
     }
 }
+
+#[test]
+fn the_limit_of_a_rule_keeps_its_spelling_and_is_in_the_record_of_either() {
+    for key in ["v%5B0%5D", "v.0"] {
+        let mut site = site("[rule.warm]\nraise = 'v[0] > 5'");
+        site.caption(&format!("topic=sensors/a&field={key}&point=P"));
+        send_six_an_hour(&mut site, &json!([[1], [2]]));
+        assert_eq!(record(&site, "P")["limits"][0]["field"], "v.0", "{key}");
+    }
+}

@@ -89,7 +89,9 @@ impl FieldRef {
         if is_declared { key } else { self.heading_key() }
     }
 
-    pub(crate) fn heading_key(&self) -> String {
+    /// Its key as a column's heading spells it.
+    #[must_use]
+    pub fn heading_key(&self) -> String {
         field_key(&self.to_string())
     }
 
