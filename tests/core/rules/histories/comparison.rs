@@ -344,18 +344,15 @@ impl Comparison<'_> {
 
         // A state that the archive lacks has a note in place of the mark.
         let is_approximate = row["approximate"] == true;
+        let lacks_weights = row["time_mean_approximate"] == true;
         for (figure, found) in cells {
-            self.compare(
-                place,
-                figure,
-                span,
-                found,
-                is_approximate || has_note && self.point.kind == Kind::State,
-            );
+            // A summary without a digest also counts the readings that lack the field.
+            let is_marked = is_approximate || lacks_weights && matches!(figure, Figure::Count | Figure::Mean);
+            self.compare(place, figure, span, found, is_marked || has_note && self.point.kind == Kind::State);
         }
         let has_reason =
             self.may_be_inexact(Figure::TimeMean, span) || self.may_be_inexact(Figure::Increase, span);
-        self.require(has_reason || !is_approximate, || format!("needless mark: {row}"));
+        self.require(has_reason || !(is_approximate || lacks_weights), || format!("needless mark: {row}"));
 
         let has_expired = span.end < self.site.now_ms() - RETENTION_MS - DAY_MS && row["readings"] != 0;
         let is_right = if row["archived"] == true { self.may_be_archived(span) } else { !has_expired };
@@ -365,7 +362,7 @@ impl Comparison<'_> {
     /// It leaves out the record's own gaps, which [`Self::gaps`] checks.
     fn mean_over_time(&mut self, day: &Value, span: &Range<i64>, gaps: &[Range<i64>]) {
         let (point, figure) = (self.point, Figure::TimeMean);
-        if point.kind != Kind::Gauge || day["approximate"] == true {
+        if point.kind != Kind::Gauge || day["approximate"] == true || day["time_mean_approximate"] == true {
             return;
         }
         let right = point.figure(figure, span, gaps).filter(|_| point.valid(span).next().is_some());
