@@ -91,7 +91,7 @@ fn day_row(record: &MonthlyRecord, day: &RecordDay) -> Vec<(String, String)> {
     ]);
     match PointKind::of_name(&record.kind) {
         PointKind::Gauge => {
-            members.extend([("time_mean", number(day.time_mean)), ("covered_ms", covered_ms(day))]);
+            members.extend([("time_mean", time_mean(day, record.decimals)), ("covered_ms", covered_ms(day))]);
         }
         PointKind::Counter => members.push(("consumption", number(day.consumption))),
         PointKind::Amount => members.push(("sum", number(day.consumption))),
@@ -111,6 +111,12 @@ fn day_row(record: &MonthlyRecord, day: &RecordDay) -> Vec<(String, String)> {
 
 pub(super) const fn mean_omits_gaps(period: &RecordDay) -> bool {
     period.time_mean.is_some() && period.missing_ms > 0
+}
+
+/// The mean over time, with `~` before an estimate.
+pub(super) fn time_mean(period: &RecordDay, decimals: Option<u8>) -> Value {
+    let mark = if period.time_mean_approximate { "~" } else { "" };
+    json!(fixed(period.time_mean, decimals).map(|mean| format!("{mark}{mean}")))
 }
 
 /// The time that the mean over time covers, if there is one.

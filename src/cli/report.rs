@@ -6,7 +6,7 @@ use crate::argument::{Kind, option};
 use crate::command::Command;
 use crate::printer::Layout;
 use crate::record::{
-    GAP_ADVICE, ask_in_format, cells, covered_ms, fixed, hours, mean_omits_gaps, time_and_starts,
+    GAP_ADVICE, ask_in_format, cells, covered_ms, fixed, hours, mean_omits_gaps, time_and_starts, time_mean,
 };
 use crate::table::text_table;
 use crate::verb::{Given, Verb, routed};
@@ -81,7 +81,7 @@ fn point_row(point: &ReportPoint, is_grouped: bool, has_guess: bool) -> Vec<(Str
         ("gaps_ms", json!((total.missing_ms > 0).then_some(total.missing_ms))),
         ("alarms", json!(format!("{}{more_alarms}", point.alarms))),
         ("source", json!(total.remark())),
-        ("time_mean", json!(fixed(total.time_mean, point.decimals))),
+        ("time_mean", time_mean(total, point.decimals)),
         ("covered_ms", covered_ms(total)),
     ];
     if has_guess {

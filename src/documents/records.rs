@@ -79,6 +79,9 @@ documents! {
         pub covered_ms: i64,
         /// How many values lay outside the valid range, and are left out.
         pub invalid: u64,
+        /// The mean over time is an estimate, as from summaries of a field without a declaration. Those also count
+        /// the readings that lack the field.
+        pub time_mean_approximate: bool,
     }
 
     /// How long and how often a state had one value.

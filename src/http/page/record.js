@@ -45,8 +45,8 @@ const hours = seconds => `${Math.round(seconds / 36) / 100} h`;
 /** @param {Api.RecordState} state */
 const timeAndStarts = state => `${hours(state.time_s)}, ${counted(state.starts, "start")}`;
 
-/** @param {{archived?: boolean, approximate: boolean}} period */
-const marks = ({ archived, approximate }) => (approximate ? " **" : archived ? " *" : "");
+/** @param {{archived?: boolean, approximate: boolean, time_mean_approximate?: boolean}} period */
+const marks = period => (period.approximate || period.time_mean_approximate ? " **" : period.archived ? " *" : "");
 
 /** @param {Api.RecordDay} period */
 const meanOmitsGaps = period => period.time_mean !== null && period.missing_ms > 0;
@@ -54,7 +54,7 @@ const meanOmitsGaps = period => period.time_mean !== null && period.missing_ms >
 /** @param {Api.RecordDay[]} periods */
 const footnotes = periods => element("p", {}, [
   periods.some(one => one.archived) && "* From the summaries in the archive, which do not show short gaps.",
-  periods.some(one => one.approximate) && "** Approximate: a summary reaches across midnight or a change of sensor or offset, or is older than what is declared about the point.",
+  periods.some(one => one.approximate || one.time_mean_approximate) && "** Approximate: a summary reaches across midnight or a change of sensor or offset, or is older than what is declared about the point.",
 ].filter(Boolean).join(" "));
 
 /** @param {Api.MonthlyRecord} record */

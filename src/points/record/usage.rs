@@ -237,5 +237,6 @@ pub fn month_total(month: &str, days: &[RecordDay]) -> RecordDay {
         time_mean: time_means.reduce(decimal_sum).or_else(|| all(|day| day.time_mean).next()),
         covered_ms: timed().map(|day| day.covered_ms).sum(),
         invalid: days.iter().map(|day| day.invalid).sum(),
+        time_mean_approximate: days.iter().any(|day| day.time_mean_approximate),
     }
 }

@@ -25,7 +25,7 @@ const COLUMNS: [&str; 15] = [
     "note",
     "zone",
 ];
-const GAUGE_COLUMNS: [&str; 2] = ["time_mean", "invalid"];
+const GAUGE_COLUMNS: [&str; 3] = ["time_mean", "invalid", "time_mean_approximate"];
 const COUNTER_COLUMNS: [&str; 1] = ["consumption"];
 const STATE_COLUMNS: [&str; 4] = ["state", "hours", "starts", "other_hours"];
 const REPORT_COLUMNS: [&str; 2] = ["group", "alarms"];
@@ -211,6 +211,7 @@ impl Table {
             self.number("min", period.min),
             ("mean", period.mean.map(rounded)),
             ("time_mean", period.time_mean.map(rounded)),
+            ("time_mean_approximate", period.time_mean.map(|_| period.time_mean_approximate.to_string())),
             ("invalid", Some(period.invalid.to_string())),
             self.number("max", period.max),
             ("unit", record.unit.clone()),

@@ -379,3 +379,17 @@ fn the_limit_of_a_rule_keeps_its_spelling_and_is_in_the_record_of_either() {
         assert_eq!(record(&site, "P")["limits"][0]["field"], "v.0", "{key}");
     }
 }
+
+#[test]
+fn an_archived_day_without_a_declaration_has_only_its_mean_over_time_marked() {
+    let mut site = site(ARCHIVE);
+    site.caption("topic=sensors/a&name=P");
+    send_six_an_hour(&mut site, &json!([1, 9, 2]));
+    expire(&mut site);
+
+    let record = record(&site, "P");
+    for period in [&record["days"][0], &record["total"]] {
+        let marks = ["archived", "approximate", "time_mean_approximate"].map(|name| period[name].as_bool());
+        assert_eq!(marks, [true, false, true].map(Some), "{period}");
+    }
+}

@@ -89,7 +89,10 @@ fn a_meter_has_its_consumption_and_a_pump_its_run_hours() {
     verb(&daemon, "caption set --topic sensors/ps1 --field kwh --counter no");
     has(record("--field kwh"), &["gaps source time mean covered\n"]);
     let csv = record("--field kwh --format csv");
-    assert!(csv.contains(",note,zone,time_mean,invalid\r\n") && !csv.contains(",month,"), "{csv}");
+    assert!(
+        csv.contains(",note,zone,time_mean,invalid,time_mean_approximate\r\n") && !csv.contains(",month,"),
+        "{csv}"
+    );
 }
 
 #[test]

@@ -37,6 +37,7 @@ struct Day {
     levels: Levels,
     is_archived: bool,
     is_approximate: bool,
+    is_time_mean_approximate: bool,
 }
 
 impl DailyFigures {
@@ -134,16 +135,15 @@ impl Tally {
 
     /// Adds a digest, which has so many valid readings within `valid_times`.
     fn add(&mut self, digest: &Digest, readings: f64, valid_times: Range<i64>) {
-        // Only a gauge has a mean over time. A long pause within a summary is a gap that nobody can place.
-        let tolerated =
-            if self.kind == PointKind::Gauge { Estimated::Nothing } else { Estimated::AllButLevels };
+        // A long pause within a summary is a gap that nobody can place.
         let hides_gap = self.kind != PointKind::State
             && digest.numbers.is_some_and(|numbers| numbers.pause_ms > self.pause_ms_max);
         let times = digest.time_ms()..digest.times.end;
         for day in self.days_of(&times) {
             day.is_archived |= digest.window.is_some();
             day.is_approximate |=
-                digest.estimated > tolerated || hides_gap || intersection(&day.span, &times) != times;
+                digest.estimated == Estimated::All || hides_gap || intersection(&day.span, &times) != times;
+            day.is_time_mean_approximate |= digest.estimated != Estimated::Nothing;
             if day.span.contains(&times.start) {
                 day.readings += readings;
                 day.invalid += digest.invalid;
@@ -210,7 +210,7 @@ impl Tally {
         }
         for day in self.days_of(&times) {
             day.levels.add_held(held.number, &intersection(&times, &day.span));
-            day.is_approximate |= held.is_estimate;
+            day.is_time_mean_approximate |= held.is_estimate;
         }
     }
 
@@ -331,6 +331,8 @@ impl Day {
             missing_ms: missing.map(|times| (times.end - times.start).max(0)).sum(),
             archived: self.is_archived,
             approximate: self.is_approximate,
+            time_mean_approximate: kind == PointKind::Gauge
+                && (self.is_approximate || self.is_time_mean_approximate),
             ..RecordDay::default()
         }
     }
