@@ -112,7 +112,11 @@ fn replace(given: Given<'_>) -> Command {
 }
 
 fn set(given: Given<'_>) -> Command {
-    wrong_selection(given).unwrap_or_else(|| given.ask(given.parameters(), Text(set_text)))
+    let mut parameters = given.parameters();
+    if given.text("scope").is_none() {
+        parameters.push(("scope", "point".to_owned()));
+    }
+    wrong_selection(given).unwrap_or_else(|| given.ask(parameters, Text(set_text)))
 }
 
 fn removal(given: Given<'_>) -> Command {

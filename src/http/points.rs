@@ -48,6 +48,10 @@ const LAST: &[Parameter] = &[
         "fields",
         r#"Settings of several fields at once, as JSON: {"t1": {"high": -15}, "t2": {"unit": "K"}}"#,
     ),
+    text(
+        "scope",
+        "caption, or point to also change what is set for the device under other tags [default: caption; point for point set]",
+    ),
 ];
 
 /// The parameters of `setCaption`.
@@ -137,6 +141,10 @@ fn target(call: &Call) -> Result<Target, String> {
 }
 
 fn form(call: &Call) -> Result<Form, String> {
+    if !matches!(call.parameter("scope"), None | Some("caption" | "point")) {
+        return Err("scope: give either caption or point".to_owned());
+    }
+
     let field = call.parameter("field").or_else(|| call.parameter("main").filter(|main| !main.is_empty()));
     Ok(Form {
         given: Given(call.parameters.iter().cloned().collect_tree()),

@@ -213,7 +213,7 @@ async function saveCaption(entered) {
   /** @type {Record<string, string>} */
   const which = tileId === null ? { topic: entered.topic, ...(entered.tags ? { tags: entered.tags } : null) } : { tile: tileId };
   /** @type {Api.CaptionSet} */
-  const answer = await send("POST", ["captions"], { ...which, ...series });
+  const answer = await send("POST", ["captions"], { ...which, ...series, scope: "point" });
   forgetTiles();
   closeDetails();
   notify(answer.warning ?? `Saved for ${count(answer.series)} series.`, answer.warning ? "warn" : "good");

@@ -70,6 +70,11 @@ impl Edit {
 }
 
 impl Form {
+    /// Whether it may also change the other captions of its device.
+    pub(super) fn is_for_all_captions(&self) -> bool {
+        self.given.0.get("scope").is_some_and(|scope| scope == "point")
+    }
+
     pub(super) fn is_naming(&self) -> bool {
         self.given.has("name") || self.given.has("group")
     }

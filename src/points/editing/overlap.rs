@@ -22,8 +22,8 @@ pub(super) struct Overlap<'k> {
     pub form: Form,
 }
 
-/// Returns the captions that must change too, and a warning about those that cannot: the configuration's, and those
-/// of a topic with several devices.
+/// Returns the captions that must change too, and a warning about those that cannot: the configuration's, those
+/// of a topic with several devices, and all if the request is for one caption.
 pub(super) fn overlaps<'k>(
     known: &Known<'k>,
     subject: &Subject,
@@ -46,7 +46,7 @@ pub(super) fn overlaps<'k>(
             continue;
         }
         let is_above = (caption.tags.len(), !caption.declared) >= (named.tags.len(), true);
-        let may_change = is_only_device && !caption.declared;
+        let may_change = form.is_for_all_captions() && is_only_device && !caption.declared;
         if may_change && is_above {
             check_limits_with(caption, field, &form.given)?;
             for (key, given) in &form.fields {

@@ -198,3 +198,16 @@ fn each_subcommand_answers_in_its_own_terms() {
         assert!(out.starts_with(beginning), "{words}: {out}{err}");
     }
 }
+
+#[test]
+fn caption_set_keeps_a_default_and_its_exception_apart() {
+    let daemon = station("caption-set-one", "[ingest.readings]\ntopics = 'sensors/+station'");
+    for (words, high) in [
+        ("--tile Flow --high 3", 3.0),
+        ("--topic sensors/ps1 --low 4 --high 8", 3.0),
+        ("--tile Flow --high=", 8.0),
+    ] {
+        verb(&daemon, &format!("caption set {words}"));
+        assert_eq!(get(&daemon, "/api/v1/tiles/Flow").json()["main"]["limits"]["high"], high, "{words}");
+    }
+}
