@@ -393,3 +393,19 @@ fn an_archived_day_without_a_declaration_has_only_its_mean_over_time_marked() {
         assert_eq!(marks, [true, false, true].map(Some), "{period}");
     }
 }
+
+#[test]
+fn kept_totals_inherit_the_largest_rate_in_either_spelling() {
+    let rule = "[rule.totals]\nevery = '1h'\nkeep = '1y'\nfields = { e = 'last(v[0])' }\n";
+    for key in ["v[0]", "v.0"] {
+        let mut site =
+            site(&format!("{rule}[caption.a]\ntopic = 'sensors/a'\nrate_max = {{ '{key}' = '10/h' }}"));
+        for total in [100, 101, 102, 5000, 5001, 5002] {
+            site.publish("sensors/a", &json!({ "v": [total] }).to_string());
+            site.world.pass(HOUR);
+        }
+        site.world.pass(2 * HOUR);
+        let (rows, _) = query(&site.world, "collections/totals/query?agg=increase(e)").unwrap();
+        assert_eq!(rows[0]["increase(e)"], 4.0, "{key}");
+    }
+}
