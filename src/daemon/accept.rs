@@ -166,8 +166,8 @@ impl NewConnection {
             core.gateway_mut().evict_departed(core.now(), &|id| self.sockets.has_peer_closed(id));
         if has_evicted {
             tracing::warn!(
-                "the unacknowledged messages of a client that has gone are discarded: backlog.redb takes no more, \
-                 and a new client needs the connection"
+                "a new client replaces one that has closed its connection while it waited for the flash; \
+                 the input that still waited is discarded unacknowledged"
             );
         }
         has_evicted

@@ -337,7 +337,8 @@ impl Gateway {
     pub fn peer_closed(&mut self, now: Now, id: ConnectionId) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         let has_work_to_finish = endpoint.protocol.outlives_peer();
-        if !has_work_to_finish || self.broker.are_replies_stalled() {
+        let may_wait = !self.broker.are_replies_stalled() || endpoint.protocol.replies_after_half_close();
+        if !has_work_to_finish || !may_wait {
             self.end_for(now, id, Cause::PeerClosed);
         }
     }
@@ -473,7 +474,8 @@ impl Gateway {
     #[must_use]
     pub fn has_paused_input(&self, id: ConnectionId) -> bool {
         self.connections.get(id).is_some_and(|endpoint| {
-            endpoint.pause != Pause::None && !endpoint.input.is_empty() && !self.is_stalled(endpoint)
+            let may_wait = !self.is_stalled(endpoint) || endpoint.protocol.replies_after_half_close();
+            endpoint.pause != Pause::None && !endpoint.input.is_empty() && may_wait
         })
     }
 

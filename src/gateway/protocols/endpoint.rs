@@ -230,6 +230,11 @@ impl ProtocolEndpoint {
         }
     }
 
+    /// True when the client may have closed only its sending side, and would still read the replies that wait.
+    pub fn replies_after_half_close(&self) -> bool {
+        self.as_redis().is_some_and(redis::Connection::owes_replies)
+    }
+
     /// Tells the client that publishes are blocked, or are no longer. Returns false when its protocol has no
     /// way to say so.
     pub fn tell_blocked(&mut self, blocked: bool) -> bool {

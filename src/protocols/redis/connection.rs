@@ -360,7 +360,13 @@ impl Connection {
     /// pipes its commands into the socket. A second call means that the socket has failed.
     pub fn outlives_peer(&mut self) -> bool {
         let was_half_closed = std::mem::replace(&mut self.is_half_closed, true);
-        !was_half_closed && !self.owed.is_empty()
+        !was_half_closed && self.owes_replies()
+    }
+
+    /// True while replies wait for the flash.
+    #[must_use]
+    pub fn owes_replies(&self) -> bool {
+        !self.owed.is_empty()
     }
 
     /// True when commands wait because too many replies wait for the flash.

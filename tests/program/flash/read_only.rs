@@ -10,7 +10,7 @@ use gatewayd_codec::amqp091::{FieldTable, encode_heartbeat, encode_method};
 use gatewayd_test_support::{effort, frames};
 use serde_json::Value;
 
-use crate::daemon::{Daemon, PATIENCE, program, wait_until};
+use crate::daemon::{Daemon, PATIENCE, free_address, program, wait_until};
 use crate::support::http::get;
 use crate::support::mqtt::{Client, leave_session};
 use crate::trickles::ahead::Ahead;
@@ -187,6 +187,39 @@ fn a_connection_that_waits_for_a_reply_ends_when_its_client_has_gone() {
         client.shutdown(Shutdown::Write).unwrap();
         std::io::copy(&mut client, &mut std::io::sink()).expect("the gateway closes the connection");
         wait_until("the store fails", || !site.is_ready());
+    }
+}
+
+#[test]
+fn half_closed_redis_clients_get_their_replies_and_lock_nobody_out() {
+    // A `QUIT` stays unhandled input until the reply before it has left.
+    for (last_command, replies) in [("", ":2\r\n"), ("QUIT\r\n", ":2\r\n+OK\r\n")] {
+        let redis = free_address();
+        let settings =
+            format!("[limits]\nconnections_max = 10\n[listener.redis]\nkind = 'redis'\nbind = '{redis}'");
+        let mut near = start_alone("read-only-redis", &settings);
+        let mut watcher = Client::new(&near.daemon).subscribed("sensors/#", 0);
+        fs::write(near.daemon.folder().join("read-only"), "").unwrap();
+
+        let mut scripts = Vec::new();
+        for _ in 0..20 {
+            let mut script = TcpStream::connect(redis).unwrap();
+            script.set_read_timeout(Some(PATIENCE)).unwrap();
+            script.write_all(format!("PUBLISH sensors/a 1\r\n{last_command}").as_bytes()).unwrap();
+            script.shutdown(Shutdown::Write).unwrap();
+            assert_eq!(watcher.receive(), "1");
+            wait_until("the store fails", || get(&near.daemon, "/readyz").status != 200);
+            scripts.push(script);
+        }
+
+        fs::remove_file(near.daemon.folder().join("read-only")).unwrap();
+        wait_until("the gateway is ready", || {
+            near.pass(Duration::from_secs(1));
+            get(&near.daemon, "/readyz").status == 200
+        });
+        // The watcher has the tenth connection.
+        let answers = scripts.iter().map(|script| std::io::read_to_string(script).unwrap_or_default());
+        assert_eq!(answers.filter(|answer| !answer.is_empty()).collect::<Vec<_>>(), [replies; 9]);
     }
 }
 
