@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use crate::daemon::Daemon;
-use crate::support::http::Request;
+use crate::daemon::{Daemon, free_address};
+use crate::support::http::{Request, get};
 use crate::support::mqtt::Client;
-use crate::support::uplink::{QUICK, verb, wait_until};
+use crate::support::uplink::{QUICK, sense, verb, wait_until};
 use crate::support::verbs::{rows, run};
 
 /// An edge with these keys of its uplink and further tables, and a gateway that stores all that it forwards.
@@ -73,6 +73,25 @@ fn a_replay_sends_the_readings_that_arrived_before_an_older_one() {
     }
     replay(&edge, "--since 1d").unwrap();
     assert_eq!(rows(&far, &["query", "readings"]).len(), 3);
+}
+
+#[test]
+fn a_spool_is_shown_as_full_only_when_its_next_message_drops_one_also_during_a_replay() {
+    let uplink = format!(
+        "[uplink.cloud]\nurl = 'amqp://{}'\nsource = ['sensors/#']\nmessages_max = 20",
+        free_address()
+    );
+    let edge = Daemon::started("replay-fill", &uplink);
+    sense(&edge, "sensors/a", 0..10);
+    verb(&edge, "replay readings --uplink cloud --since 1d").unwrap();
+    assert_eq!(wait_until(&edge, |uplink| uplink["waiting_messages"] == 20)["fill"], 0.5);
+
+    let loss_count = || get(&edge, "/api/v1/losses").json().as_array().unwrap().len();
+    sense(&edge, "sensors/a", 10..20);
+    assert_eq!(wait_until(&edge, |uplink| uplink["waiting_messages"] == 30)["fill"], 1.0);
+    assert_eq!(loss_count(), 0);
+    sense(&edge, "sensors/a", 20..21);
+    assert_eq!(loss_count(), 1);
 }
 
 #[test]
