@@ -12,15 +12,17 @@ pub mod amqp;
 mod interface;
 mod later_state;
 mod mqtt;
+mod outage_state;
 mod state;
 
 use std::fs::{self, File};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use gateway_bench::ledger::Broker as _;
 
-use crate::daemon::Daemon;
+use crate::daemon::{Daemon, free_address};
 
 const NEWEST: &str = "tests/program/released/0.7.0";
 
@@ -38,6 +40,8 @@ retention = ""
 
 /// The recordings that were made before `later_state`.
 const WITHOUT_LATER_STATE: [&str; 3] = ["0.1.0", "0.2.0", "format-2"];
+/// Those that were made after it, and before `outage_state`.
+const WITHOUT_OUTAGE_STATE: [&str; 4] = ["0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 
 #[test]
 fn state_of_a_clean_stop_opens_whole() {
@@ -85,18 +89,28 @@ fn a_fresh_record_opens_whole() {
 }
 
 fn new_daemon() -> Daemon {
-    Daemon::new("released", &[CONFIG, later_state::CONFIG].concat())
+    Daemon::new("released", &config(free_address()))
+}
+
+/// All settings, with an uplink to `remote`.
+fn config(remote: SocketAddr) -> String {
+    format!("{CONFIG}{}{}", later_state::CONFIG, outage_state::config(remote))
 }
 
 /// Starts a gateway on the state of `release`, and finds all that was recorded.
 fn verify(daemon: &mut Daemon, release: &Path) {
     if WITHOUT_LATER_STATE.iter().any(|name| release.ends_with(name)) {
-        state::verify(daemon);
-    } else {
-        later_state::assert_staged(daemon);
-        state::verify(daemon);
-        later_state::verify(daemon);
+        return state::verify(daemon, &[]);
     }
+
+    later_state::assert_staged(daemon);
+    if WITHOUT_OUTAGE_STATE.iter().any(|name| release.ends_with(name)) {
+        state::verify(daemon, &[]);
+    } else {
+        state::verify(daemon, outage_state::LOSSES);
+        outage_state::verify(daemon);
+    }
+    later_state::verify(daemon);
 }
 
 /// Writes the four files of a release into `folder`.
@@ -108,6 +122,7 @@ fn record(daemon: &mut Daemon, folder: &Path) {
         );
     };
     fs::create_dir_all(folder).unwrap();
+    outage_state::fill(daemon);
     state::fill(daemon);
     daemon.kill().unwrap();
     pack(daemon, "killed.tar.gz");

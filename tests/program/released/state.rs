@@ -55,7 +55,7 @@ fn publish_job(channel: &mut Channel, priority: u8, delivery_mode: Option<u8>) {
     channel.publish("work", "job", &properties, b"job");
 }
 
-/// Starts an empty gateway and leaves it running with sessions, a retained value, queues, a loss,
+/// Starts a gateway and leaves it running with sessions, a retained value, queues, a loss,
 /// readings, and the state of `later_state`.
 pub fn fill(daemon: &mut Daemon) {
     daemon.start_listening();
@@ -96,14 +96,18 @@ pub fn fill(daemon: &mut Daemon) {
 }
 
 /// Starts a gateway on what [`fill`] left and finds what every release has recorded. The second start reads what a
-/// migration wrote.
-pub fn verify(daemon: &mut Daemon) {
+/// migration wrote. `further_losses` are the queues with a receipt that only later recordings have.
+pub fn verify(daemon: &mut Daemon, further_losses: &[&str]) {
     daemon.start_listening();
     get(daemon, "/readyz");
     daemon.kill_and_restart();
 
     let losses: Vec<Value> = serde_json::from_str(&get(daemon, "/api/v1/losses")).unwrap();
-    assert_eq!(losses.iter().map(|loss| &loss["queue"]).collect::<Vec<_>>(), ["short"]);
+    let mut queues: Vec<_> = losses.iter().map(|loss| loss["queue"].as_str().unwrap()).collect();
+    let mut expected = [&["short"][..], further_losses].concat();
+    queues.sort_unstable();
+    expected.sort_unstable();
+    assert_eq!(queues, expected);
     verify_sessions(daemon);
     verify_queues(daemon);
 
