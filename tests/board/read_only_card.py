@@ -25,6 +25,7 @@ mount -t tmpfs tmpfs root/dev
 mount --bind cards root/cards
 mount -o remount,bind,rw root/cards
 cp -a /dev/null /dev/urandom /dev/loop* root/dev
+ln -s /proc/self/fd/1 root/dev/kmsg
 mkdir root/dev/gateway
 ln -s "$1" root/dev/gateway/data
 ln -s /dev/card root/dev/gateway/disk
