@@ -1,4 +1,4 @@
-"""The life of a board under qemu: first boot, pulled plugs, a time server, good and broken updates, damage, a clone.
+"""The life of a board under qemu: first boot, pulled plugs, write protection, a time server, updates, damage, a clone.
 
 usage: emulated_board.py FOLDER virt|x86-64 [STEP...]
 
@@ -20,6 +20,7 @@ from pathlib import Path
 
 from paho.mqtt.publish import single
 from qemu_board import PASSWORD, PATIENCE_S, Board, damage, run, wait
+from write_protection import a_write_protected_card_still_raises_alarms
 
 FOLDER, NAME = Path(sys.argv[1]), sys.argv[2]
 OUT = FOLDER / "good"
@@ -238,6 +239,7 @@ STEPS = (
     first_boot_with_noise_on_the_serial_line,
     watchdogs_are_fed,
     plugs_are_pulled,
+    a_write_protected_card_still_raises_alarms,
     settings_survive_the_plug,
     the_clock_is_trusted_once_it_is_synchronised,
     a_good_update_stays_and_only_then_migrates,
