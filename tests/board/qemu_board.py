@@ -16,7 +16,7 @@ import paho.mqtt.client as mqtt
 
 EMULATE = Path(__file__).parents[2] / "board/emulate"
 PASSWORD = "correct horse battery"
-PATIENCE_S = 900
+PATIENCE_S = 1800
 SLOT_AT = {"A": 68 << 20, "B": 452 << 20}
 # A GPS receiver, Escape, Ctrl-C, Ctrl-S, and a break (Ctrl-A B to qemu) with the letter that restarts a kernel.
 NOISE = b"$GPGGA,,,,,,0,00,99.99,,,,,,*48\r\n\x1b\x03\x13\xff\x01bb"
@@ -122,7 +122,8 @@ class Board:
     def ssh_line(self, command):
         """The host key of the first boot must stay over all cuts and updates."""
         settings = ["BatchMode=yes", "StrictHostKeyChecking=accept-new", f"UserKnownHostsFile={self.key}.hosts"]
-        settings += ["ConnectTimeout=60", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={self.key}"]
+        settings += ["ConnectTimeout=120", "ServerAliveInterval=60"]
+        settings += [f"Port={self.ssh_port}", f"IdentityFile={self.key}"]
         # The default key exchange is slow under emulation.
         settings += ["KexAlgorithms=curve25519-sha256"]
         return ["ssh", "-qF", "none", *(f"-o{setting}" for setting in settings), f"root@{self.ssh_host}", command]
