@@ -52,6 +52,8 @@ pub fn examples() -> Vec<Vec<u8>> {
         r#"{"_problem": "no device"}"#,
         r#"{"_reply": 1, "value": 2e3, "previous": "off"}"#,
         r#"{"_reply": 1, "refused": "locked", "unknown": null}"#,
+        r#"{"_reply": 1, "unknown": "no answer", "written": true}"#,
+        r#"{"x": 1, "accepts": [], "_test_warning": "not protected"}"#,
     ];
     first_lines.map(|line| format!("\x07{line}\n{{\"t\":0.1}}\r\n").into_bytes()).into()
 }

@@ -182,11 +182,13 @@ pub fn questions() -> Vec<Vec<u8>> {
         (0, b"SELECT mean(v) * 2 AS a, count(*) FROM /./ WHERE time > now() - 1h GROUP BY time(5m, 1s), * fill(linear) LIMIT 9"),
         (0, b"SELECT derivative(max(v), 1s) FROM (SELECT * FROM /./ WHERE s =~ /o/ OR v < 3) WHERE time > now() - 1d GROUP BY time(1m)"),
         (0, b"SHOW FIELD KEYS; SHOW TAG VALUES WITH KEY IN (topic); SELECT top(v, 2) FROM /./ ORDER BY time DESC"),
+        (0, b"SELECT * FROM /./ LIMIT 2"),
         (1, b"(v * 2 - 1 >= 0.5 or not s = 'it''s') and o.p[0] != 2 or b = true or v = 1"),
         (2, b"a LIKE 'x%_' AND (b + 1) * 2 > 3 OR d IN ('p', 'q') OR c IS NOT NULL"),
         (3, b"topic=m/%2Bplace&name={place}+{room}&group=Cold&main=o.p[0]&tile_hidden=no&states=true=on,false=off"),
         (3, b"topic=m/a&field=t&point=Fish&unit=%C2%B0C&decimals=1&counter=no&low=-25&high=-1.5&delay=10m&no_data=1h"),
         (3, b"topic=m/a&field=v&counter=yes&rate_max=22/h"),
+        (3, b"topic=m/a&field=v&amount=yes"),
         (3, b"tile=m/a&name=Meat&field_name=air&calibration=-0.4&calibrated_at=2h"),
         (3, b"topic=m/%23&in_group=Cold&field=v&high=8&hysteresis=1&remind=1h&hours=mon-fri+18:00-06:00;sat&time_zone=UTC"),
         (3, br#"tile=m/a&exempt=yes&fields={"v":{"stands_for":"t","valid_min":-60,"severity":"info"},"s":{"unit":null}}"#),
@@ -219,7 +221,7 @@ pub fn files() -> Vec<Vec<u8>> {
         fields = { d = '(a - b) * 1.163' }\nunits = { d = 'K' }\npublish = 'sensors/{line}/loop'\n";
     let setpoints = b"[bus.b]\nurl = 'tcp://h'\n[poll.p]\nbus = 'b'\nunits = [3, 4]\n\
         fields.t = { holding = 100, type = 'i16', scale = 0.1 }\n\
-        [setpoint.s]\ntopic = 'sensors/p/+unit'\nfield = 't'\nmin = -3.5\nmax = 55\nusers = ['a']\n\
+        [setpoint.s]\ntopic = 'sensors/p/+unit'\nfield = 't'\nmin = -3.5\nmax = 55\nround_to = 0.5\nusers = ['a']\n\
         [setpoint.r]\ntopic = 's/+name'\nfield = 'on'\nvalues = [true, false]\nusers = ['a']\n\
         send = { topic = 'c/{name}', payloads = { true = 'on', false = 'off' } }\n";
     let driver = b"[driver.d]\nsocket = '/run/d.sock'\nevery = '5s'\n\
@@ -228,6 +230,9 @@ pub fn files() -> Vec<Vec<u8>> {
         connected_only = ['w/a/#']\nresend_retained = true\n\
         [uplink.m]\nurl = 'smtp://h'\nfrom = 'Cold store <g@h.invalid>'\nto = ['a@h.invalid']\n\
         ehlo_name = 'g.invalid'\nsource = ['alarms/#']\nescalate_after = '15m'\n";
+    let drop_in = b"[uplink.u]\nurl = 'amqps://h'\nbackfill = true\ndrain = 'fifo'\nalarms_first = true\n\
+        [caption.c]\ntopic = 's/a'\namounts = ['rain']\n\
+        \0uplink.u.url = 'amqps://i'\ncaption.c.amounts = 'rain'\n";
     let database = b"\0\xb5\0mosquitto db\0\0\0\0\0\0\0\x06\
         \0\0\0\x02\0\0\0\x22\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\0\0\x01\x01tm\
         \0\0\0\x04\0\0\0\x08\x01\0\0\0\0\0\0\0";
@@ -243,6 +248,7 @@ pub fn files() -> Vec<Vec<u8>> {
         (0, setpoints),
         (0, driver),
         (0, forwarding),
+        (0, drop_in),
         (1, b"topic read $SYS/#\npattern write d/%u/%c/+\nuser a\ntopic deny x/#\n"),
         (2, users.as_bytes()),
         (3, database),

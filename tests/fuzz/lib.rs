@@ -12,6 +12,9 @@ mod imports;
 mod modbus;
 mod pages;
 mod parsers;
+mod points;
+mod readings;
+mod records;
 mod setpoints;
 mod sites;
 mod uplinks;
@@ -41,6 +44,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "uplinks", run: uplinks::answers, examples: uplinks::examples },
     Target { name: "imports", run: imports::file, examples: imports::examples },
     Target { name: "pages", run: pages::file, examples: pages::examples },
+    Target { name: "readings", run: readings::round_trip, examples: readings::examples },
+    Target { name: "records", run: records::record, examples: records::examples },
+    Target { name: "points", run: points::request, examples: points::examples },
 ];
 
 #[cfg(test)]

@@ -39,21 +39,27 @@ const ROUTES: [&str; 13] = [
      collection = 'r'\neach = 'list'\nbytes_from = 'raw'\nencoding = 'hex'\nprofile = 'ruuvitag'",
 ];
 
-/// A file system with one file.
-struct OneFile<'a>(&'a [u8]);
+/// The main file, and after a zero byte a drop-in.
+struct Files<'a>(&'a [u8]);
 
-impl ConfigSource for OneFile<'_> {
+impl ConfigSource for Files<'_> {
     fn read(&self, path: &FilePath) -> io::Result<Vec<u8>> {
-        if path.ends_with("gateway.toml") { Ok(self.0.to_vec()) } else { Err(io::ErrorKind::NotFound.into()) }
+        let mut files = ["gateway.toml", "a.toml"].into_iter().zip(self.0.splitn(2, |byte| *byte == 0));
+        let (_, text) = files.find(|(name, _)| path.ends_with(name)).ok_or(io::ErrorKind::NotFound)?;
+        Ok(text.to_vec())
     }
 
-    fn list(&self, _: &FilePath) -> io::Result<Vec<PathBuf>> {
-        Err(io::ErrorKind::NotFound.into())
+    fn list(&self, folder: &FilePath) -> io::Result<Vec<PathBuf>> {
+        if self.0.contains(&0) {
+            Ok(vec![folder.join("a.toml")])
+        } else {
+            Err(io::ErrorKind::NotFound.into())
+        }
     }
 }
 
 fn config(text: &[u8]) -> Option<SiteConfig> {
-    SiteConfig::load(Some("/gateway.toml".as_ref()), &OneFile(text)).ok()
+    SiteConfig::load(Some("/gateway.toml".as_ref()), &Files(text)).ok()
 }
 
 fn config_with_route(keys: &str) -> SiteConfig {

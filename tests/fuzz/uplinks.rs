@@ -1,5 +1,7 @@
 //! What a mail server or a web server answers to an uplink. The first byte of an input chooses the uplink. The rest
 //! are the answers, with a zero byte wherever the server pauses. No socket is opened.
+//!
+//! After [`MQTT`] they are those of a bridge's remote broker, and that byte also marks the pauses.
 
 use std::time::Duration;
 
@@ -22,6 +24,12 @@ const UPLINKS: [&str; 4] = [
     "url = 'https://web.invalid/api/v2/write?bucket=b'\nbody = 'line-protocol'",
 ];
 
+const MQTT: u8 = 0xfe;
+/// The set-point makes the bridge tell retained values from live messages.
+pub const BRIDGE: &str = "[gateway]\nid = 'gw'\n\
+    [bridge.u]\nurl = 'mqtts://b.invalid'\ntopics = ['a/# out 1', 'c/# in 1']\n\
+    [setpoint.s]\ntopic = 's/a'\nfield = 't'\nvalues = [1]\nusers = ['a']\nsend = { topic = 'd/a' }\n";
+
 fn config_with_uplink(keys: &str) -> SiteConfig {
     parse_config(&format!("[gateway]\nid = 'gw'\n[uplink.u]\nsource = ['a/#']\n{keys}"))
         .expect("the uplink is valid")
@@ -31,6 +39,11 @@ fn config_with_uplink(keys: &str) -> SiteConfig {
 pub fn answers(input: &[u8]) -> bool {
     thread_local!(static CONFIGS: [SiteConfig; UPLINKS.len()] = UPLINKS.map(config_with_uplink));
     let Some((choice, answers)) = input.split_first() else { return false };
+    if *choice == MQTT {
+        let pieces: Vec<_> = answers.splitn(PIECES_MAX, |byte| *byte == MQTT).collect();
+        let mut world = World::new(Setup::of(parse_config(BRIDGE).expect("the bridge is valid")));
+        return answer_uplink(&mut world, &pieces);
+    }
     let Some(config) = CONFIGS.with(|all| all.get(usize::from(*choice)).cloned()) else { return false };
     let pieces: Vec<_> = answers.splitn(PIECES_MAX, |byte| *byte == 0).collect();
 
@@ -129,5 +142,6 @@ pub fn examples() -> Vec<Vec<u8>> {
         (2, b"HTTP/1.1 429 Wait\r\nRetry-After: 3\r\nContent-Length: 25\r\n\r\n{\"error\":{\"message\":\"x\"}}"),
         (2, b"HTTP/1.0 503 Busy\r\nRetry-After: Tue, 14 Nov 2023 22:13:20 GMT\r\nConnection: close\r\n\r\nno s\xc3\xa9cret"),
         (3, b"HTTP/1.1 204 No Content\r\nX-Influxdb-Version: v2.7\r\n\r\n\0HTTP/1.1 413 Large\r\nContent-Length: 0\r\n\r\n"),
+        (MQTT, b"\x20\x03\0\0\0\xfe\x90\x04\0\x01\0\x01\x33\x09\0\x03c/a\0\x01\0x\xd0\0\xfe\x40\x02\0\x02\xfe\x40\x02\0\x03"),
     ])
 }

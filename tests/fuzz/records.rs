@@ -1,0 +1,129 @@
+//! Stored records with valid checksums and any content. The first byte of an input chooses the record.
+//! `docs/disk-format.md` has their keys and layouts.
+
+use gatewayd_base::ids::BatchNumber;
+use gatewayd_base::message::record::{put_bytes, put_integer};
+use gatewayd_broker::{MemoGroup, SpoolLosses};
+use gatewayd_ingest::{Collector, Routing, clocks};
+use gatewayd_series::copy::{Restoring, SeriesEntry, for_each};
+use gatewayd_series::{
+    ArrivalSpan, FieldRef, Intake, KeptValues, Query, SeriesStore, Snapshots, StreamPages, StreamStart,
+};
+use gatewayd_store::{BatchBuilder, Store, StoreError};
+use gatewayd_test_support::disk::SimDisk;
+use gatewayd_test_support::driver::Setup;
+use gatewayd_test_support::setup::parse_config;
+use gatewayd_test_support::workers::Workers;
+use gatewayd_uplink::UplinkControl;
+
+use crate::examples::chosen;
+use crate::parsers::NOW;
+use crate::readings::{NOW_MS, flush, open, reading};
+use crate::uplinks::BRIDGE;
+
+const OFFSETS_KEY: &[u8] = b"\x09r";
+/// In that entry, the index of arrivals follows these bytes.
+const NO_EXPIRY: [u8; 10] = [0xff; 10];
+const KEPT_KEY: &[u8] = b"\x0a\xff\xff\xff\xff\x01\xff\x01r\x01\x01b";
+const CLOCK_NOTE_KEY: &[u8] = b"\x0a\xff\xff\xff\xff\x01r\x01a";
+
+const RECORD_ROW: u8 = 6;
+const MEMO_RECORD: u8 = 12;
+const LOSS_SPANS_SERVICE: u8 = 254;
+
+thread_local!(static ENTRIES: Vec<SeriesEntry> = entries_of_one_reading());
+
+pub fn record(input: &[u8]) -> bool {
+    match input.split_first() {
+        Some((0, content)) => arrivals(content),
+        Some((1, content)) => kept_values(content),
+        Some((2, content)) => clock_note(content),
+        Some((3, content)) => loss_spans(content),
+        _ => false,
+    }
+}
+
+fn entries_of_one_reading() -> Vec<SeriesEntry> {
+    let disk = SimDisk::new(0);
+    let mut store = open(&disk);
+    store.add(reading(NOW_MS, "a", b"1"));
+    flush(&mut store);
+    disk.cut_power();
+
+    let mut all = Vec::new();
+    let copied = for_each::<StoreError>(&disk.reboot().disk(), 1 << 20, &mut |entries| {
+        all.extend(entries);
+        Ok(())
+    });
+    assert!(copied.expect("the disk works").is_empty());
+    all
+}
+
+fn store_with(key: &[u8], value: &[u8]) -> SeriesStore {
+    let mut entries = ENTRIES.with(Vec::clone);
+    entries.push((key.to_vec(), Some(value.to_vec())));
+    let disk = SimDisk::new(0);
+    let mut restoring = Restoring::new(&disk.disk(), 64 << 20, 0).expect("the disk works");
+    restoring.take(&entries).expect("the entries fit");
+    restoring.finish().expect("the disk works");
+    open(&disk)
+}
+
+fn arrivals(content: &[u8]) -> bool {
+    let stored = ENTRIES.with(|all| all.iter().find(|(key, _)| key == OFFSETS_KEY)?.1.clone());
+    let stored = stored.expect("the collection has offsets");
+    let at =
+        stored.windows(NO_EXPIRY.len()).position(|bytes| bytes == NO_EXPIRY).expect("nothing has expired");
+    let mut store = store_with(OFFSETS_KEY, &[&stored[..at + NO_EXPIRY.len()], content].concat());
+    store.add(reading(NOW_MS + 1000, "a", b"2"));
+    flush(&mut store);
+
+    let arrived = Some(ArrivalSpan { ms: NOW_MS..NOW_MS + 2000, includes_corrected: true });
+    let query = Query { collection: "r".into(), arrived, ..Query::default() };
+    store.read_page(&query, StreamStart::First).is_ok_and(|page| !page.readings.is_empty())
+}
+
+fn kept_values(content: &[u8]) -> bool {
+    let store = store_with(KEPT_KEY, content);
+    let query = Query { collection: "r".into(), ..Query::default() };
+    let snapshot = store.take_snapshot(&query).expect("the disk works").expect("the collection is there");
+    let Some((_, origin, values)) = KeptValues::all(&snapshot).next() else { return false };
+    values.value(origin, &FieldRef::parse("v").expect("it is a field")).is_some()
+}
+
+fn clock_note(content: &[u8]) -> bool {
+    let config = parse_config("[ingest.r]\ntopics = ['#']").expect("the route is valid");
+    let mut collector = Collector::with_routes(config.route_settings().collect());
+    clocks::restore(&mut collector, &mut store_with(CLOCK_NOTE_KEY, content));
+    clocks::next_deadline_ms(&collector).is_some()
+}
+
+fn loss_spans(content: &[u8]) -> bool {
+    let mut row = vec![MEMO_RECORD];
+    put_integer(&mut row, *MemoGroup::of_service(LOSS_SPANS_SERVICE).start());
+    row.push(1);
+    put_bytes(&mut row, b"amq.uplink.u");
+    row.extend_from_slice(content);
+    let mut batch = BatchBuilder::new(BatchNumber(1));
+    batch.push(RECORD_ROW, &row).expect("the row fits");
+
+    let setup = Setup::of(parse_config(BRIDGE).expect("the bridge is valid"));
+    let disk = SimDisk::new(0);
+    let (mut store, _) = Store::open(disk.disk(), setup.store.clone()).expect("the disk works");
+    store.append(batch.finish()).expect("the disk works");
+    store.close(None).expect("the disk works");
+
+    let (gateway, _) = Workers::start(disk.disk(), &setup, NOW, 0).expect("the gateway always starts");
+    let spool = gateway.uplinks().bridge_spools()[0];
+    gateway.broker().loss_spans(spool).is_some_and(|spans| !spans.open.is_empty())
+}
+
+pub fn examples() -> Vec<Vec<u8>> {
+    chosen(&[
+        (0, b"\x01\0\0\x05\x06\x09\0\0\x02\x04"),
+        (1, b"\x01\0\x09\0\x07{\"v\":1}\x05\x01\x02on"),
+        (2, b"\x03\x01\x05\x01\x02\x03\x04\x05\x06\x01\0\x05\x06\x09\x06"),
+        (2, b"\x04\x01\x05\x01\x02\x02\0\x07\x09\x06"),
+        (3, b"\0\0\x01\x01\x02\0\0\x10\x05\x03\x07\0\x02\x01\x30\x05\x02\0\x01\x01r\x32"),
+    ])
+}
