@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! SEED=17 TRACE=1 cargo test --test sim fresh_seeds -- --nocapture   one seed, readable
-//! SEEDS=10000 cargo test --profile sim --test sim fresh_seeds        many, from a random one on
+//! TEST_SECONDS=600 cargo test --profile sim --test sim fresh_seeds   many, from a random one on
 //! ```
 //!
 //! `seeds.txt` holds seeds that are run each time, one a line, with the fault that each once found. That
@@ -144,5 +144,5 @@ fn seeds_with_a_quorum_queue_hold() {
 
 #[test]
 fn fresh_seeds_hold() {
-    hold(Seeds::exploring(1_000_007..1_000_007 + effort(8, 80)));
+    hold(Seeds::new(1_000_007..1_000_007 + effort(8, 80)));
 }

@@ -2,8 +2,7 @@
 //! check that is meant for it.
 
 use gatewayd_broker::mutation::{self, Mutation};
-#[cfg(debug_assertions)]
-use gatewayd_test_support::seeds::is_long_run;
+use gatewayd_test_support::effort;
 
 use crate::mistakes::Mistake;
 use crate::trace::show;
@@ -31,12 +30,12 @@ pub(crate) fn seed_that_fails<T>(check: &str, likely: u64, run: impl Fn(u64) -> 
     panic!("none of {SEEDS_MAX} seeds failed with {check:?}");
 }
 
-/// The seed must hold without the mistake, or the finding may be another fault's. Only a long run takes that time.
+/// The seed must hold without the mistake, or the finding may be another fault's. Only the full effort takes that time.
 fn find(mistake: Option<Mistake>, check: &str, likely: u64) {
     let seed = seed_that_fails(check, likely, |seed| world::run(seed, mistake, false));
     #[cfg(debug_assertions)]
     mutation::inject(None);
-    if is_long_run() {
+    if effort(false, true) {
         world::run(seed, None, false)
             .unwrap_or_else(|wrong| panic!("seed {seed} fails without the mistake: {wrong}"));
     }

@@ -10,7 +10,7 @@
 //! | `clients`, `publishers`, `polls`, `workers`, `protocols` | publishing and consuming through every protocol |
 //! | `books`, `audit`, `finding` | what is owed to each place, and the checks |
 //! | `sabotage` | losses that those checks must notice |
-//! | `pairs` | which features have met |
+//! | `pairs`, `covering` | which features have met, and a few stories in which all do |
 //! | `shrink` | the shortest story that still fails |
 //! | `paging` | stories of one alarm, whose pages no import, replay or restart may change |
 //! | `watching` | stories of an operator who names, limits, groups and replaces sensors, none of which may go unwatched |
@@ -20,7 +20,7 @@
 //!
 //! ```text
 //! SEED=17 cargo test --profile sim --test site fresh -- --nocapture              one seed, shrunk if it fails
-//! SEEDS=500 cargo test --profile sim --test site fresh -- --nocapture            many, and the pairs that never met
+//! TEST_SECONDS=600 cargo test --profile sim --test site fresh -- --nocapture     many, and the pairs that never met
 //! SITE_STEP=exports cargo test --profile sim --test site fresh -- --nocapture    only stories with a step that says so
 //! SITE_EFFORT_MAX=100000 cargo test --profile sim --test site                    with the large stories
 //! ```
@@ -36,6 +36,7 @@ mod backfill;
 mod binary;
 mod books;
 mod clients;
+mod covering;
 mod failing_card;
 mod finding;
 mod heap;
@@ -62,13 +63,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use gatewayd_test_support::effort;
-use gatewayd_test_support::seeds::{Seeds, is_long_run, is_replay, number};
+use gatewayd_test_support::seeds::{Seeds, is_long_run, is_replay, is_timed, number};
 
 use pairs::{Coverage, Pairs};
 use story::Story;
-
-/// A run of so many stories fails if a pair of features that the site can produce has not met.
-const COVERING_STORIES: u64 = 300;
 
 /// A line of `seeds.txt`.
 struct Listed {
@@ -134,10 +132,14 @@ fn stories_of_the_list_fail_as_listed() {
 #[test]
 fn fresh_stories_hold() {
     let wanted = std::env::var("SITE_STEP").unwrap_or_default();
-    let has_step = |seed: &u64| story_of(*seed).steps.iter().any(|step| step.to_string().contains(&wanted));
+    let has_step =
+        move |seed: &u64| story_of(*seed).steps.iter().any(|step| step.to_string().contains(&wanted));
+
+    // With large stories, the default ones alone would outlast a timed run.
+    let defaults = if is_timed() { 0 } else { effort(12, 40) };
 
     let mut coverage = Coverage::default();
-    Seeds::matching(0..effort(12, 40), |seed| is_affordable(seed) && has_step(seed)).run(|seed| {
+    Seeds::matching(0..defaults, move |seed| is_affordable(seed) && has_step(seed)).run(|seed| {
         // The test of the list plays its own stories.
         if is_replay() || !listed().contains_key(&seed) {
             coverage.add(&hold(seed));
@@ -146,9 +148,6 @@ fn fresh_stories_hold() {
 
     if is_long_run() {
         eprintln!("{coverage}");
-    }
-    if number("SEEDS") >= Some(COVERING_STORIES) && wanted.is_empty() {
-        assert_eq!(coverage.never_met(), [], "these pairs of features never met");
     }
 }
 

@@ -46,7 +46,7 @@ pub enum Feature {
     WrongClock,
 }
 
-type Pair = (Feature, Feature);
+pub type Pair = (Feature, Feature);
 
 fn all_pairs() -> Vec<Pair> {
     let mut all = vec![LineProtocol, Collection, Rule, Uplink, Priority, Requeue, Backlog, Expiry, Overflow];

@@ -249,13 +249,13 @@ fn hold(seed: u64) {
 
 #[test]
 fn plain_seeds_hold_and_repeat_themselves() {
-    Seeds::new(1..1 + effort(12, 40)).run(hold);
+    Seeds::new(1..1 + effort(12, 40)).fresh_from(1..LAST_PLAIN_SEED).run(hold);
 }
 
 #[test]
 fn later_seeds_hold_and_repeat_themselves() {
     let first = LAST_PLAIN_SEED + 1;
-    Seeds::new(first..first + effort(6, 20)).run(hold);
+    Seeds::new(first..first + effort(6, 20)).fresh_from(first..FIRST_MAIL_SEED).run(hold);
 }
 
 #[test]
