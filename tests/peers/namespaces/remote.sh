@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Usage: remote.sh PROGRAM FOLDER, in a network namespace of its own: the desk. Each gateway gets another namespace and a
 # veth pair to the desk. None of the three has a route to anything else.
 set -euo pipefail
