@@ -1,24 +1,24 @@
 # shellcheck shell=bash
 # Records of the release checks that have passed. scripts/test and packaging/release source this file from the root of
-# the repository. A record is one line in .passes/NAME: the commit, the hash of the sources, and the hash of the artifacts.
+# the repository. The first line of .passes/NAME has the commit, the hash of the sources, and the hash of the artifacts.
+# Further lines say how far the run came; it collects them in .passes/NAME.notes.
 #
 # The functions work on the check that was described last, in these variables:
 #   check       its name
 #   sources     Git pathspecs of what it reads; Markdown files among them are left out
 #   pages       the Markdown files that it does read
+#   recipe      the text of the function that runs it, if its file is not among the sources
 #   tested      the files in dist/ that it reads, as patterns
-#   made        the files in dist/ that it writes, as patterns
+#   made        the files that it writes, as patterns
 #   builds      the checks that make what it reads in dist/, as target-TARGET or deb-ARCHITECTURE
 #   variables   a regular expression for the environment variables that change what it does
 
 passes=.passes
-product_sources=(src build.rs '*Cargo.toml' Cargo.lock .cargo 'rust-toolchain*' config systemd)
+product_sources=(src build.rs Cargo.toml Cargo.lock .cargo 'rust-toolchain*' config systemd)
 build_variables='CARGO_PROFILE_(DIST|RELEASE)_.*'
-# A run counts with these values or higher ones.
-declare -A full_length=([SEEDS]=5000 [CRASH_ROUNDS]=200 [BOARD_CUTS]=3)
 
 describe_check() { # NAME
-    check=$1 sources=(scripts/passes.sh) pages=() tested=() made=() builds=() variables=
+    check=$1 sources=(scripts/passes.sh) pages=() tested=() made=() builds=() recipe='' variables=
 }
 
 describe_build() { # target-TARGET|deb-ARCHITECTURE
@@ -49,7 +49,7 @@ digest() {
 
 # This hashes the index, so it means something only after `sources_are_committed`.
 hash_sources() {
-    git_on_sources ls-files --stage -z | digest
+    { git_on_sources ls-files --stage -z && echo "$recipe"; } | digest
 }
 
 # Lists the files in and below the patterns, each ended by a NUL. The images of board/build belong to no check.
@@ -70,7 +70,7 @@ stamp_inputs() {
 }
 
 stamp_scripts() {
-    stat -c '%n %i %z' scripts/test scripts/*.sh packaging/release cross/targets.sh | digest
+    stat -c '%n %i %z' scripts/test scripts/{passes,steps}.sh packaging/release cross/targets.sh | digest
 }
 
 # This shell goes on with the scripts that it has loaded, even if newer ones are committed between two checks.
@@ -87,6 +87,10 @@ sources_are_committed() {
     changes=$(git_on_sources status --porcelain --untracked-files=all) || because "git cannot list its sources" || return
     changes=${changes%%$'\n'*}
     [[ -z $changes ]] || because "${changes:3} has uncommitted changes"
+}
+
+recipe_is_committed() {
+    [[ -z $recipe ]] || (sources=('scripts/release-*.sh') && sources_are_committed)
 }
 
 files_exist() { # PATTERN...
@@ -108,12 +112,10 @@ overrides() {
     compgen -e | grep -Ex "$variables" || true
 }
 
-is_full_run() {
+has_no_overrides() {
     local name
     for name in $(overrides); do
-        [[ -v full_length[$name] ]] || because "$name is set" || return
-        [[ ${!name} =~ ^[1-9][0-9]*$ && ${!name} -ge ${full_length[$name]} ]] ||
-            because "$name is ${!name}, and a pass needs at least ${full_length[$name]}" || return
+        because "$name is set" || return
     done
 }
 
@@ -131,7 +133,7 @@ is_current() {
 }
 
 can_count() {
-    is_full_run && sources_are_committed && builds_are_current
+    has_no_overrides && sources_are_committed && builds_are_current
 }
 
 is_undisturbed() { # STAMP
@@ -145,7 +147,7 @@ run_check() { # COMMAND...
     local stamp commit status counts=yes was_committed=yes
     stamp=$(stamp_inputs) || counts=
     commit=$(git rev-parse HEAD) || counts=
-    detail=$(can_count) || { counts= && echo "$check: this run will not be recorded: $detail"; }
+    detail=$(can_count && recipe_is_committed) || { counts= && echo "$check: this run will not be recorded: $detail"; }
     sources_are_committed >/dev/null || was_committed=
 
     # Anywhere below an `if`, `!`, `&&` or `||`, Bash ignores `set -e`, and a command would go on after a failed step.
@@ -169,6 +171,7 @@ run_check() { # COMMAND...
     elif [[ -n $counts ]] && detail=$(is_undisturbed "$stamp" && can_count && files_exist "${made[@]}"); then
         mkdir -p "$passes"
         echo "$commit $(hash_sources) $(hash_artifacts)" >"$passes/$check.$$"
+        [[ ! -f $passes/$check.notes ]] || cat "$passes/$check.notes" >>"$passes/$check.$$"
         mv "$passes/$check.$$" "$passes/$check"
         outcome=passed detail="on ${commit:0:8}"
     else

@@ -11,11 +11,15 @@ ROOT = Path(__file__).resolve().parents[2]
 X86 = "x86_64-unknown-linux-musl"
 ARM = "aarch64-unknown-linux-musl"
 COPIED = """scripts/test scripts/release-tier.sh scripts/passes.sh scripts/steps.sh packaging/release cross/targets.sh
-    .gitignore""".split()
-EMPTY = """scripts/setup cross/setup cross/check .venv/bin/python bin/cargo bin/lintian bin/c++ tests/fuzz/run src/lib.rs
+    scripts/release-parts.sh .gitignore""".split()
+EMPTY = """scripts/setup cross/setup cross/check .venv/bin/python bin/lintian bin/c++ src/lib.rs
     config/a systemd/a CHANGELOG.md docs/reference/install.md packaging/Containerfile packaging/gatewayd.init
-    packaging/build-previous tests/previous/commit""".split()
+    packaging/build-previous tests/previous/commit board/build board/unpack bin/qemu-system-aarch64
+    bin/qemu-system-x86_64 bin/ssh""".split()
 STAND_INS = dict.fromkeys(EMPTY, "") | {
+    "bin/cargo": '[[ -z $TEST_SECONDS ]] || echo "test a ... 7 fresh seeds passed in $TEST_SECONDS s, 10..17: a" >&2',
+    "tests/fuzz/run": "echo mqtt: stat::number_of_executed_units: 99",
+    "board/test": "mkdir -p target/board && touch target/board/complete",
     "cross/build": "mkdir -p dist/$1 && cp src/lib.rs dist/$1/gatewayd",
     "packaging/build-deb": "git rev-parse HEAD >dist/gatewayd_1_$1.deb",
 }
@@ -78,7 +82,7 @@ def test_a_pass_holds_until_its_sources_change(repository):
 def test_parts_are_chosen_by_name(repository):
     assert "fuzz" not in repository.tier("--status --without fuzz", 1)
     repository.tier("unknown", 2)
-    assert "crates advisories" in repository.tier("--help")
+    assert "programs board-images" in repository.tier("--help")
 
 
 def test_every_source_of_a_part_exists():
@@ -92,7 +96,7 @@ def test_every_source_of_a_part_exists():
 
 
 def test_tools_are_installed_once_and_only_for_parts_that_use_them(repository):
-    repository.tier("wear simulations")
+    repository.tier("wear sim")
     assert "setup" not in repository.calls
     repository.tier("--again crates wear fuzz")
     assert repository.calls.count("setup") == 1
@@ -115,8 +119,8 @@ def test_board_images_leave_the_programs_current(repository):
 
 def test_a_failed_first_step_withdraws_the_pass_and_the_others_go_on(repository):
     repository.tier("crates")
-    output = repository.tier("--again crates fuzz", 1, ON="deny check", DO="exit 7")
-    assert "crates failed exit status 7" in output and "fuzz passed" in output
+    output = repository.tier("--again crates advisories", 1, ON="deny check bans", DO="exit 7")
+    assert "crates failed exit status 7" in output and "advisories passed" in output
     assert "cargo check" not in repository.calls
     repository.tier("--status crates", 1)
 
@@ -128,8 +132,9 @@ def test_a_check_is_refused_where_bash_ignores_errexit(repository):
 def test_an_interrupted_run_resumes(repository):
     command = "exec env --default-signal=INT setsid -w scripts/test --release crates wear fuzz"
     repository.run(command, 130, ON="--ignored", DO="kill -INT 0")
+    assert "interrupted" in repository.tier("--status wear", 1)
     output = repository.tier("crates wear fuzz")
-    assert "crates current" in output and "wear passed" in output and "fuzz passed" in output
+    assert "fuzz current" in output and "wear passed" in output and "crates passed" in output
 
 
 @pytest.mark.parametrize(("part", "call", "why"), [("advisories", "fetch db", "RustSec"), ("mistakes", "setup", "what")])
@@ -151,11 +156,46 @@ def test_a_change_during_the_run_does_not_count(repository, then):
     repository.tier("--status fuzz", 1)
 
 
-def test_a_shortened_run_does_not_count(repository):
-    for variables in [{"SEEDS": "10"}, {"SEEDS": "many"}, {"SEED": "17"}]:
-        assert "simulations not recorded SEED" in repository.tier("simulations", 3, **variables)
-    repository.tier("--status simulations", 1)
-    repository.tier("simulations", SEEDS="6000")
+def test_a_shortened_run_is_recorded_with_its_length(repository):
+    repository.tier("fresh-core core fuzz >.git/log", TEST_SECONDS="2", SIM_PROFILE="dev")
+    assert "--profile dev" in repository.calls and "fuzz/run 6" in repository.calls
+    assert repository.run("cat .git/log").count("test a ...") == 1
+    status = repository.tier("--status fresh-core fuzz")
+    assert "profile dev 7 fresh seeds passed in 2 s, 10..17" in status and "units: 99" in status
+    assert "fresh-core current" in repository.tier("fresh-core", TEST_SECONDS="2")
+    repository.tier("fresh-core", 2, TEST_SECONDS="1m")
+    assert "sim not recorded SEED is set" in repository.tier("sim", 3, SEED="17")
+
+
+def test_a_long_run_that_fails_says_how_far_it_came(repository):
+    repository.tier("fresh-core", 1, ON="cargo test", DO="echo 3 fresh seeds passed; exit 1")
+    assert "3 fresh seeds passed" in repository.tier("--status fresh-core", 1)
+
+
+def test_a_long_run_without_seeds_fails(repository):
+    repository.tier("fresh-core", 1, ON="cargo test", DO="exit 0")
+
+
+def test_a_changed_command_outdates_only_its_part(repository):
+    repository.tier("year core")
+    repository.run("sed -i s/SITE_DAYS=365/SITE_DAYS=1/ scripts/release-parts.sh")
+    repository.tier("year", 3)
+    repository.run(COMMIT)
+    status = repository.tier("--status year core", 1)
+    assert "year not current" in status and "core current" in status
+
+
+def test_two_runs_work_at_once_and_run_a_part_once(repository):
+    both = "scripts/test --release {} & scripts/test --release {} && wait $!"
+    meet = "timeout 60 sh -c 'until [ $(grep -c profile .git/calls) = 2 ]; do sleep 0.05; done' || exit"
+    repository.run(both.format("core", "sim"), ON="cargo test", DO=meet)
+    repository.run(both.format("year", "year"), ON="cargo test", DO="sleep 0.3")
+    assert repository.calls.count("a_year") == 1
+
+
+def test_only_current_images_are_booted(repository):
+    assert "pass of `board-images`" in repository.tier("programs board-virt", 3)
+    assert "2 power cuts" in repository.tier("board-images board-virt", BOARD_CUTS="2")
 
 
 def test_only_the_released_program_counts(repository):
