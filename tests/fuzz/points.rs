@@ -1,5 +1,5 @@
 //! Tiles, records and reports. The first byte of an input chooses the route. The first line has its parameters, and
-//! the rest is the digests of a summary in the point's archive.
+//! the rest is the digests of two summaries in the point's archive.
 
 use gatewayd_series::{Intake, Reading, with_digests};
 use gatewayd_test_support::driver::{Setup, World};
@@ -27,7 +27,9 @@ pub fn request(input: &[u8]) -> bool {
     let now_ms = world.now.wall.0.cast_signed();
     let summary = with_digests(br#"{"v":2,"v_min":1,"v_max":3,"count":3}"#, digests.as_bytes());
     let store = world.workers.series_mut().store_mut().expect("the store is open");
-    store.add(Reading { collection: "hourly".into(), ..reading(SUMMARY_MS, "hourly/m/a", &summary) });
+    for time_ms in [SUMMARY_MS, SUMMARY_MS + 86_400_000] {
+        store.add(Reading { collection: "hourly".into(), ..reading(time_ms, "hourly/m/a", &summary) });
+    }
     store.add(reading(now_ms, "m/a", br#"{"v":4}"#));
     text(&world, &format!("{route}?{parameters}")).is_ok()
 }
@@ -35,9 +37,11 @@ pub fn request(input: &[u8]) -> bool {
 pub fn examples() -> Vec<Vec<u8>> {
     let digests =
         r#"{"v":{"count":3,"first":1,"last":3,"from":0,"to":9000,"integral":14,"pause":5000,"ended":9500}}"#;
+    let too_many = digests.replace(r#""count":3"#, r#""count":1e19,"invalid":1e19"#);
     chosen(&[
         (0, b"limit=5"),
         (1, format!("month=2026-01&zone=UTC&gap=10m\n{digests}").as_bytes()),
+        (1, format!("month=2026-01&zone=UTC\n{too_many}").as_bytes()),
         (2, format!("month=2026-01&zone=UTC&format=csv&days=true\n{digests}").as_bytes()),
     ])
 }

@@ -227,7 +227,7 @@ pub fn month_total(month: &str, days: &[RecordDay]) -> RecordDay {
         min: all(|day| day.min).reduce(f64::min),
         mean: weighted_means.reduce(decimal_sum),
         max: all(|day| day.max).reduce(f64::max),
-        readings: days.iter().map(|day| day.readings).sum(),
+        readings: days.iter().map(|day| day.readings).fold(0, u64::saturating_add),
         missing_ms: days.iter().map(|day| day.missing_ms).sum(),
         archived: days.iter().any(|day| day.archived),
         approximate: days.iter().any(|day| day.approximate),
@@ -236,7 +236,7 @@ pub fn month_total(month: &str, days: &[RecordDay]) -> RecordDay {
         other_s: all(|day| day.other_s).reduce(decimal_sum),
         time_mean: time_means.reduce(decimal_sum).or_else(|| all(|day| day.time_mean).next()),
         covered_ms: timed().map(|day| day.covered_ms).sum(),
-        invalid: days.iter().map(|day| day.invalid).sum(),
+        invalid: days.iter().map(|day| day.invalid).fold(0, u64::saturating_add),
         time_mean_approximate: days.iter().any(|day| day.time_mean_approximate),
     }
 }

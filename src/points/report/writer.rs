@@ -129,7 +129,8 @@ impl ReportWriter {
                         let sum = total.state.get_or_insert_default();
                         sum.word.clone_from(word);
                         sum.time_s = states.iter().map(|state| state.time_s).fold(sum.time_s, decimal_sum);
-                        sum.starts += states.iter().map(|state| state.starts).sum::<u64>();
+                        sum.starts =
+                            states.iter().map(|state| state.starts).fold(sum.starts, u64::saturating_add);
                     }
                 }
             }
