@@ -238,7 +238,8 @@ impl Machine {
         let Some(done) = self.saved.backfill.take() else { return };
         let (messages, readings) = (done.messages, done.spooled.readings);
         let unrecovered = messages.saturating_sub(readings);
-        context.broker.edit_loss_spans(context.now, context.spool).unrecovered += unrecovered;
+        let spans = context.broker.edit_loss_spans(context.now, context.spool);
+        spans.unrecovered = spans.unrecovered.saturating_add(unrecovered);
         self.saved.write(context);
 
         let name = &context.config.name;

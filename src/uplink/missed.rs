@@ -171,10 +171,14 @@ impl Machine {
             return None;
         }
         let missed = self.missed(broker, spool, config);
-        let mut messages: u64 = missed.iter().filter(|span| span.backfilled).map(|span| span.messages).sum();
+        let count = |backfilled: bool| {
+            let spans = missed.iter().filter(|span| span.backfilled == backfilled);
+            spans.map(|span| span.messages).fold(0, u64::saturating_add)
+        };
+        let mut messages = count(true);
         let mut sent = 0;
         if let Some(backfill) = &self.saved.backfill {
-            messages += backfill.earlier_messages;
+            messages = messages.saturating_add(backfill.earlier_messages);
             sent = backfill.readings().saturating_sub(waiting_replayed(broker, spool));
         }
 
@@ -186,7 +190,7 @@ impl Machine {
                  topics are skipped"
             ));
         }
-        let others: u64 = missed.iter().filter(|span| !span.backfilled).map(|span| span.messages).sum();
+        let others = count(false);
         if others > 0 {
             notes.push(format!(
                 "{others} dropped messages are not backfilled: they have expired, were damaged, or were dropped \
