@@ -166,7 +166,8 @@ describe_part() {
     local program=(bench/{Cargo.toml,src} tests/{program/support,support})
     local interop=(tests/interop/{conftest.py,helpers,programs,pytest.ini,requirements.txt})
     describe_check "$1"
-    recipe=$(declare -f "part_$1")
+    # These functions of release-tier.sh complete its commands and set its effort.
+    recipe=$(declare -f "part_$1" simulate fresh noting run_parts)
     sources+=(scripts/{test,steps.sh})
     [[ $1 =~ ^(advisories|opcua-arm|workflow|year-2038)$ ]] || sources+=("${product_sources[@]}")
     variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEEDS?|UPDATE_GOLDEN|CRASH_SERVER|SITES|REPORT_POINTS'

@@ -185,6 +185,14 @@ def test_a_changed_command_outdates_only_its_part(repository):
     assert "year not current" in status and "core current" in status
 
 
+@pytest.mark.parametrize("edit", ["s/EFFORT=full/EFFORT=quick/", "s/cargo_test --profile/true --profile/"])
+def test_a_pass_of_a_weaker_runner_ends_with_that_runner(repository, edit):
+    repository.run(f"sed -i '{edit}' scripts/release-tier.sh && {COMMIT}")
+    repository.tier("core")
+    repository.run(f"git checkout HEAD~ scripts && {COMMIT}")
+    repository.tier("--status core", 1)
+
+
 def test_two_runs_work_at_once_and_run_a_part_once(repository):
     both = "scripts/test --release {} & scripts/test --release {} && wait $!"
     meet = "timeout 60 sh -c 'until [ $(grep -c profile .git/calls) = 2 ]; do sleep 0.05; done' || exit"
