@@ -11,7 +11,7 @@ from pathlib import Path
 
 from daemon import Daemon
 
-ARMV7_SIZE_MAX_MIB = 16
+SIZE_MAX_MIB = {"armv7-unknown-linux-musleabihf": 16, "x86_64-unknown-linux-musl": 25}
 IDLE_RESIDENT_MAX_MIB = 13
 
 
@@ -38,9 +38,9 @@ def idle_resident_mib(program: Path) -> float:
 def main(folder: str, *targets: str) -> None:
     for target in targets:
         program = Path(folder, target, "gatewayd")
-        if target == "armv7-unknown-linux-musleabihf":
+        if target in SIZE_MAX_MIB:
             advice = "build more packages for size, see [profile.release.package] in Cargo.toml"
-            check(f"size for {target}", program.stat().st_size / 2**20, ARMV7_SIZE_MAX_MIB, advice)
+            check(f"size for {target}", program.stat().st_size / 2**20, SIZE_MAX_MIB[target], advice)
         if target == "x86_64-unknown-linux-musl" and platform.machine() == "x86_64":
             advice = "renew cross/code-order.ld, see cross/README.md"
             check(f"idle memory on {target}", idle_resident_mib(program), IDLE_RESIDENT_MAX_MIB, advice)
