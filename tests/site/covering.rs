@@ -17,7 +17,7 @@ use gatewayd_test_support::seeds::{Seeds, is_replay};
 use crate::pairs::{Coverage, Pair};
 use crate::{hold, is_affordable, story_of};
 
-const COVERING_SEEDS: &[u64] = &[];
+const COVERING_SEEDS: &[u64] = &[4, 20, 41, 49, 58, 65, 116, 124, 128, 151, 176, 180, 181, 190, 209];
 
 #[derive(Default)]
 struct Played {
