@@ -156,7 +156,8 @@ impl SeriesStore {
             (_, OldTimestamps::WrongClock) => true,
             // A birth states the present values, whatever its clock says.
             _ if is_birth => true,
-            _ if is_corrected && arrival_ms.saturating_sub(known.arrival_ms) <= SET_BACK_MS => {
+            // Arrivals step back too: with the gateway's clock, and with the times that a rule passes on.
+            _ if is_corrected && arrival_ms.abs_diff(known.arrival_ms) <= SET_BACK_MS.unsigned_abs() => {
                 return Freshness::Tentative;
             }
             (_, OldTimestamps::Buffer) => is_corrected,

@@ -244,6 +244,11 @@ fn alarms_are_those_of_the_model() {
 }
 
 #[test]
+fn an_alarm_behind_a_filter_clears_after_the_clock_of_its_device_was_set_back() {
+    Seeds::listed([3_375_731_386]).run(story);
+}
+
+#[test]
 fn an_upload_does_what_a_test_of_its_readings_says() {
     let mut site = Site::new(&rules(FIRST_KEYS));
     let log = [(3600, 0), (3300, 15), (1800, 15), (600, 0), (300, 0)];
