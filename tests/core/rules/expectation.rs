@@ -107,8 +107,10 @@ impl Expectation {
         for &(own_ms, value) in log {
             let at = Times { own_ms, gateway_ms };
             let newer = front.filter(|front| own_ms < front.own_ms);
-            let is_corrected =
-                newer.is_some_and(|front| front.own_ms > gateway_ms) && (own_ms - gateway_ms).abs() <= 30_000;
+            let ahead_ms = newer.map_or(0, |front| front.own_ms - gateway_ms);
+            // Behind a time that no right clock can have given, a reading may take five minutes to arrive.
+            let age_max_ms = if ahead_ms > 300_000 { 300_000 } else { 30_000 };
+            let is_corrected = ahead_ms > 0 && (-30_000..=age_max_ms).contains(&(gateway_ms - own_ms));
             if is_corrected && newer.is_some_and(|front| gateway_ms - front.gateway_ms <= 60_000) {
                 live.push((own_ms, value, true));
             } else if newer.is_none() || is_corrected || self.keeps_pace(at) {
