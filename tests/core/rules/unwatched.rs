@@ -178,6 +178,22 @@ fn a_replacement_of_another_make_is_a_problem_and_its_field_then_takes_over_all_
 }
 
 #[test]
+fn a_field_that_only_its_group_limits_is_suggested_for_the_limits_of_the_replaced_sensor() {
+    for payload in [r#"{"temperature": 6}"#, r#"{"temperature": 6, "humidity": 40}"#] {
+        let mut site = Site::new("");
+        site.publish("sensors/a", r#"{"tC": -20}"#);
+        site.caption("topic=sensors/a&name=Fish&group=Cold&field=tC&high=-15");
+        site.caption("in_group=Cold&field=temperature&high=10");
+        replace(&mut site, "sensors/b", payload);
+        let expected = "Fish (Cold) is not watched: its limits are for tC, but it sends temperature";
+        assert_eq!(problems(&site), [expected]);
+
+        follow_advice(&mut site);
+        assert_eq!((problems(&site), open(&site)), (vec![], vec!["sensors/b raised".to_owned()]));
+    }
+}
+
+#[test]
 fn a_wrong_declaration_that_is_removed_hands_the_limits_back() {
     let mut site = Site::new("");
     site.publish("sensors/a", r#"{"temperature": -20}"#);

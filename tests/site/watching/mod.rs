@@ -36,7 +36,8 @@ fn a_point_in_trouble_is_in_alarm_or_named_in_a_problem() {
 #[test]
 fn stories_that_once_failed() {
     // Limits for the field of a new make, while those of the old field had a no-data time.
-    Seeds::listed([31, 33]).run(|seed| play(&Story::draw(seed), true).unwrap());
+    // The last one: a new make whose field has the group's limits, while the old field had its own.
+    Seeds::listed([31, 33, 646_793_043]).run(|seed| play(&Story::draw(seed), true).unwrap());
 }
 
 /// Without its queries a gateway waits for each point's next reading, and reports no limit that cannot apply.

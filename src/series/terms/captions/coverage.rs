@@ -123,14 +123,22 @@ impl Coverage<'_> {
             && own.is_some_and(|(_, own)| has_range(own) || !has_range(missed))
     }
 
-    /// The likeliest field without limits and without a tile of its own.
-    fn spare_field(&self, takes_boolean: bool) -> Option<String> {
+    /// The likeliest field to take the limits that are missed: one without limits and without a tile of its own.
+    fn spare_field(&self, cause: UnwatchedCause) -> Option<String> {
+        let misses_own = cause == UnwatchedCause::Own;
+        // A group or a pattern may reach a field of a new make. That field still lacks the limits of the old sensor.
+        let only_own_count = misses_own && !self.caption.replaced().is_empty();
+        let has_limits = |key: &str| {
+            self.working.iter().any(|(working, limits)| working == key && has_range(limits))
+                && (!only_own_count || self.caption.has_own_limits(key))
+        };
+
         let is_spare = |SentField { key, value, .. }: &&SentField| {
-            (matches!(value, Value::Number(_)) || takes_boolean && matches!(value, Value::Truth(_)))
+            (matches!(value, Value::Number(_)) || misses_own && matches!(value, Value::Truth(_)))
                 && !self.points.contains(key.as_str())
                 && !is_housekeeping(key)
                 && self.missing.iter().all(|(missing, _)| missing != key)
-                && !self.working.iter().any(|(working, limits)| working == key && has_range(limits))
+                && !has_limits(key)
         };
         self.fields.iter().find(is_spare).map(|field| field.key.clone())
     }
@@ -147,7 +155,7 @@ impl Coverage<'_> {
                 && !stand_in.is_some_and(|shown| self.makes_up_for(shown, limits))
         });
         let limited = missed.map(|(key, _)| key.as_str()).collect();
-        unwatched(None, UnwatchedCause::Own, limited, self.spare_field(true))
+        unwatched(None, UnwatchedCause::Own, limited, self.spare_field(UnwatchedCause::Own))
     }
 
     fn group_misses_device(&self) -> Option<Unwatched> {
@@ -166,7 +174,7 @@ impl Coverage<'_> {
             }
         };
         // That the group watches a humidity says nothing of a temperature, if the device may measure one.
-        let spare = self.spare_field(false);
+        let spare = self.spare_field(UnwatchedCause::Group);
         let has_spare = spare.as_ref().is_some_and(|key| !self.caption.has_group_limits(key));
         let may_measure = |limited: &str| {
             !is_housekeeping(limited) && (has_spare || self.fields.iter().any(|field| field.key == limited))
@@ -183,7 +191,12 @@ impl Coverage<'_> {
 
     fn limits_miss_point(&self, key: &str) -> Option<Unwatched> {
         if self.missing.iter().any(|(missing, _)| missing == key) {
-            return unwatched(Some(key), UnwatchedCause::Own, vec![key], self.spare_field(true));
+            return unwatched(
+                Some(key),
+                UnwatchedCause::Own,
+                vec![key],
+                self.spare_field(UnwatchedCause::Own),
+            );
         }
         if self.caption.has_group_limits(key) || self.caption.has_stand_in(key) {
             return None;
