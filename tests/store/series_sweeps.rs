@@ -321,6 +321,32 @@ fn mixed_store(devices: i64, minutes: i64) -> SeriesStore {
 }
 
 #[test]
+fn reading_ahead_changes_neither_the_order_of_notices_nor_the_series_that_they_name() {
+    Seeds::new(0..3).run(|seed| {
+        let (mut store, mut random) = (open(&SimDisk::new(seed), None), Random::new(seed));
+        for device in 0..12 {
+            let [jump, dropout, stop] = [(); 3].map(|()| 10 + random.below(80).cast_signed());
+            for minute in 0..100 {
+                let kwh = i64::from(minute != dropout) * (1000 + minute + i64::from(minute >= jump) * 90_000);
+                store.add(measured(device, minute, &format!(r#"{{"kwh":{kwh},"on":{}}}"#, minute != stop)));
+            }
+        }
+        flush(&mut store, None);
+
+        for (aggregate, condition) in [("increase(kwh)", None), ("time_avg(kwh)", Some("on = true"))] {
+            let condition = condition.map(|text| Condition::parse(text).unwrap());
+            let query = Query { every_ms: Some(10 * MINUTE), condition, ..aggregates(aggregate) };
+            let [plain, ahead] = [1, u64::MAX].map(|refuses_one_in| {
+                let (gaps, mut reader) = (Gaps::default(), Reader::new(&store, refuses_one_in));
+                run(&query, &mut gaps.watch(&mut reader), &mut Text::default()).unwrap();
+                gaps.notices().unwrap().to_header()
+            });
+            assert_eq!(ahead, plain, "{aggregate}");
+        }
+    });
+}
+
+#[test]
 fn a_series_that_lacks_the_field_is_read_once() {
     let mut store = mixed_store(3, 5000);
     let steps = |store: &SeriesStore, statement: &str| {

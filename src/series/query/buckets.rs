@@ -17,6 +17,7 @@ use crate::query::merge::{Merge, Run};
 use crate::query::notices::Notice;
 use crate::query::open_windows::OpenWindows;
 use crate::query::order::{END, Order};
+use crate::query::pending_notices::PendingNotices;
 use crate::query::point::View;
 use crate::query::relevance::{Depth, SeriesFields, prove};
 use crate::query::snapshot::Member;
@@ -62,6 +63,7 @@ struct Buckets<'q> {
     open: OpenWindows,
     counters: Counters<'q>,
     held: HeldValues<'q>,
+    notices: PendingNotices,
     charge: Headroom,
 }
 
@@ -148,7 +150,8 @@ impl<'q> Buckets<'q> {
             types_seen: Vec::new(),
         });
         let held = HeldValues::new(projection, held.collect(), span.clone());
-        Self { projection, span, windows, field_of, open: OpenWindows::new(needs), counters, held, charge }
+        let (open, notices) = (OpenWindows::new(needs), PendingNotices::default());
+        Self { projection, span, windows, field_of, open, counters, held, notices, charge }
     }
 
     /// A reading that fails the condition still ends the value that has held until then.
@@ -191,6 +194,10 @@ impl<'q> Buckets<'q> {
         let query = self.projection.query;
         let mut sweep = Sweep::new(self.merge(members, Order::Oldest), query);
         let may_read_ahead = self.are_independent(members);
+        let may_have_notices = !self.counters.is_empty() || !self.held.is_empty();
+        if may_read_ahead && may_have_notices && !self.held.is_succession {
+            self.notices = PendingNotices::for_series(members.len());
+        }
         let groups_max = match members.iter().all(|member| is_one_group(query, member)) {
             _ if query.by.is_empty() => 1,
             true => members.len().max(1) as u64,
@@ -227,6 +234,7 @@ impl<'q> Buckets<'q> {
             }
 
             reached = window.end;
+            self.notices.end_window(&window, &context.file.watchers);
             self.end_window(&window)?;
             let wants_more = self.emit(&window, &mut |bucket, details| {
                 rows += 1;
@@ -348,7 +356,7 @@ impl<'q> Buckets<'q> {
     }
 
     fn total_bytes(&self) -> usize {
-        self.open.bytes() + self.counters.bytes() + self.held.bytes
+        self.bytes() + self.counters.bytes() + self.held.bytes
     }
 
     fn check_bytes(&mut self) -> Result<(), QueryError> {
@@ -363,7 +371,9 @@ impl<'q> Buckets<'q> {
         window: &Window,
         run: Run<'_, '_>,
     ) -> Result<(), QueryError> {
-        let Run { member, batch, rows, .. } = run;
+        let Run { member, series, batch, rows } = run;
+        let watchers = &context.file.watchers;
+        let report = &mut |notice| self.notices.add(series, notice, watchers);
         let mut ended = Vec::new();
         self.open.update(window.start.ms, batch.group(rows.start), |entry| {
             entry.readings += rows.len() as u64;
@@ -372,11 +382,11 @@ impl<'q> Buckets<'q> {
             }
             if !self.counters.is_empty() {
                 context.ignoring_gaps(|context| {
-                    self.counters.add(context, member, batch, rows.clone(), &mut entry.cells)
+                    self.counters.add(context, member, batch, rows.clone(), &mut entry.cells, report)
                 })?;
             }
             if !self.held.is_empty() {
-                ended = self.held.add(window, batch, rows, &mut entry.cells, &context.file.watchers);
+                ended = self.held.add(window, batch, rows, &mut entry.cells, report);
             }
             Ok::<_, QueryError>(())
         })?;
@@ -447,12 +457,14 @@ impl Collector for Buckets<'_> {
         window: &Window,
         run: Run<'_, '_>,
     ) -> Result<(), QueryError> {
+        self.notices.begin_run(window, &run);
         if run.batch.is_uniform() && !run.batch.may_have_rejected() {
             return self.add_alike(context, window, run);
         }
         for row in run.rows {
             if run.batch.is_rejected(row) {
-                self.held.end_values(run.batch, row, &context.file.watchers);
+                let report = &mut |notice| self.notices.add(run.series, notice, &context.file.watchers);
+                self.held.end_values(run.batch, row, report);
             } else {
                 self.add_alike(context, window, Run { rows: row..row + 1, ..run })?;
             }
@@ -470,7 +482,7 @@ impl Collector for Buckets<'_> {
     }
 
     fn bytes(&self) -> usize {
-        self.open.bytes()
+        self.open.bytes() + self.notices.bytes()
     }
 
     fn try_reserve(&mut self) -> bool {

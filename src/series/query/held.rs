@@ -14,7 +14,6 @@ use crate::query::QueryError;
 use crate::query::batch::{Batch, Group, Projection, group_bytes};
 use crate::query::cell::Cell;
 use crate::query::condition::FieldRef;
-use crate::query::gaps::Gaps;
 use crate::query::merge::Merge;
 use crate::query::notices::Notice;
 use crate::query::order::Order;
@@ -329,7 +328,7 @@ impl<'q> HeldValues<'q> {
         batch: &Batch<'_>,
         rows: Range<usize>,
         cells: &mut [Cell],
-        watchers: &[Gaps],
+        report: &mut dyn FnMut(Notice),
     ) -> Vec<Portion> {
         let start = self.within_span(window).start;
         let (origin, group, by) =
@@ -346,13 +345,13 @@ impl<'q> HeldValues<'q> {
                 if value == Value::Missing {
                     let has_left = field.is_strict && has_changed_group(by, origin, &held.group, group);
                     if has_left && held.end(time) {
-                        Notice::interrupted(origin, time.ms).tell(watchers);
+                        report(Notice::interrupted(origin, time.ms));
                     }
                     continue;
                 }
                 if std::mem::take(&mut is_of_other_group) {
                     if held.end(time) && differences(by, origin, &held.group, group).next().is_some() {
-                        Notice::interrupted(origin, time.ms).tell(watchers);
+                        report(Notice::interrupted(origin, time.ms));
                     }
                     ended.extend(Portion::of(position, held, &(start..time), true));
                     held.set_group(group, bytes);
@@ -374,7 +373,7 @@ impl<'q> HeldValues<'q> {
     }
 
     /// Takes a reading that fails the condition.
-    pub fn end_values(&mut self, batch: &Batch<'_>, row: usize, watchers: &[Gaps]) {
+    pub fn end_values(&mut self, batch: &Batch<'_>, row: usize, report: &mut dyn FnMut(Notice)) {
         let time = batch.time(row);
         let (fields, all, _) = self.of(batch.origin(row));
         for (field, held) in fields.iter().zip(&mut all.fields) {
@@ -383,7 +382,7 @@ impl<'q> HeldValues<'q> {
                 continue;
             }
             if held.end(time) && !batch.bears_on(row, field.at) {
-                Notice::interrupted(batch.origin(row), time.ms).tell(watchers);
+                report(Notice::interrupted(batch.origin(row), time.ms));
             }
             if let Some(state) = field.state_of(&value) {
                 held.last_state = Some((time, state));

@@ -27,6 +27,7 @@ mod notices;
 pub(crate) mod omissions;
 mod open_windows;
 pub(crate) mod order;
+mod pending_notices;
 pub(crate) mod permission;
 pub(crate) mod point;
 pub(crate) mod ranking;

@@ -84,6 +84,10 @@ impl Notice {
         Self { kind: OMITTED_FIELDS, origin, times, jump: None, reason: Some(reason) }
     }
 
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + self.origin.as_ref().map_or(0, Origin::bytes)
+    }
+
     pub fn tell(&self, watchers: &[Gaps]) {
         watchers.iter().for_each(|watcher| watcher.add_notice(self.clone()));
     }

@@ -127,13 +127,14 @@ impl<'q> Counters<'q> {
     }
 
     /// Adds the increase of readings of one origin and group to the cells of that group.
-    pub fn add(
+    pub(super) fn add(
         &mut self,
         context: &mut Context<'_>,
         member: &Member,
         batch: &Batch<'_>,
         rows: Range<usize>,
         cells: &mut [Cell],
+        report: &mut dyn FnMut(Notice),
     ) -> Result<(), QueryError> {
         let key = (batch.origin(rows.start).clone(), batch.group(rows.start).clone());
         let mut all = self.tracked.remove(&key).unwrap_or_else(|| {
@@ -158,7 +159,7 @@ impl<'q> Counters<'q> {
                 match step.remark {
                     Some(Remark::Jump { from, .. }) => {
                         let jump = CounterJump { at_ms: sample.time_ms, from, to: sample.value };
-                        Notice::counter_jump(&key.0, jump).tell(&context.file.watchers);
+                        report(Notice::counter_jump(&key.0, jump));
                     }
                     // The user has recorded it, and needs no notice.
                     Some(Remark::MeterChange) => cells[field].mark_left_out(),
@@ -172,7 +173,7 @@ impl<'q> Counters<'q> {
             if let Some(times) = irregular {
                 cells[field].mark_left_out();
                 context.counters.is_irregular = true;
-                Notice::irregular_counter(&key.0, times).tell(&context.file.watchers);
+                report(Notice::irregular_counter(&key.0, times));
             }
             if let Some(tracked) = slot {
                 if self.bytes > KEPT_BYTES_MAX {
