@@ -72,6 +72,11 @@ struct Device {
     paused_until: i64,
     /// Its clock has been ahead.
     was_ahead: bool,
+    /// When its last upload with a time in the future has arrived.
+    ahead_arrival_ms: Option<i64>,
+    /// A reading was taken within a minute of that, and uploaded later. A filter passes it on with its time as its
+    /// arrival, so only behind the filter is it tentative, and clears no alarm.
+    was_tentative_behind_filter: bool,
     /// Each of its readings has arrived alone, and its clock has not leapt.
     is_steady: bool,
     value: i64,
@@ -98,6 +103,8 @@ impl Device {
             order: pick(random, &[Order::OldestFirst, Order::NewestFirst, Order::Rotated]),
             paused_until: 0,
             was_ahead: false,
+            ahead_arrival_ms: None,
+            was_tentative_behind_filter: false,
             is_steady: (minutes, readings) == (1, 1),
             value: 0,
             unsent: Vec::new(),
@@ -139,6 +146,14 @@ impl Device {
             return None;
         }
         let mut log = std::mem::take(&mut self.unsent).concat();
+        if let Some(ahead_ms) = self.ahead_arrival_ms.filter(|ahead_ms| now_ms - ahead_ms > 60_000) {
+            self.was_tentative_behind_filter |=
+                log.iter().any(|(time_ms, _)| time_ms.abs_diff(ahead_ms) <= 60_000);
+        }
+        if log.iter().any(|(time_ms, _)| *time_ms > now_ms) {
+            self.ahead_arrival_ms = Some(now_ms);
+        }
+
         log.sort_unstable();
         let half = log.len() / 2;
         match self.order {
@@ -214,8 +229,8 @@ fn story(seed: u64) -> Vec<String> {
     for (number, device) in devices.iter().enumerate() {
         let expected = &device.expected.messages;
         // A filter cannot pass on a time that lies in the future. The last route finds it in the payload again.
-        let is_comparable = |place: &&str| *place != PLACES[1] || device.is_steady || !device.was_ahead;
-        for place in PLACES.into_iter().filter(is_comparable) {
+        let comparable = [true, device.is_steady || !device.was_ahead, !device.was_tentative_behind_filter];
+        for (place, _) in PLACES.into_iter().zip(comparable).filter(|(_, is_comparable)| *is_comparable) {
             let topic = format!("{place}logs/{number}");
             assert_eq!(&about(&published, &topic), expected, "seed {seed}, {topic}");
             let own = published.iter().filter(|(_, message)| message["topic"] == topic);
