@@ -371,7 +371,7 @@ impl<'q> Buckets<'q> {
         window: &Window,
         run: Run<'_, '_>,
     ) -> Result<(), QueryError> {
-        let Run { member, series, batch, rows } = run;
+        let Run { member, series, batch, rows, .. } = run;
         let watchers = &context.file.watchers;
         let report = &mut |notice| self.notices.add(series, notice, watchers);
         let mut ended = Vec::new();

@@ -51,6 +51,8 @@ pub(crate) struct Run<'r, 'm> {
     pub member: &'m Member,
     /// The position of the series among those of the merge.
     pub series: usize,
+    /// [`Turn::position`] before these readings were fetched.
+    pub position: Key,
     pub batch: &'r Batch<'m>,
     pub rows: Range<usize>,
 }
@@ -245,13 +247,15 @@ impl<'m> Turn<'_, 'm> {
         end: Key,
     ) -> Result<Option<Run<'_, 'm>>, QueryError> {
         let order = self.merge.order;
+        let position = self.cursor.position(order);
         while self.cursor.position(order) < end {
             if self.cursor.is_used_up() {
                 self.fill(context)?;
                 continue;
             }
             let rows = self.cursor.take_before(order, end);
-            return Ok(Some(Run { member: self.member(), series: self.at, batch: &self.cursor.batch, rows }));
+            let batch = &self.cursor.batch;
+            return Ok(Some(Run { member: self.member(), series: self.at, position, batch, rows }));
         }
         Ok(None)
     }
