@@ -333,9 +333,10 @@ fn reading_ahead_changes_neither_the_order_of_notices_nor_the_series_that_they_n
         }
         flush(&mut store, None);
 
-        for (aggregate, condition) in [("increase(kwh)", None), ("time_avg(kwh)", Some("on = true"))] {
+        for (aggregate, condition) in [("increase(kwh)", None), ("integral(kwh, 1h)", Some("on = true"))] {
             let condition = condition.map(|text| Condition::parse(text).unwrap());
-            let query = Query { every_ms: Some(10 * MINUTE), condition, ..aggregates(aggregate) };
+            let aggregates = vec![Aggregate::parse(aggregate, None).unwrap()];
+            let query = Query { every_ms: Some(10 * MINUTE), condition, aggregates, ..everything() };
             let [plain, ahead] = [1, u64::MAX].map(|refuses_one_in| {
                 let (gaps, mut reader) = (Gaps::default(), Reader::new(&store, refuses_one_in));
                 run(&query, &mut gaps.watch(&mut reader), &mut Text::default()).unwrap();
