@@ -348,6 +348,26 @@ fn reading_ahead_changes_neither_the_order_of_notices_nor_the_series_that_they_n
 }
 
 #[test]
+fn a_limit_that_is_not_reached_changes_no_notice() {
+    for (dropout, jump) in [(10, 90), (90, 10), (20, 400), (150, 450)] {
+        let mut store = open(&SimDisk::new(1), None);
+        for minute in 0..500 {
+            let kwh = i64::from(minute != dropout) * (1000 + minute + i64::from(minute >= jump) * 90_000);
+            store.add(measured(0, minute, &format!(r#"{{"kwh":{kwh}}}"#)));
+        }
+        flush(&mut store, None);
+
+        let [unlimited, limited] = [None, Some(30)].map(|limit| {
+            let query = Query { every_ms: Some(24 * HOUR), limit, ..aggregates("increase(kwh)") };
+            let (gaps, mut reader) = (Gaps::default(), Reader::new(&store, u64::MAX));
+            run(&query, &mut gaps.watch(&mut reader), &mut Text::default()).unwrap();
+            gaps.notices().unwrap().to_header()
+        });
+        assert_eq!(limited, unlimited, "a dropout at minute {dropout}, and a jump at {jump}");
+    }
+}
+
+#[test]
 fn a_series_that_lacks_the_field_is_read_once() {
     let mut store = mixed_store(3, 5000);
     let steps = |store: &SeriesStore, statement: &str| {

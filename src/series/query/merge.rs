@@ -10,6 +10,7 @@ use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use crate::query::QueryError;
+use crate::query::aggregate::Function;
 use crate::query::batch::{Batch, Projection};
 use crate::query::memory::Charge;
 use crate::query::order::{END, Key, Order, successor};
@@ -187,6 +188,13 @@ impl<'m> Merge<'m> {
         Ok(Some(Turn { merge: self, at, cursor, used_bytes: 0 }))
     }
 
+    /// `irregular_counter` is reported at the end of a batch, so batches that grow would reorder a counter's notices.
+    fn needs_even_batches(&self) -> bool {
+        let mut functions = self.projection.query.aggregates.iter().map(|aggregate| aggregate.function);
+        self.order == Order::Oldest
+            && functions.any(|function| matches!(function, Function::Increase | Function::Rate))
+    }
+
     fn cursor(&mut self, walk: Walk<'m>) -> Box<Cursor<'m>> {
         self.cursor_count += 1;
         let reads_all = self.order == Order::Oldest && self.projection.query.limit.is_none();
@@ -285,7 +293,11 @@ impl<'m> Turn<'_, 'm> {
             return Ok(());
         };
 
-        let bytes_max = cursor.batch_bytes.min(share_bytes.max(self.used_bytes));
+        let bytes_max = if self.merge.needs_even_batches() {
+            share_bytes
+        } else {
+            cursor.batch_bytes.min(share_bytes.max(self.used_bytes))
+        };
         let (batch, seen) = Batch::of(projection, origin, chunk, rows, bytes_max, keeps_rejected);
         cursor.walk.advance(seen);
         context.report.readings += seen as u64;
