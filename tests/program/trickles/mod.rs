@@ -113,7 +113,14 @@ fn two_days_of_absent_sessions_cost_an_outage_no_reading() {
         }
     }
     client.wait_acknowledged();
+
+    // Until their flush, the readings of the last minute take up to 8 MB.
+    story.gateway.pass(MINUTE);
+    wait_until("the readings are flushed", || {
+        story.is_earlier || story.gateway.figure("/memory_bytes") <= COUNTED_BYTES_MAX * story.factor
+    });
     story.end(&commands);
+
     let waiting = story.gateway.figure("/uplinks/0/waiting_messages");
     assert!(story.is_earlier || waiting == readings as u64, "{waiting} readings wait");
     far.start_listening();
