@@ -183,6 +183,9 @@ def random_statement(dice):
     span = f"time {pick('>|>=')} {since}ms AND time {pick('<|<=')} {since + dice.randrange(1, 300) * 1000}ms"
     by = "GROUP BY " + ", ".join(filter(None, groups)) if any(groups) else ""
     rest = f"{pick('||ORDER BY time DESC')} {pick('||LIMIT 3|LIMIT 4 OFFSET 2')}"
+    if fill == "fill(none)" and "(v)" in columns and "(w)" in columns:
+        # A documented difference: InfluxDB limits each column separately, and some windows lack `w`.
+        rest = rest.partition("LIMIT")[0]
     return f"SELECT {columns} FROM m WHERE {pick(CONDITIONS)} AND {span} {by} {fill} {rest}"
 
 
@@ -224,7 +227,8 @@ def test_influxdb_gives_the_same_answers(gateway):
         fields = f'v={dice.uniform(-9, 30):.4f},s="{dice.choice(["on", "off", "idle"])}",b={dice.choice("tf")}'
         lines.append(f"m,{tags} {fields}{dice.choice(['', f',w={dice.uniform(0, 99):.4f}'])} {T0 // 1000 + second}")
     lines += [f"days v=1 {day + hour * 3600}" for day in (1743120000, 1761264000) for hour in range(120)]
-    lines.append(f'm,host=c v=1,note="y" {T0 // 1000 + 600}')
+    # It comes first to get a series of its own. Past `series_max`, `*` omits the fields of one that is silent in the range.
+    lines.insert(0, f'm,host=c v=1,note="y" {T0 // 1000 + 600}')
     solar = [f"solar,host={dice.choice('ab')} v={dice.uniform(0, 20):.4f} {T0 // 1000 + 9 * n}" for n in range(40)]
     fine = [f"fine,host={dice.choice('ab')} v={n * 7 % 41} {T0 * 1000 + n * 100}" for n in dice.sample(range(40), 40)]
     statements = STATEMENTS + [random_statement(dice) for _ in range(int(os.environ.get("INFLUX_QUERIES", "200")))]
