@@ -82,7 +82,6 @@ part_conversations() {
 part_program() { step cargo_test --test program -- --test-threads "$threads"; }
 part_trickles() { TRICKLE_PERCENT=100 step cargo_test --test program -- absent_sessions; }
 part_import() { GATEWAYD_PROGRAM=$shipped IMPORT_ROWS=10000000 step pytest -k long_import; }
-part_storm() { GATEWAYD_PROGRAM=$shipped RELOADS=1000 STORM_CLIENTS=1000 step cargo_test --test peers -- storm::; }
 part_peers() { step cargo_test --test peers -- --ignored twenty_gateways rabbitmq_3; }
 part_activemq() { step cargo_test --test peers -- --ignored activemq; }
 part_clients() { step pytest -m release -k 'not go_amqp and not test_fleet'; }
@@ -93,6 +92,11 @@ part_rabbitmq-frames() { step tests/interop/suites/compare-amqp; }
 part_amqp-suites() { step tests/interop/suites/amqp-suites; }
 # The long loops are for this version's own tests.
 part_previous() { TEST_EFFORT=quick step previous_tests; }
+
+# The herd of clients has the lowest priority, and would starve beside the other test.
+part_storm() {
+    GATEWAYD_PROGRAM=$shipped RELOADS=1000 STORM_CLIENTS=1000 step cargo_test --test peers -- --test-threads 1 storm::
+}
 
 part_large() {
     local -x GATEWAYD_PROGRAM=$shipped
