@@ -19,10 +19,8 @@ step() {
     time "$@"
 }
 
-# Builds the program as the tests do. Without a test among its targets, Cargo would choose other features of some
-# dependencies and compile everything a second time.
 build_program() {
-    cargo build --locked --quiet --bin gatewayd --test crash
+    cargo build --locked --quiet --bin gatewayd
 }
 
 # Starts a build in a process group that ends with the script. Its output is dropped: if it fails, the step that needs it

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// The borders between the modules of one crate.
 struct Layers {
@@ -413,6 +414,33 @@ fn every_crate_is_a_default_member() {
         let folder = manifest.parent().unwrap().to_str().unwrap();
         let is_default = default_members.iter().any(|member| member.as_str() == Some(folder));
         assert!(is_default, "add {folder} to default-members, or `cargo test` passes over it");
+    }
+}
+
+/// Cargo compiles a package again, and all above it, whenever a command gives it other features.
+#[test]
+fn all_cargo_commands_share_one_build() {
+    let packages_with_features = |arguments: &[&str]| -> BTreeSet<String> {
+        let tree = ["tree", "--locked", "--prefix=none", "--color=never", "--format={p} {f}"];
+        let output = Command::new(env!("CARGO")).args(tree).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let text = String::from_utf8(output.stdout).unwrap();
+        text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    };
+    let of_all_tests = packages_with_features(&["--workspace"]);
+    let check = |arguments: &[&str]| {
+        let other = &packages_with_features(arguments) - &of_all_tests;
+        assert!(
+            other.is_empty(),
+            "{arguments:?} builds {other:#?}: add the further features that `cargo tree --format '{{p}} {{f}}'` \
+             shows for these to src/features/Cargo.toml"
+        );
+    };
+
+    check(&["--workspace", "--edges=no-dev"]);
+    for manifest in manifests() {
+        let manifest: toml::Table = fs::read_to_string(manifest).unwrap().parse().unwrap();
+        check(&["--package", manifest["package"]["name"].as_str().unwrap()]);
     }
 }
 
