@@ -144,7 +144,6 @@ impl Recent {
         if let Some(field) = self.unsearched(wanted) {
             if !self.fields.values.contains_key(field) {
                 self.fields = LastFields::default();
-                self.birth_ms = None;
             }
             self.searched.push(field.to_owned());
         }
@@ -174,11 +173,11 @@ impl Recent {
     /// A birth has the units, and the values that have not changed since.
     fn read_birth(&mut self, scan: &mut Scan<'_>, birth: &Member) -> Result<(), QueryError> {
         scan.readings(&[birth], &Query { newest_first: true, ..Query::default() }, &mut |item| {
-            if self.birth_ms.replace(item.time) == Some(item.time) {
-                return false;
-            }
             let Payload::Object(json) = Payload::of(item.payload) else { return false };
-            self.birth_units = sparkplug::units_in(json).collect_tree();
+            if self.birth_ms.replace(item.time) != Some(item.time) {
+                self.birth_units = sparkplug::units_in(json).collect_tree();
+            }
+            // A refresh drops the values from before the first data reading, so a known birth is merged again.
             self.fields.note_beside(item, &self.searched);
             false
         })

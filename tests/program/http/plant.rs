@@ -54,7 +54,7 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
     let routes = "[ingest.readings]\n[ingest.senml]\ntopics = 'senml/#'\nformat = 'senml'\n\
         [ingest.lora]\ntopics = 'lora/#'\nfields.t = { byte = 0, type = 'u8', unit = 'K' }\n\
         [ingest.plc]\ntopics = 'spBv1.0/#'\nformat = 'sparkplug-b'\n";
-    let daemon = Daemon::started("tiles-plain", routes);
+    let mut daemon = Daemon::started("tiles-plain", routes);
     let mut device = Client::new(&daemon);
     for (topic, payload) in [
         ("sensors/10", r#"{"battery": 97, "humidity": 54, "temperature": 21.5, "voltage": 3000}"#),
@@ -89,6 +89,16 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
     assert_eq!(all[6]["main"]["field"], "\"t [K]\"", "a query takes this name");
     assert_eq!(all[3]["fields"].as_array().unwrap().len(), 3, "the time is no value");
     assert_eq!(all[7]["fields"][1]["value"], 8.5, "the data is newer than the birth");
+
+    // A new value proves that the tile was refreshed, and not taken from the cache.
+    device.publish("spBv1.0/g/NDATA/n", sparkplug_metric("x", 9.5, ""));
+    let fields = |daemon: &Daemon| tiles(daemon, 8)[7]["fields"].as_array().unwrap().clone();
+    wait_until("the tile is refreshed", || fields(&daemon).iter().any(|field| field["value"] == 9.5));
+    assert_eq!(summary(&tiles(&daemon, 8)[7]), expected[7]);
+    let refreshed = fields(&daemon);
+    daemon.terminate();
+    daemon.start_listening();
+    assert_eq!(refreshed, fields(&daemon), "a refreshed tile equals a newly read one");
 }
 
 #[test]
