@@ -42,8 +42,6 @@ mod recovery;
 mod routing;
 mod session;
 mod terms;
-#[cfg(test)]
-mod tests;
 mod timeouts;
 
 use std::cell::Cell;
@@ -101,6 +99,7 @@ pub use context::loss_spans::{LossSpan, LossSpans, SpanCause};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
 pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;
+pub use insight::footprint::Footprint;
 pub use insight::inventory::{BindingView, ExchangeView, SessionView, TopicView};
 pub use insight::status::{BrokerStatus, QueueStatus};
 pub use insight::taps::Seen;

@@ -3,6 +3,7 @@
 mod ages;
 mod backlog;
 mod bad_flash;
+mod broker_calls;
 mod endurance;
 mod flash_cost;
 mod full_row_log;

@@ -5,11 +5,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::ids::{BatchNumber, ConnectionId};
 use gatewayd_base::message::{Assurance, Message};
-use gatewayd_base::time::{Mono, Wall};
-
-use super::*;
+use gatewayd_base::time::{Mono, Now, Wall};
+use gatewayd_broker::*;
+use gatewayd_store::batch::Persisted;
 
 const ME: ConnectionId = ConnectionId(7);
 const OTHER: ConnectionId = ConnectionId(8);
@@ -481,9 +481,9 @@ fn timers_that_earlier_ones_replaced_do_not_pile_up() {
         drain(&mut broker, 1, queue);
     }
     assert!(
-        broker.agenda.timers.len() < 100,
+        Footprint::of(&broker).timers < 100,
         "{} timers of a queue that is empty",
-        broker.agenda.timers.len()
+        Footprint::of(&broker).timers
     );
     let opened = broker.open_session(now(2), "s", SessionTerms::clean(false), ME).expect("room");
     let options = SubscribeOptions::new(Assurance::AtLeastOnce);
@@ -492,9 +492,9 @@ fn timers_that_earlier_ones_replaced_do_not_pile_up() {
         publish(&mut broker, ExchangeIndex::SHARED, "t", n);
     }
     assert!(
-        broker.agenda.timers.len() < 100,
+        Footprint::of(&broker).timers < 100,
         "{} timers with those of a session",
-        broker.agenda.timers.len()
+        Footprint::of(&broker).timers
     );
     // The one that counts is still there.
     broker.handle_timeout(now(1_000_005_000));
@@ -521,6 +521,7 @@ fn a_shorter_session_expiry_holds_for_those_that_are_away_when_it_is_set() {
 fn the_account_has_room_for_the_numbers_that_are_allowed() {
     let policy =
         Policy { queues_max: 10_000, flash_quota_bytes: 50 << 20, memory_max: 128 << 20, ..policy() };
+    let kept_max = policy.flash_quota_bytes / 4;
     let mut broker = Broker::new(policy, 1, now(0), BatchNumber(0), 1);
     let predeclared = broker.status().exchanges;
     for n in 0..10_000 {
@@ -536,11 +537,10 @@ fn the_account_has_room_for_the_numbers_that_are_allowed() {
         let key = format!("a key with number {n}");
         broker.bind(now(0), source, target, &key, BindingArguments::default()).expect("room");
     }
-    let kept_max = broker.policy.flash_quota_bytes / 4;
     assert!(
-        broker.allowance.kept_bytes as u64 <= kept_max / 10 * 9,
+        Footprint::of(&broker).allowance_bytes <= kept_max / 10 * 9,
         "{} of {kept_max}",
-        broker.allowance.kept_bytes
+        Footprint::of(&broker).allowance_bytes
     );
 }
 
@@ -576,8 +576,7 @@ fn fan_out(broker: &mut Broker, number: usize) {
 fn the_takers_of_a_fan_out_stay_within_memory_while_writes_fail() {
     let (mut broker, queue) = failing_fan_out(100, 1);
     (1..1000).for_each(|n| fan_out(&mut broker, n));
-    let takers_bytes: usize = broker.ledger.pending().map(|held| size_of_val(&**held.takers.borrow())).sum();
-    assert!(broker.memory.get() + takers_bytes as u64 <= 2 << 20);
+    assert!(Footprint::of(&broker).memory_bytes <= 2 << 20);
 
     let kept = drain(&mut broker, 0, queue);
     assert_eq!([&kept[0], &kept[kept.len() - 1]], ["0", "999"]);
@@ -589,7 +588,7 @@ fn an_outage_does_not_search_the_stored_messages_for_each_drop() {
     let mut totals_dropped = std::collections::BTreeSet::new();
     for n in 3000..10_000 {
         fan_out(&mut broker, n);
-        totals_dropped.insert(broker.queue(queue).expect("it exists").dropped);
+        totals_dropped.insert(broker.status_of_queue(queue).expect("it exists").dropped);
     }
     assert!((2..100).contains(&totals_dropped.len()), "{totals_dropped:?}");
 
