@@ -2,8 +2,8 @@
 //! clock.
 
 use gatewayd_series::{
-    Cause, FieldRef, Format, Intake, Item, Query, QueryError, Reading, Rules, Scan, SeriesStore, Snapshot,
-    Snapshots, Source, StreamPages, StreamStart, Timestamp, Writer, run,
+    Cause, FieldRef, Format, Gaps, Intake, Item, Query, QueryError, Reading, Rules, Scan, SeriesStore,
+    Snapshot, Snapshots, Source, StreamPages, StreamStart, Timestamp, Writer, run,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
@@ -282,8 +282,21 @@ fn a_wildcard_has_the_fields_that_other_series_were_last_written_with() {
     check_narrowing(&store, rest, 1024, r#"["time","e","host","v","w"]"#);
 }
 
-/// `SELECT rest` takes so many series, answers as it would from all, and has `shown` in its answer.
-fn check_narrowing(store: &SeriesStore, rest: &str, series: usize, shown: &str) {
+#[test]
+fn a_wildcard_gives_notice_of_a_field_beyond_the_first_thousand() {
+    let mut store = open(&SimDisk::new(1), None);
+    let fields: Vec<_> = (0..1001).map(|n| format!(r#""f{n:04}":1"#)).collect();
+    store.add(reading(NOW, "wide", format!("{{{}}}", fields.join(","))));
+
+    let gaps = Gaps::default();
+    let answer = select(&mut gaps.watch(&mut &store), "* FROM readings LIMIT 1");
+    assert!(answer.contains("f0999") && !answer.contains("f1000"), "{answer}");
+    let notices = format!("{:?}", gaps.notices());
+    assert!(notices.contains("omitted_fields") && notices.contains("f1000"), "{notices}");
+}
+
+/// The answer to `SELECT rest`.
+fn select(source: &mut dyn Source, rest: &str) -> String {
     let request = gatewayd_influx::Request {
         text: format!("SELECT {rest}"),
         parameters: None,
@@ -294,18 +307,20 @@ fn check_narrowing(store: &SeriesStore, rest: &str, series: usize, shown: &str) 
         allowed: None,
         zone: |_| None,
     };
-    let answer = |source: &mut dyn Source| {
-        let mut text = Vec::new();
-        gatewayd_influx::answer(&request, source, &mut |piece| {
-            text.extend(piece);
-            true
-        })
-        .expect("it is answered");
-        String::from_utf8(text).expect("it is JSON")
-    };
+    let mut text = Vec::new();
+    gatewayd_influx::answer(&request, source, &mut |piece| {
+        text.extend(piece);
+        true
+    })
+    .expect("it is answered");
+    String::from_utf8(text).expect("it is JSON")
+}
+
+/// `SELECT rest` takes so many series, answers as it would from all, and has `shown` in its answer.
+fn check_narrowing(store: &SeriesStore, rest: &str, series: usize, shown: &str) {
     let mut whole = Whole(store, 0);
-    let expected = answer(&mut whole);
-    assert_eq!((answer(&mut { store }), whole.1), (expected.clone(), series), "{rest}");
+    let expected = select(&mut whole, rest);
+    assert_eq!((select(&mut { store }, rest), whole.1), (expected.clone(), series), "{rest}");
     assert!(expected.contains(shown), "{rest}: {expected}");
 }
 
@@ -348,7 +363,7 @@ fn retention_catches_up_on_a_gateway_that_runs_for_minutes_a_day() {
     let store = open(&disk, None);
     assert_eq!(ask(&store, &everything()).0, ["9", "10", "11"]);
     let cut = |query: Query| {
-        let gaps = gatewayd_series::Gaps::default();
+        let gaps = Gaps::default();
         run(&query, &mut gaps.watch(&mut &store), &mut Lines::default()).unwrap();
         assert!(gaps.is_empty());
         gaps.notices().map(|all| (all.notices[0].kind.clone(), all.notices[0].last_at_ms))

@@ -325,11 +325,7 @@ fn the_value_of_a_replaced_sensor_ends_when_its_successor_reports() {
 fn a_wildcard_gives_notice_of_the_fields_that_it_leaves_out() {
     let daemon = Daemon::started("questions-omitted", "");
     let later: String = (1..3000).map(|n| format!("m v={n} {}\n", T0 + n)).collect();
-    let wide: Vec<_> = (0..1001).map(|n| format!("f{n:04}=1")).collect();
-    assert_eq!(
-        write(&daemon, "d", &format!("m v=0,once=1 {T0}\n{later}wide {}", wide.join(","))).status,
-        204
-    );
+    assert_eq!(write(&daemon, "d", &format!("m v=0,once=1 {T0}\n{later}")).status, 204);
     for length in [16, 17] {
         let payload = json!({"cells": vec![1; length], "error": null}).to_string();
         assert_eq!(publish(&daemon, &format!("topic=sensors/{length}"), &payload).status, 200);
@@ -342,7 +338,6 @@ fn a_wildcard_gives_notice_of_the_fields_that_it_leaves_out() {
         (&format!("SELECT * FROM m WHERE time > {T0}ms"), None),
         ("SELECT *, once FROM m", None),
         ("SELECT v FROM m", None),
-        ("SELECT * FROM wide LIMIT 1", Some("f1000")),
         ("SELECT * FROM readings WHERE topic = 'sensors/16'", None),
         ("SELECT * FROM readings", Some("cells[16]")),
     ] {

@@ -150,10 +150,12 @@ fn the_highest_mean_of_summaries_can_be_asked_for() {
         send(&daemon, "sensors/main", first_ms + at * 300_000, [json!({"kw": kw})]);
     }
     verb(&daemon, "rule replay quarter --from 1d");
-    wait_until("both quarters are kept", || rows(&daemon, &["query", "quarter"]).len() == 2);
 
     let extremes = ["query", "quarter", "--agg", "min(kw),max(kw)", "--means"];
-    assert_eq!(rows(&daemon, &extremes), [json!({"min(kw)": 40, "max(kw)": 50})]);
+    // Both rows may exist before the first one has been revised with all of its readings.
+    wait_until("both quarters are whole", || {
+        rows(&daemon, &extremes) == [json!({"min(kw)": 40, "max(kw)": 50})]
+    });
     assert_eq!(rows(&daemon, &extremes[..4]), [json!({"min(kw)": 10, "max(kw)": 100})]);
     assert!(refusal(&daemon, "query readings --agg max(kw) --means").contains("keeps its summaries"));
     assert!(refusal(&daemon, "query quarter --agg avg(kw) --means").contains("no effect"));
