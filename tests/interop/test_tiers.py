@@ -7,15 +7,16 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 DRY_RUN = """. scripts/release-tier.sh
-    source <(sed -n '/^[a-z_]*() {$/,/^}/p' scripts/test)
-    step() { [[ ! $1 =~ ^(cargo_test|simulate|noting|simulated_tests)$ ]] || "$@"; }
+    source <(sed -n '/^[a-z_]*() {/,/^}/p' scripts/test)
+    step() { [[ ! $1 =~ ^(cargo_test|simulate|noting|long_tests)$ ]] || "$@"; }
     begin_idle_step() { step "$@"; }
     noting() { step "${@:2}"; }
     cargo_test() { echo "$TEST_EFFORT $*"; }
     for name in note in_background end_idle_step packaging/build-previous; do eval "$name() { :; }"; done
     threads=1 test_seconds=1
-    full_tier
-    for part in "${release_parts[@]}"; do "part_$part"; done"""
+"""
+FULL_TIER = "TEST_EFFORT=quick; full_tier;"
+RELEASE_TIER = 'TEST_EFFORT=full; for part in "${release_parts[@]}"; do "part_$part"; done'
 # The tiers, and the scripts through which they reach other checks.
 RUNNERS = ".ci/run scripts/test scripts/release-parts.sh packaging/release cross/light drivers/opcua/check".split()
 NO_CHECKS = {
@@ -40,13 +41,13 @@ def program_of(file):
 
 
 @functools.cache
-def cargo_runs():
-    """The effort, test programs, flags and filters of each `cargo test` in the full and release tiers."""
+def cargo_runs(tiers=FULL_TIER + RELEASE_TIER):
+    """The effort, test programs, flags and filters of each `cargo test` in these tiers."""
     runs = []
-    for line in lines("bash", "-ec", DRY_RUN):
+    for line in lines("bash", "-ec", DRY_RUN + tiers):
         words = line.replace(" --test-threads 1", " ").partition(" -- ")[2].split()
         flags = {word for word in words if word.startswith("--")}
-        runs.append((line.split()[0], re.findall(r"--test (\w+)", line), flags, set(words) - flags))
+        runs.append((line.split()[0], re.findall(r"--test[ =](\w+)", line), flags, set(words) - flags))
     return runs
 
 
@@ -76,6 +77,17 @@ def test_every_ignored_test_runs_and_every_filter_finds_a_test():
                 assert found, f"{text} selects no test of {programs}"
                 selected |= found
     assert not {test for test in rust_tests() if test[2]} - selected
+
+
+def test_the_full_tier_runs_what_the_quick_tier_skips_and_repeats_nothing():
+    skipped = {tuple(line.split()) for line in code("tests/long-tests.txt").splitlines() if line}
+    selected = []
+    for _, programs, flags, filters in cargo_runs(FULL_TIER):
+        # `cargo test` leaves out the peers.
+        assert "--exact" in flags or programs == ["peers"]
+        assert filters <= {name for _, name in skipped}
+        selected += [(program, name) for program, name in skipped if program in programs and name in filters]
+    assert sorted(selected) == sorted(skipped)
 
 
 def test_every_full_effort_is_reached():

@@ -1,6 +1,9 @@
 //! The simulator's own test: it must find each known mistake within a bounded number of seeds, and by the
 //! check that is meant for it.
 
+use std::io::{self, Write};
+use std::thread;
+
 use gatewayd_broker::mutation::{self, Mutation};
 use gatewayd_test_support::effort;
 
@@ -18,12 +21,18 @@ const READINGS_LOST: &str = "acknowledged readings are missing";
 /// Runs seeds until one fails with the words of `check`, and returns it. Any other failure does not count.
 ///
 /// The search begins at `likely`, the seed that is known to find the mistake. One that no longer does costs
-/// only time.
+/// only time, and its replacement is printed.
 pub(crate) fn seed_that_fails<T>(check: &str, likely: u64, run: impl Fn(u64) -> Result<T, String>) -> u64 {
     for seed in (likely..=SEEDS_MAX).chain(1..likely) {
         let Err(found) = caught(|| run(seed)) else { continue };
         show(format_args!("seed {seed} found: {found}"));
         if found.contains(check) {
+            if seed != likely {
+                // The harness would hide an `eprintln!` of a test that passes.
+                let test = thread::current().name().unwrap_or_default().to_owned();
+                writeln!(io::stderr(), "{test}: seed {likely} no longer finds the mistake; write {seed}")
+                    .unwrap();
+            }
             return seed;
         }
     }

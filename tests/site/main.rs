@@ -60,7 +60,6 @@ mod watching;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::{Seeds, is_long_run, is_replay, is_timed, number};
@@ -115,18 +114,23 @@ fn hold(seed: u64) -> Pairs {
     pairs
 }
 
-/// The efforts of the stories that are played. The tiers leave the large ones to an optimized build.
-fn efforts() -> RangeInclusive<u64> {
-    number("SITE_EFFORT_MIN").unwrap_or(0)..=number("SITE_EFFORT_MAX").unwrap_or_else(|| effort(900, 3000))
+/// The tiers leave stories of a greater effort to an optimized build.
+const STORY_EFFORT_MAX: u64 = 3000;
+
+fn has_wanted_effort(seed: u64, default_max: u64) -> bool {
+    let wanted = number("SITE_EFFORT_MIN").unwrap_or(0)..=number("SITE_EFFORT_MAX").unwrap_or(default_max);
+    wanted.contains(&story_of(seed).effort())
 }
 
 fn is_affordable(seed: &u64) -> bool {
-    efforts().contains(&story_of(*seed).effort())
+    has_wanted_effort(*seed, effort(900, STORY_EFFORT_MAX))
 }
 
+/// These have found faults, so the quick effort plays as many as the full one.
 #[test]
 fn stories_of_the_list_fail_as_listed() {
-    Seeds::listed(listed().into_keys().filter(|seed| is_replay() || is_affordable(seed))).run(hold);
+    let is_played = |seed: &u64| is_replay() || has_wanted_effort(*seed, STORY_EFFORT_MAX);
+    Seeds::listed(listed().into_keys().filter(is_played)).run(hold);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! How hard the tests try. `TEST_EFFORT=quick` is the default; `scripts/test --full` sets `TEST_EFFORT=full`.
+//! How hard the tests try. `TEST_EFFORT=quick` is the default; `scripts/test --release` sets `TEST_EFFORT=full`.
 
 /// Chooses the size of a loop, or anything else, by `TEST_EFFORT`.
 #[expect(clippy::disallowed_methods, reason = "the environment chooses the effort")]

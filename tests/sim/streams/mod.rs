@@ -317,8 +317,7 @@ fn two_disk_faults_in_a_row_damage_no_file() {
 
 #[test]
 fn seeds_that_once_used_an_offset_twice_hold() {
-    let seeds = [689, 730, 2032, 2748, 3221, 4098, 4160, 4874];
-    assert!(seeds.into_iter().zip(0..effort(1, 8)).all(|(seed, _)| run(seed) > 0));
+    Seeds::listed([689, 730, 2032, 2748, 3221, 4098, 4160, 4874]).run(|seed| assert!(run(seed) > 0));
 }
 
 #[test]

@@ -28,7 +28,7 @@ fn the_centre_ends_with_each_reading_once_under_its_site() {
 #[test]
 fn stories_that_once_failed() {
     // Two power cuts between two replays, and equal readings that reach a relay around its first loss or a minute apart.
-    Seeds::listed([42, 113, 137].into_iter().take(effort(1, 3))).run(play);
+    Seeds::listed([42, 113, 137]).run(play);
 }
 
 /// Returns how many readings only the last replays have brought.
