@@ -1,31 +1,34 @@
 # shellcheck shell=bash
 # Records of the release checks that have passed. scripts/test and packaging/release source this file from the root of
-# the repository. The first line of .passes/NAME has the commit, the hash of the sources, and the hash of the artifacts.
-# Further lines say how far the run came; it collects them in .passes/NAME.notes.
+# the repository. A record is one line with tabs: name, commit, day, hash, and notes on how far the run came, which it
+# collects in .passes/NAME.notes. Those of the parts are committed. Those of the builds describe this checkout's dist/.
 #
 # The functions work on the check that was described last, in these variables:
 #   check       its name
+#   records     the file that has its record
 #   sources     Git pathspecs of what it reads; Markdown files among them are left out
 #   pages       the Markdown files that it does read
 #   recipe      the text of the function that runs it, if its file is not among the sources
 #   tested      the files in dist/ that it reads, as patterns
-#   made        the files that it writes, as patterns
+#   made        the files that a build writes, as patterns
 #   builds      the checks that make what it reads in dist/, as target-TARGET or deb-ARCHITECTURE
 #   variables   a regular expression for the environment variables that change what it does
 
 passes=.passes
+part_records=tests/release-passes.tsv
 product_sources=(src build.rs Cargo.toml Cargo.lock .cargo 'rust-toolchain*' config systemd)
+build_sources=("${product_sources[@]}" cross packaging/{release,third-party})
 build_variables='CARGO_PROFILE_(DIST|RELEASE)_.*'
 
 describe_check() { # NAME
-    check=$1 sources=(scripts/passes.sh) pages=() tested=() made=() builds=() recipe='' variables=
+    check=$1 records=$part_records sources=(scripts/passes.sh) pages=() tested=() made=() builds=() recipe='' variables=
 }
 
 describe_build() { # target-TARGET|deb-ARCHITECTURE
     local target
     describe_check "$1"
-    sources+=("${product_sources[@]}" cross packaging/{release,third-party})
-    variables=$build_variables
+    sources+=("${build_sources[@]}")
+    records=$passes/builds.tsv variables=$build_variables
     case $1 in
         target-*) made=("dist/${1#target-}") ;;
         deb-*)
@@ -44,25 +47,38 @@ git_on_sources() { # ARGUMENT...
 }
 
 digest() {
-    sha256sum | cut -d' ' -f1
+    sha256sum | cut -c1-16
 }
 
-# This hashes the index, so it means something only after `sources_are_committed`.
-hash_sources() {
-    { git_on_sources ls-files --stage -z && echo "$recipe"; } | digest
-}
-
-# Lists the files in and below the patterns, each ended by a NUL. The images of board/build belong to no check.
+# Lists the files in and below the patterns, each ended by a NUL.
 files_of() { # PATTERN...
     local pattern
     for pattern; do
         compgen -G "$pattern" || true
-    done | xargs -r -d '\n' -I{} find -L {} -path dist/board -prune -o -type f -print0 | LC_ALL=C sort -z
+    done | xargs -r -d '\n' -I{} find -L {} -type f -print0 | LC_ALL=C sort -z
 }
 
-hash_artifacts() {
-    files_of "${tested[@]}" "${made[@]}" | xargs -r0 sha256sum | digest
+# This hashes the index, so it means something only after `sources_are_committed`. A part makes no files, so its pass
+# also holds in a checkout without dist/.
+hash_check() {
+    {
+        git_on_sources ls-files --stage -z && echo "$recipe"
+        ((${#made[@]} == 0)) || files_of "${tested[@]}" "${made[@]}" | xargs -r0 sha256sum
+    } | digest
 }
+
+recorded() { # COLUMNS
+    grep -s "^$check"$'\t' "$records" | cut -f "$1"
+}
+
+# The lock is for other runs, which record other checks in the same file.
+record() ( # COMMIT DAY HASH NOTES
+    local IFS=$'\t'
+    mkdir -p "$passes"
+    exec 9>"$passes/records.lock" && flock 9
+    { echo "$check$IFS$*" && { grep -sv "^$check$IFS" "$records" || true; }; } | LC_ALL=C sort >"$passes/records.new"
+    mv "$passes/records.new" "$records"
+)
 
 # Changes with every write to an input, even one that is undone again.
 stamp_inputs() {
@@ -121,15 +137,12 @@ has_no_overrides() {
 
 # Prints the commit of the pass, or why no pass holds.
 is_current() {
-    local commit source_hash artifact_hash
-    [[ -f $passes/$check ]] && read -r commit source_hash artifact_hash <"$passes/$check" ||
-        because "no pass is recorded" || return
+    local commit hash
+    read -r commit hash < <(recorded 2,4) || because "no pass is recorded" || return
+    [[ $hash != withdrawn ]] || because "it has failed since its pass on $commit" || return
     sources_are_committed || return
-    [[ $source_hash == "$(hash_sources)" ]] || because "its sources have changed since ${commit:0:8}" || return
-    files_exist "${tested[@]}" "${made[@]}" || return
-    [[ $artifact_hash == "$(hash_artifacts)" ]] || because "dist/ has changed since the pass on ${commit:0:8}" || return
-    builds_are_current || return
-    echo "passed on ${commit:0:8}"
+    [[ $hash == "$(hash_check)" ]] || because "its files have changed since its pass on $commit" || return
+    echo "passed on $commit"
 }
 
 can_count() {
@@ -144,9 +157,9 @@ is_undisturbed() { # STAMP
 # Runs the check, and records a pass if it counts. Sets `outcome` to passed, failed or "not recorded", and `detail`.
 # shellcheck disable=SC2034
 run_check() { # COMMAND...
-    local stamp commit status counts=yes was_committed=yes
+    local stamp commit status notes counts=yes was_committed=yes
     stamp=$(stamp_inputs) || counts=
-    commit=$(git rev-parse HEAD) || counts=
+    commit=$(git rev-parse --short=8 HEAD) || counts=
     detail=$(can_count && recipe_is_committed) || { counts= && echo "$check: this run will not be recorded: $detail"; }
     sources_are_committed >/dev/null || was_committed=
 
@@ -166,14 +179,12 @@ run_check() { # COMMAND...
 
     if ((status)); then
         # A failure withdraws an earlier pass, unless it was an experiment with uncommitted sources.
-        [[ -z $was_committed ]] || rm -f "$passes/$check"
+        [[ -z $was_committed || -z $(recorded 2) ]] || record "$(recorded 2,3)" withdrawn "$(recorded 5)"
         outcome=failed detail="exit status $status"
     elif [[ -n $counts ]] && detail=$(is_undisturbed "$stamp" && can_count && files_exist "${made[@]}"); then
-        mkdir -p "$passes"
-        echo "$commit $(hash_sources) $(hash_artifacts)" >"$passes/$check.$$"
-        [[ ! -f $passes/$check.notes ]] || cat "$passes/$check.notes" >>"$passes/$check.$$"
-        mv "$passes/$check.$$" "$passes/$check"
-        outcome=passed detail="on ${commit:0:8}"
+        notes=$(paste -sd';' "$passes/$check.notes" 2>/dev/null || true)
+        record "$commit" "$(date -uI)" "$(hash_check)" "${notes:--}"
+        outcome=passed detail="on $commit"
     else
         outcome='not recorded'
     fi

@@ -2,10 +2,11 @@
 # The parts of the release tier: what each runs, reads and needs. scripts/release-tier.sh runs them.
 # Of this file, a pass depends only on the part's own function, so a part takes nothing from the rest of it.
 
-# In the order of a run: the longest first, but each after those whose files it tests.
+# In the order of a run: the boards' updates, since a failed one needs a visit, and then the longest first.
 release_parts=(
+    board-update-virt board-update-x86-64
     programs board-images board-virt board-x86-64 previous fuzz reproduce opcua opcua-arm fresh-sim fresh-site
-    board-tunnel whole-site mistakes package fleet program sim fresh-uplink stories year pairs core fresh-core
+    board-tunnel whole-site mistakes package fleet program efforts sim fresh-uplink stories year pairs core fresh-core
     amqp-suites mqtt-suites trickles week large import kills schedules conversations storm peers clients wear
     fresh-store pages activemq rabbitmq-frames crates year-2038 go container advisories workflow
 )
@@ -14,6 +15,13 @@ release_parts=(
 
 part_core() { step simulate core; }
 part_sim() { step simulate sim; }
+part_efforts() {
+    step simulate protocol
+    step simulate store
+    step simulate site
+    step cargo_test --test crash
+    step cargo_test --test peers -- --test-threads "$threads"
+}
 part_stories() { SITE_EFFORT_MAX=100000 step simulate site of_the_list; }
 part_year() { SITE_DAYS=365 step simulate site a_year; }
 part_pairs() { step simulate site --ignored covering::; }
@@ -134,16 +142,14 @@ part_year-2038() { step cross/check-2038; }
 part_container() { step packaging/test-container x86_64-unknown-linux-musl; }
 part_workflow() { step actionlint; }
 part_board-images() { step board/test --part images "$shipped" "$shipped_for_arm"; }
-part_board-tunnel() { step board/test --part tunnel; }
+part_board-tunnel() { step board/test --part tunnel "$shipped"; }
+part_board-update-virt() { step board/test --part update-virt "$shipped_for_arm"; }
+part_board-update-x86-64() { step board/test --part update-x86-64 "$shipped"; }
+part_board-x86-64() { step board/test --part x86-64 "$shipped"; }
 
 part_board-virt() {
     note "${BOARD_CUTS:-3} power cuts"
-    step board/test --part virt
-}
-
-part_board-x86-64() {
-    note "${BOARD_CUTS:-3} power cuts"
-    step board/test --part x86-64
+    step board/test --part virt "$shipped_for_arm"
 }
 
 part_package() {
@@ -179,6 +185,7 @@ describe_part() {
 
     case $1 in
         core) sources+=(tests/{core,support}) pages=(docs/reference/health.md docs/sizing.md) ;;
+        efforts) sources+=("${program[@]}" "${interop[@]}" examples tests/{crash.rs,peers,protocol,site,store}) ;;
         fresh-core) sources+=(tests/{core,support}) ;;
         sim) sources+=(examples/fleet tests/{sim,support}) pages=(docs/guides/{notify,run-a-pumping-station}.md) ;;
         fresh-sim | fresh-uplink | week) sources+=(tests/{sim,support}) ;;
@@ -218,34 +225,32 @@ describe_part() {
         year-2038) sources+=(cross/{check-2038,targets.sh} src/year_2038.rs) ;;
         programs)
             sources+=(cross packaging LICENSE) pages=(CHANGELOG.md docs/upgrade.md docs/reference/install.md)
-            made=(dist) variables=$build_variables
+            variables=$build_variables
             ;;
         reproduce) sources+=(cross) variables=$build_variables ;;
         container) sources+=(packaging/{Containerfile,test-container}) ;;
         package)
-            sources+=(cross drivers/opcua packaging tests/previous/commit)
+            sources+=(drivers/opcua packaging tests/previous/commit LICENSE) pages=(CHANGELOG.md docs/upgrade.md)
             tested=('dist/gatewayd_*_amd64.deb') builds=(deb-amd64)
             ;;
-        board-images)
-            sources+=('tests/board/pi_*' tests/board/{qemu_board.py,updates})
-            made=("${CARGO_TARGET_DIR:-target}/board/complete")
-            ;;
+        board-images) sources+=('tests/board/pi_*' tests/board/qemu_board.py) ;;
         board-tunnel) sources+=(tests/board) pages=(docs/guides/remote-access.md) ;;
         board-*) sources+=(tests/board) ;;
     esac
 
-    if [[ $1 =~ ^(board-.*|container|import|kills|large|package|reproduce|storm)$ ]]; then
+    if [[ $1 =~ ^(board-(images|tunnel|.*x86-64)|container|import|kills|large|package|reproduce|storm)$ ]]; then
         tested+=("${shipped#"$PWD/"}") builds+=(target-x86_64-unknown-linux-musl)
     fi
-    if [[ $1 == board-* ]]; then
-        sources+=(board cross packaging) variables+='|BOARD_(CLOCK|NAT|ONE_START|SECURE_BOOT|SOURCES|USB)'
+    if [[ $1 =~ ^board-(images|.*virt)$ ]]; then
         tested+=("${shipped_for_arm#"$PWD/"}") builds+=(target-aarch64-unknown-linux-musl)
     fi
+    [[ $1 != board-* ]] || sources+=(board packaging) variables+='|BOARD_(CLOCK|NAT|ONE_START|SECURE_BOOT|SOURCES|USB)'
+    ((${#builds[@]} == 0)) || sources+=("${build_sources[@]}")
 }
 
 # Whether a part needs what scripts/setup installs.
 uses_tools() { # PART
-    [[ ! $1 =~ ^(fresh-.*|core|kills|large|pages|pairs|program|sim|stories|trickles|wear|week|workflow|year)$ ]]
+    [[ ! $1 =~ ^(fresh-.*|core|pages|pairs|program|sim|stories|trickles|wear|week|workflow|year)$ ]]
 }
 
 # Gets what a part needs, and looks for its tools, since scripts/setup may have installed only some.
@@ -298,8 +303,8 @@ prepare_part() {
         board-*)
             needs "QEMU and ssh" hash qemu-system-aarch64 qemu-system-x86_64 ssh
             needs "the tools that build an image" board/build --tools
-            needs "Debian's packages for amd64" board/unpack amd64
-            needs "Debian's packages for arm64" board/unpack arm64
-            ;;
+            ;;&
+        board-images | board-tunnel | board-*x86-64) needs "Debian's packages for amd64" board/unpack amd64 ;;&
+        board-images | board-*virt) needs "Debian's packages for arm64" board/unpack arm64 ;;
     esac
 }

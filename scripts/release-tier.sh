@@ -54,7 +54,7 @@ locked() { # NAME COMMAND...
 part_is_current() { # PART
     describe_part "$1"
     # New advisories appear without a commit.
-    if [[ $1 == advisories && -n $(find "$passes/$1" -mtime +6 2>/dev/null) ]]; then
+    if [[ $1 == advisories && -n $(recorded 3) && $(recorded 3) < $(date -uI -d '7 days ago') ]]; then
         because "its pass is more than a week old"
     else
         is_current
@@ -104,8 +104,9 @@ print_row() { # PART STATE DETAIL
 }
 
 print_notes() { # PART STATE
+    describe_check "$1"
     if [[ $2 =~ ^(passed|current)$ ]]; then
-        sed '1d; s/^/    /' "$passes/$1"
+        recorded 5 | tr ';' '\n' | sed '/^-$/d; s/^/    /'
     elif [[ -f $passes/$1.last && -f $passes/$1.notes ]]; then
         sed 's/^/    /' "$passes/$1.notes"
     fi
@@ -128,6 +129,15 @@ show_status() {
     return "$status"
 }
 
+# Builds only the programs that the part tests, with their packages.
+make_builds() {
+    local build targets=()
+    for build in "${builds[@]}"; do
+        [[ $build != target-* ]] || targets+=("${build#target-}")
+    done
+    builds_are_current >/dev/null || step packaging/release "${targets[@]}"
+}
+
 # Sets `outcome` and `detail`, and keeps them for --status if the part did not pass.
 attempt_part() { # PART
     if detail=$(can_skip "$1"); then
@@ -141,10 +151,8 @@ attempt_part() { # PART
 
     if [[ -n ${lacking[$1]} ]]; then
         outcome='not run' detail=${lacking[$1]}
-    elif ! detail=$(files_exist "${tested[@]}"); then
-        outcome='not run' detail+="; the part \`programs\` makes it"
-    elif [[ $1 == board-* && $1 != board-images ]] && ! (part_is_current board-images >/dev/null); then
-        outcome='not run' detail="needs a current pass of \`board-images\`"
+    elif ! make_builds; then
+        outcome='not run' detail="packaging/release could not build its program"
     else
         run_check "part_$1"
     fi
@@ -192,6 +200,7 @@ run_parts() {
             not*) ((status)) || status=3 ;;
         esac
     done
+    git diff --quiet HEAD -- "$part_records" || echo "Commit $part_records, so that another checkout goes on from here."
     ((${#left_out[@]} == 0)) || echo "Left out: ${left_out[*]}"
     return "$status"
 }

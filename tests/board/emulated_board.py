@@ -1,6 +1,6 @@
 """The life of a board under qemu: first boot, pulled plugs, write protection, a time server, updates, damage, a clone.
 
-usage: emulated_board.py FOLDER virt|x86-64 [STEP...]
+usage: emulated_board.py FOLDER virt|x86-64 update|faults|boot-faults|STEP...
 
 FOLDER has the image and its update in good/, and an update for each overlay of updates/ in a folder of that name.
 Steps that are named go on with the card of an earlier run. BOARD_CUTS and SEED choose the cuts.
@@ -8,6 +8,7 @@ Steps that are named go on with the card of an earlier run. BOARD_CUTS and SEED 
 
 import base64
 import http.client
+import itertools
 import json
 import os
 import random
@@ -63,6 +64,18 @@ def first_boot_with_noise_on_the_serial_line(board):
     with board.card.open("rb") as card:
         assert PASSWORD.encode() not in card.read(68 << 20), "the password is still on the boot partition"
     assert "is up: 10.0.2.15/24" in board.said(), "the serial line says nothing"
+
+
+def readings_are_acknowledged(board):
+    """Every later start must still have them."""
+    login = {"username": "sensor", "password": PASSWORD}
+    for number in itertools.islice(board.numbers, 3):
+        single("sensors/hall", json.dumps({"value": number}), 1, hostname="127.0.0.1", port=board.mqtt_port, auth=login)
+        board.acknowledged.add(number)
+
+
+def trials_are_shortened(board):
+    board.ssh(r"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX=14\n' >/etc/default/gateway-trial; sync")
 
 
 def watchdogs_are_fed(board):
@@ -144,7 +157,7 @@ def a_good_update_stays_and_only_then_migrates(board):
     # Longer than the unit's watchdog waits.
     assert board.ssh("sleep 35; systemctl show gatewayd -P NRestarts") == "0"
     assert board.ssh(checksums) == before, "slot A could not read this"
-    board.ssh(r"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX=14\n' >/etc/default/gateway-trial; sync")
+    trials_are_shortened(board)
     board.ssh("systemctl restart gateway-trial")
     wait(lambda: board.holds("grep -q 'healthy and stays' /data/log/warnings"), "the update is not kept")
     wait(lambda: board.holds("gatewayd queue ls 2>&1 | grep 'bulk.* 800 '"), "the state is not migrated")
@@ -235,27 +248,37 @@ def a_clone_on_a_usb_disk_gets_a_new_identity_and_a_console(board):
     wait(lambda: board.holds(renewed), "the certificate does not follow the address")
 
 
-STEPS = (
-    first_boot_with_noise_on_the_serial_line,
-    watchdogs_are_fed,
-    plugs_are_pulled,
-    a_write_protected_card_still_raises_alarms,
-    settings_survive_the_plug,
-    the_clock_is_trusted_once_it_is_synchronised,
+FIRST_BOOT = (first_boot_with_noise_on_the_serial_line, readings_are_acknowledged, trials_are_shortened)
+UPDATE = (
     a_good_update_stays_and_only_then_migrates,
     a_backup_is_restored_into_the_mount_point,
     a_damaged_root_gives_way_to_the_other_slot,
     an_unhealthy_update_goes_back,
+)
+# These do not depend on the boot loader or the hardware, so one board is enough.
+SYSTEM_FAULTS = (
+    plugs_are_pulled,
+    settings_survive_the_plug,
+    the_clock_is_trusted_once_it_is_synchronised,
     an_update_without_its_network_driver_goes_back,
+)
+HARDWARE_FAULTS = (watchdogs_are_fed, a_write_protected_card_still_raises_alarms)
+BOOT_FAULTS = (
     an_update_that_fails_and_then_hangs_before_systemd_goes_back,
     a_damaged_initramfs_is_passed_over_and_a_mistake_is_told,
     a_clone_on_a_usb_disk_gets_a_new_identity_and_a_console,
 )
-steps = [{step.__name__: step for step in STEPS}[name] for name in sys.argv[3:]] or STEPS
+SUITES = {
+    "update": FIRST_BOOT + UPDATE,
+    "faults": FIRST_BOOT + HARDWARE_FAULTS + SYSTEM_FAULTS + BOOT_FAULTS,
+    "boot-faults": FIRST_BOOT + HARDWARE_FAULTS + BOOT_FAULTS,
+}
+CHOICES = SUITES | {step.__name__: (step,) for suite in SUITES.values() for step in suite}
+steps = [step for name in sys.argv[3:] or ["update"] for step in CHOICES[name]]
 subject = Board(OUT, NAME)
 subject.tell(f"the serial line goes to {subject.console}")
 try:
-    if steps[0] != STEPS[0]:
+    if steps[0] != FIRST_BOOT[0]:
         subject.plug_in()
         subject.await_slot("[AB]")
     for step in steps:

@@ -14,12 +14,11 @@ COPIED = """scripts/test scripts/release-tier.sh scripts/passes.sh scripts/steps
     scripts/release-parts.sh .gitignore""".split()
 EMPTY = """scripts/setup cross/setup cross/check .venv/bin/python bin/lintian bin/c++ src/lib.rs
     config/a systemd/a CHANGELOG.md docs/reference/install.md packaging/Containerfile packaging/gatewayd.init
-    packaging/build-previous tests/previous/commit board/build board/unpack bin/qemu-system-aarch64
+    packaging/build-previous tests/previous/commit board/build board/test board/unpack bin/qemu-system-aarch64
     bin/qemu-system-x86_64 bin/ssh""".split()
 STAND_INS = dict.fromkeys(EMPTY, "") | {
     "bin/cargo": '[[ -z $TEST_SECONDS ]] || echo "test a ... 7 fresh seeds passed in $TEST_SECONDS s, 10..17: a" >&2',
     "tests/fuzz/run": "echo mqtt: stat::number_of_executed_units: 99",
-    "board/test": "mkdir -p target/board && touch target/board/complete",
     "cross/build": "mkdir -p dist/$1 && cp src/lib.rs dist/$1/gatewayd",
     "packaging/build-deb": "git rev-parse HEAD >dist/gatewayd_1_$1.deb",
 }
@@ -111,10 +110,15 @@ def test_another_previous_release_is_tested_again(repository):
     repository.tier("--status previous", 1)
 
 
-def test_board_images_leave_the_programs_current(repository):
-    repository.tier("programs")
-    repository.run("mkdir dist/board && touch dist/board/image")
-    repository.tier("--status programs")
+def test_a_new_checkout_goes_on_from_the_committed_passes(repository):
+    repository.tier("programs kills fuzz")
+    repository.run(f"{COMMIT} && git clean -qfdx -e .venv")
+    output = repository.tier("programs kills fuzz crates")
+    assert "programs current" in output and "kills current" in output and "units: 99" in output
+    assert "crates passed" in output and "Commit tests/release-passes.tsv" in output
+    assert "cross/build" not in repository.calls
+    repository.change("cross/build")
+    repository.tier("--status kills", 1)
 
 
 def test_a_failed_first_step_withdraws_the_pass_and_the_others_go_on(repository):
@@ -122,7 +126,7 @@ def test_a_failed_first_step_withdraws_the_pass_and_the_others_go_on(repository)
     output = repository.tier("--again crates advisories", 1, ON="deny check bans", DO="exit 7")
     assert "crates failed exit status 7" in output and "advisories passed" in output
     assert "cargo check" not in repository.calls
-    repository.tier("--status crates", 1)
+    assert "has failed since its pass on" in repository.tier("--status crates", 1)
 
 
 def test_a_check_is_refused_where_bash_ignores_errexit(repository):
@@ -146,7 +150,7 @@ def test_a_part_that_lacks_something_is_not_run(repository, part, call, why):
 
 def test_advisories_expire(repository):
     repository.tier("advisories")
-    repository.run("touch -d '8 days ago' .passes/advisories")
+    repository.run("sed -i s/$(date -uI)/$(date -uI -d '8 days ago')/ tests/release-passes.tsv")
     repository.tier("--status advisories", 1)
 
 
@@ -199,23 +203,30 @@ def test_two_runs_work_at_once_and_run_a_part_once(repository):
     repository.run(both.format("core", "sim"), ON="cargo test", DO=meet)
     repository.run(both.format("year", "year"), ON="cargo test", DO="sleep 0.3")
     assert repository.calls.count("a_year") == 1
+    repository.tier("--status core sim year")
 
 
-def test_only_current_images_are_booted(repository):
-    assert "pass of `board-images`" in repository.tier("programs board-virt", 3)
-    assert "2 power cuts" in repository.tier("board-images board-virt", BOARD_CUTS="2")
+@pytest.mark.parametrize(("board", "own", "other"), [("virt", ARM, X86), ("x86-64", X86, ARM)])
+def test_the_update_of_a_board_comes_first_and_needs_only_its_program(repository, board, own, other):
+    assert "tier: board-update-virt board-update-x86-64 " in repository.tier("--help")
+    repository.tier(f"board-update-{board}")
+    assert f"cross/build {own}" in repository.calls and other not in repository.calls
+    assert repository.calls.count("board/unpack") == 1
+
+
+def test_the_power_cuts_of_a_board_are_recorded(repository):
+    assert "2 power cuts" in repository.tier("board-virt", BOARD_CUTS="2")
 
 
 def test_only_the_released_program_counts(repository):
-    assert "kills not run" in repository.tier("kills", 3)
-    repository.tier("programs kills")
-    repository.run(f"echo other >dist/{X86}/gatewayd")
-    assert repository.tier("--status programs kills", 1).count("not current") == 2
-    assert "kills not recorded" in repository.tier("kills", 3)
-    repository.tier("programs kills")
+    assert "kills not run" in repository.tier("kills", 3, ON="cross/check x86", DO="exit 1")
+    repository.tier("kills")
+    repository.tier("--again kills")
+    assert "cross/build" not in repository.calls
+    replace = f"echo other >dist/{X86}/gatewayd"
+    assert "kills not recorded" in repository.tier("--again kills", 3, ON="cargo test", DO=replace)
+    repository.tier("--again kills")
     assert repository.calls.count("cross/build") == 1
-    repository.run(f"rm dist/{X86}/gatewayd")
-    assert repository.tier("--status programs kills", 1).count("not current") == 2
 
 
 def test_a_release_keeps_only_current_targets(repository):
