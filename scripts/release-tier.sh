@@ -100,7 +100,7 @@ choose_parts() { # [--without] PART...
 }
 
 print_row() { # PART STATE DETAIL
-    printf '%-16s %-13s %s\n' "$@"
+    printf '%-20s %-13s %s\n' "$@"
 }
 
 print_notes() { # PART STATE

@@ -45,6 +45,7 @@ def problems(board):
 
 
 def a_write_protected_card_still_raises_alarms(board):
+    board.ssh("systemctl restart gatewayd")
     # The readings are in place on the card, and the new rule is only in the journal of its file system.
     board.ssh(f"systemctl kill -s STOP gatewayd && sync && cat >{SETTINGS} && sync {SETTINGS}", input=RULE)
     board.pull_plug()
