@@ -67,6 +67,9 @@ impl LedgerView for BrokerView<'_> {
             RecordKey::Memo(number) if MemoGroup::LOSS_SPANS.contains(&number) => {
                 self.losses.spans.record(number)
             }
+            RecordKey::Memo(number) if MemoGroup::ACCOUNTS.contains(&number) => {
+                self.losses.spans.account_record(number)
+            }
             RecordKey::Memo(number) => self.memos.contents.get(&number).map(|content| content.to_vec()),
             RecordKey::Queue(id) => {
                 let queue = self.queues.by_id(id)?;

@@ -75,6 +75,7 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
+pub use calls::accounts::{SpoolAccounts, SpoolCompleteness, StateHistory};
 pub use calls::acknowledgements::PublisherWindows;
 pub use calls::bypass::SpoolBypass;
 pub use calls::collections::{is_write_due, next_reading, reading_keys, take_recovered_readings};
@@ -91,9 +92,10 @@ pub use calls::service_subscriptions::{
 };
 pub use calls::spool_alarms::SpoolAlarmQueue;
 pub use calls::spool_losses::SpoolLosses;
-pub use calls::timekeeping::TimelineWaits;
+pub use calls::timekeeping::{ClockCorrection, TimelineWaits};
 pub use calls::unreadable::{UnreadableQueue, unreadable_queues};
 pub use context::chunks::BacklogRequest;
+pub use context::doubts::BackfillCoverage;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::loss_spans::{LossSpan, LossSpans, SpanCause};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
@@ -111,7 +113,7 @@ pub use ledger::held::Held;
 pub use ledger::ration::Ration;
 pub use queue::memory_share::COPIED_PAYLOAD_BYTES_MAX;
 pub use queue::named::{DeadLetter, QueueFacts, QueueOptions, QueueSettings, ReadyOverflow};
-pub use queue::spool::{SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues};
+pub use queue::spool::{SpoolAccount, SpoolIndex, SpoolIntake, SpoolLane, SpoolPlan, SpoolQueues};
 pub use queue::spool_alarms::SpoolOrder;
 pub use queue::table::STREAM_PREFIX;
 pub use recovery::{Recovered, RecoverySummary};

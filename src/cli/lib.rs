@@ -10,6 +10,7 @@ mod collection;
 mod command;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
+mod completeness;
 mod control;
 pub mod demo;
 mod discovery;

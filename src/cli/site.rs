@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::argument::{Argument, word};
 use crate::cell::{cell, label};
-use crate::printer::Layout::{Count, TextInZone};
+use crate::printer::Layout::{self, Count, MoreOnTerminal};
 use crate::table::render_table;
 use crate::verb::{Verb, ask, group};
 use gatewayd_base::text::replace_controls;
@@ -15,14 +15,18 @@ use gatewayd_http::sites::SiteOperation::{Acknowledge, Forget, List, Show};
 
 const ID: Argument = word("SITE", "The site's id, as site ls shows it");
 
+const LIST: Layout = MoreOnTerminal {
+    piped: |answer, zone| list_text(answer, &COLUMNS, zone),
+    terminal: |answer, zone| list_text(answer, &[&COLUMNS[..], &["complete_until"]].concat(), zone),
+};
+const DETAILS: Layout = MoreOnTerminal { piped: details_text, terminal: details_and_completeness };
+
 pub(super) const SITE: Verb = group(
     "site",
     "List and inspect the gateways that report to this one",
     &[
-        ask("ls", Operation::Site(List), TextInZone(list_text)).examples(&["gatewayd site ls"]),
-        ask("show", Operation::Site(Show), TextInZone(details_text))
-            .with(&[ID])
-            .examples(&["gatewayd site show north"]),
+        ask("ls", Operation::Site(List), LIST).examples(&["gatewayd site ls"]),
+        ask("show", Operation::Site(Show), DETAILS).with(&[ID]).examples(&["gatewayd site show north"]),
         ask("ack", Operation::Site(Acknowledge), Count("id", "acknowledged the losses of site #"))
             .with(&[ID])
             .examples(&["gatewayd site ack north"]),
@@ -59,15 +63,19 @@ fn row(site: &Site, zone: Option<&TimeZone>) -> Value {
         row["alarms"] = site.alarms_open.into();
         row["spool"] = site.spool_messages.into();
     }
+    if let Some(until_ms) = site.complete_until_ms {
+        let gaps = if site.has_missing_spans { ", with gaps" } else { "" };
+        row["complete_until"] = (time(&until_ms.into(), zone) + gaps).into();
+    }
     row
 }
 
-fn list_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+fn list_text(answer: &[u8], columns: &[&str], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let SiteList { enabled, sites, ignored, last_ignored, .. } = serde_json::from_slice(answer)?;
     let mut text = String::new();
     if !sites.is_empty() {
         let rows: Vec<_> = sites.iter().map(|site| row(site, zone)).collect();
-        render_table(&rows, &COLUMNS, usize::MAX, zone, &mut text);
+        render_table(&rows, columns, usize::MAX, zone, &mut text);
     }
 
     if !enabled {
@@ -82,6 +90,15 @@ fn list_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<Strin
         text +=
             &replace_controls(&format!("ignored reports: {}; the last on {last}", counts.join(", ")), ' ');
         text.push('\n');
+    }
+    Ok(text)
+}
+
+fn details_and_completeness(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    let mut text = details_text(answer, zone)?;
+    let SiteDetails { report, .. } = serde_json::from_slice(answer)?;
+    if let Some(completeness) = report.and_then(|report| report.completeness) {
+        text += &format!("\n{}\n", crate::completeness::lines(&completeness, zone).join("\n"));
     }
     Ok(text)
 }

@@ -72,6 +72,12 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
     }
     for uplink in &status.uplinks {
         push_line(&mut out, &format!("{:<12} {}", "uplink", uplink.line));
+        if grouping == Grouping::Incidents {
+            push_line(
+                &mut out,
+                &format!("{:<12} {}", "", crate::completeness::summary(&uplink.completeness, zone)),
+            );
+        }
     }
     if !status.alarms.newest.is_empty() {
         out.push_str("\nNEWEST OPEN ALARMS\n");

@@ -1,22 +1,26 @@
 //! The verbs `uplink` and `replay`, and how their answers are shown.
 
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::argument::{Argument, COLLECTION, word};
 use crate::printer::Layout;
 use crate::verb::{Verb, ask, group};
+use gatewayd_documents::{Document, UplinkStatus};
 use gatewayd_host::display::printable;
 use gatewayd_http::routes::Operation::Uplink;
 use gatewayd_http::uplinks::UplinkOperation::{Flush, List, Move, Park, Pause, Replay, Resume, Test};
 
 const NAME: Argument = word("UPLINK", "Name of the uplink or bridge");
 pub(super) const UPLINKS: Layout = Layout::Text(text);
+const LIST: Layout =
+    Layout::MoreOnTerminal { piped: |answer, _| text(answer), terminal: text_with_completeness };
 
 pub(super) const UPLINK: Verb = group(
     "uplink",
     "List, pause and test uplinks and bridges to remote servers",
     &[
-        ask("ls", Uplink(List), UPLINKS).examples(&["gatewayd uplink ls"]),
+        ask("ls", Uplink(List), LIST).examples(&["gatewayd uplink ls"]),
         ask("pause", Uplink(Pause), UPLINKS).with(&[NAME]).examples(&["gatewayd uplink pause cloud"]),
         ask("resume", Uplink(Resume), UPLINKS).with(&[NAME]).examples(&["gatewayd uplink resume cloud"]),
         ask("flush", Uplink(Flush), UPLINKS)
@@ -47,6 +51,15 @@ fn text(answer: &[u8]) -> serde_json::Result<String> {
         (None, Some(steps)) => steps.iter().map(step_text).collect(),
         (None, None) => uplink_text(&answer),
     })
+}
+
+fn text_with_completeness(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    let uplinks: Vec<UplinkStatus> = serde_json::from_slice(answer)?;
+    let text_of = |uplink: &UplinkStatus| {
+        let lines = crate::completeness::lines(&uplink.completeness, zone);
+        format!("{}    {}\n", uplink_text(&uplink.to_value()), lines.join("\n    "))
+    };
+    if uplinks.is_empty() { text(answer) } else { Ok(uplinks.iter().map(text_of).collect()) }
 }
 
 fn uplink_text(uplink: &Value) -> String {

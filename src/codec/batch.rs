@@ -28,6 +28,8 @@ pub const PATH_HEADER: &str = "x-gateway";
 pub const TIME_HEADER: &str = "x-received-at";
 /// The header that marks that time as read from a clock that was not trusted.
 pub const ESTIMATED_HEADER: &str = "x-time-estimated";
+/// The header with the tags that were taken out of the payload of a replayed reading, as a JSON object.
+pub const TAGS_HEADER: &str = "x-tags";
 /// The header with a message's identifier, in a protocol that has no property for it.
 pub const ID_HEADER: &str = "message-id";
 
@@ -47,6 +49,8 @@ pub struct Line<'a> {
     pub via: Option<Cow<'a, str>>,
     /// The identifier under which the message reached the sender from one of those.
     pub first_id: Option<Cow<'a, str>>,
+    /// The JSON object of [`TAGS_HEADER`].
+    pub tags: Option<Cow<'a, str>>,
     pub body: Cow<'a, [u8]>,
 }
 
@@ -75,6 +79,8 @@ struct Members<'a> {
     replayed: Option<bool>,
     via: Option<String>,
     first_id: Option<String>,
+    #[serde(borrow)]
+    tags: Option<&'a RawValue>,
     #[serde(borrow, default, deserialize_with = "including_null")]
     payload: Option<&'a RawValue>,
     text: Option<String>,
@@ -99,6 +105,9 @@ impl<'a> Line<'a> {
         }
         for (name, text) in [("via", &self.via), ("first_id", &self.first_id)] {
             text.iter().for_each(|text| line.string(name, text));
+        }
+        if let Some(tags) = &self.tags {
+            line.raw("tags", tags);
         }
         let fits =
             |json: &str| spacing == Spacing::Joined || json.trim() == json && !json.contains(['\n', '\r']);
@@ -135,6 +144,7 @@ impl<'a> Line<'a> {
             retain: members.retain,
             via: members.via.map(Into::into),
             first_id: members.first_id.map(Into::into),
+            tags: members.tags.map(|tags| tags.get().into()),
             body,
         })
     }
@@ -184,6 +194,7 @@ mod tests {
             let marked = Line { is_estimated: true, retain: true, via: Some("a,b".into()), ..line_of(body) };
             let line = Line {
                 first_id: Some("a/u/1".into()),
+                tags: Some(r#"{"room":"cellar"}"#.into()),
                 time_ms: u64::MAX,
                 freshness: Freshness::History,
                 ..marked

@@ -147,7 +147,9 @@ impl Core {
         let mut clock = self.clock();
         clock.look_for_trust();
         self.clock.set(clock);
-        self.request_round();
+        if clock.now().wall_trusted {
+            self.request_round();
+        }
     }
 
     #[inline]

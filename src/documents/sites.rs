@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::documents;
+use super::{Completeness, documents};
 
 documents! {
     /// What a gateway says of itself on `gateway/ID/status`. The lists may be cut short; the counts are complete.
@@ -51,6 +51,8 @@ documents! {
         pub alarms: Vec<ReportedAlarm>,
         /// Uplinks and bridges.
         pub uplinks: Vec<ReportedUplink>,
+        /// How far the receiver of this report has the messages of the uplink that carries it.
+        pub completeness: Option<Completeness>,
     }
 
     /// A site's last trial of a configuration.
@@ -149,6 +151,10 @@ documents! {
         pub lost_messages: u64,
         /// Those of them that nobody has acknowledged, here or at the site.
         pub lost_unacknowledged: u64,
+        /// Its messages before this time have arrived, or lie in a missing span; null if it cannot tell.
+        pub complete_until_ms: Option<u64>,
+        /// Its report lists missing spans.
+        pub has_missing_spans: bool,
     }
 
     /// A site with its last report.

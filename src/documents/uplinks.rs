@@ -78,8 +78,46 @@ documents! {
         pub missed: Vec<MissedSpan>,
         /// The progress of the backfill; null unless `backfill` is set.
         pub backfill: Option<BackfillStatus>,
+        /// How far the remote server has everything.
+        pub completeness: Completeness,
+        /// What the spool was offered since the start.
+        pub intake: SpoolIntake,
         /// The essentials as one line of text.
         pub line: String,
+    }
+
+    /// Every message that arrived from `since_ms` on and before `until_ms` is confirmed, or lies in a missing span.
+    pub struct Completeness {
+        /// The uplink or bridge.
+        pub uplink: String,
+        /// A random text that a restore or an empty state folder changes.
+        pub state_id: String,
+        /// Nothing is known of earlier messages. Null until the clock is trusted.
+        pub since_ms: Option<u64>,
+        /// Null while the clock is not trusted, the uplink is not enabled, or messages from before `since_ms` wait.
+        pub until_ms: Option<u64>,
+        /// When the dropped, purged, expired and parked messages arrived, the oldest first.
+        pub missing: Vec<MissingSpan>,
+        /// Messages in the spool, and dropped ones that the backfill has still to make up for.
+        pub owed_messages: u64,
+    }
+
+    /// Arrival times of which the remote server may lack messages.
+    pub struct MissingSpan {
+        /// Its first millisecond.
+        pub from_ms: u64,
+        /// The millisecond after its last.
+        pub to_ms: u64,
+    }
+
+    /// The new messages of a spool.
+    pub struct SpoolIntake {
+        /// How long it has been measured.
+        pub duration_ms: u64,
+        /// Messages offered to the spool, without replayed readings and those found at the start.
+        pub messages: u64,
+        /// Their size, as `bytes_max` counts it.
+        pub bytes: u64,
     }
 
     /// A time span whose messages a spool has dropped.
@@ -102,6 +140,8 @@ documents! {
         pub sent: u64,
         /// Dropped messages that no collection had, until the loss is acknowledged.
         pub not_stored: u64,
+        /// The same over all runs, acknowledged or not.
+        pub not_stored_total: u64,
         /// What cannot be made up for, a sentence each.
         pub notes: Vec<String>,
     }

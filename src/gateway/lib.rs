@@ -104,7 +104,7 @@ pub use services::uplinks::{escalation_counts, is_replayed, prepare_replay, skip
 pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
 pub use services::{ServiceContext, ServiceEvent, Services};
 pub use start::{Findings, Host, SiteSettings, StartError, Started, UplinkMode, start};
-pub use stores::flush_goal::FlushGoal;
+pub use stores::flush_goal::{FlushGoal, announce_deletion};
 pub use stores::recovery::RecoveredBroker;
 pub use stores::series_worker::{SeriesAnswer, SeriesSettings, SeriesWorker};
 pub use stores::store_worker::{StoreAnswer, StoreRequest, StoreWorker};

@@ -149,6 +149,8 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_site_alarms", Gauge, &["site"], "Open alarms at a site"),
     Family("gatewayd_site_spool_messages", Gauge, &["site"], "Messages in a site's spools (outbound buffers)"),
     Family("gatewayd_site_lost_messages", Gauge, &["site"], "Messages that a site has lost"),
+    Family("gatewayd_site_complete_until_timestamp_seconds", Gauge, &["site"], "A site's earlier messages have arrived or are listed as missing; absent if unknown"),
+    Family("gatewayd_uplink_complete_until_timestamp_seconds", Gauge, &["uplink"], "Earlier messages are confirmed or listed as missing; absent if unknown"),
     Family("gatewayd_uplink_waiting_messages", Gauge, &["uplink"], "Messages in the spool (outbound buffer)"),
     Family("gatewayd_uplink_waiting_bytes", Gauge, &["uplink"], "Spool size"),
     Family("gatewayd_uplink_fill_ratio", Gauge, &["uplink"], "Spool fill level"),

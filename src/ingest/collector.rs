@@ -50,6 +50,8 @@ pub struct Taken {
     pub gateway: Option<Arc<str>>,
     /// What the headers say of its readings.
     pub freshness: Freshness,
+    /// Of a reading that another gateway replays: the tags that its original had in the payload, as a JSON object.
+    pub payload_tags: Option<Arc<str>>,
     pub payload: Bytes,
 }
 
@@ -103,6 +105,8 @@ pub struct Collector {
     origins_bytes: usize,
     lanes: BTreeMap<Box<str>, Lane>,
     malformed: BTreeMap<Arc<str>, u64>,
+    /// See [`take_unstored`].
+    has_unstored: bool,
 }
 
 impl Routing for Collector {
@@ -120,6 +124,7 @@ impl Routing for Collector {
             origins_bytes: 0,
             lanes: BTreeMap::new(),
             malformed: BTreeMap::new(),
+            has_unstored: false,
         }
     }
 
@@ -179,6 +184,7 @@ impl Routing for Collector {
         let own_route = route.map(|at| &self.routes[at]);
         outcome.readings.iter().for_each(|reading| self.merged_sites.note(reading, &taken));
 
+        let decoded = outcome.readings.len();
         // A write keeps any time, and its answer says which points were too old.
         if let Some(route) = own_route
             && taken.freshness == Freshness::Live
@@ -186,6 +192,7 @@ impl Routing for Collector {
         {
             self.clocks.decide(&taken, route, &mut outcome, outlet);
         }
+        self.has_unstored = outcome.readings.len() < decoded.max(1);
         outlet.add_message(outcome.readings.into_iter(), self::twins(&taken, own_route));
         self.note(&taken, route, &outcome.faults);
     }
@@ -370,6 +377,11 @@ impl Collector {
             self.warnings.insert(at, warning);
         }
     }
+}
+
+/// True if the last message has given the store no reading, or if some of its readings wait for the next message.
+pub fn take_unstored(collector: &mut Collector) -> bool {
+    std::mem::take(&mut collector.has_unstored)
 }
 
 /// What becomes of the readings of a message that have the series and time of earlier ones.

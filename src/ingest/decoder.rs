@@ -27,7 +27,7 @@ use super::senml::{self, Bases, Resolved, When};
 use super::sparkplug::{self, Births, Filed};
 use super::text::{self, Text};
 use super::time::{self, Moment};
-use super::{cbor, is_write_to, json, tags};
+use super::{cbor, is_write_to, json, replayed, tags};
 
 /// 2000-01-01. A sensor that reports an earlier time has no clock.
 const MEASURED_MS_MIN: i64 = 946_684_800_000;
@@ -144,9 +144,12 @@ impl<'d> Decoder<'d> {
     /// The store has the birth messages of Sparkplug from before this start.
     pub fn decode(mut self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
         let taken = self.taken;
+        let replayed_tags = self.route.and_then(|route| replayed::tags_if_decoded(taken, route, self.layout));
         let done = match self.route.map(|route| (route.format, route)) {
             _ if self.is_write => self.lines(WRITE_TIME_FORMAT),
-            Some((format, _)) if self.is_decoded_already(format) => {
+            _ if replayed_tags.is_some() => {
+                let tags = replayed_tags.iter().flatten().map(|(name, value)| (&**name, &**value));
+                self.origin = self.origin_of("{}", tags);
                 self.layout = None;
                 self.fields(String::from_utf8_lossy(&taken.payload), None)
             }
@@ -177,16 +180,6 @@ impl<'d> Decoder<'d> {
             declined: self.declined,
             has_failed: false,
         }
-    }
-
-    /// Another gateway replays a reading as the JSON that it has stored. Read as CSV or as bytes, that would give
-    /// wrong values.
-    fn is_decoded_already(&self, format: PayloadFormat) -> bool {
-        let reads_bytes = self.layout.is_some_and(|layout| layout.bytes_from.is_none());
-        self.taken.freshness == Freshness::History
-            && self.taken.forwarded.is_some()
-            && (reads_bytes || matches!(format, PayloadFormat::Csv | PayloadFormat::Cbor))
-            && matches!(Payload::of(&self.taken.payload), Payload::Object(_))
     }
 
     /// The readings of a write, each made when it is asked for: thousands of them at once

@@ -24,6 +24,7 @@ pub mod merged_sites;
 mod number;
 pub mod overview;
 mod points;
+pub mod replayed;
 pub mod route;
 mod route_settings;
 mod senml;
@@ -33,7 +34,7 @@ mod text;
 mod time;
 mod verbatim;
 
-pub use collector::{Collector, Lane, Taken, fault};
+pub use collector::{Collector, Lane, Taken, fault, take_unstored};
 pub use faults::Fault;
 pub use forwarded::Forwarded;
 pub use points::{Point, Points};

@@ -14,7 +14,9 @@ use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::{Broker, Envelope, Gate, Routed, Source};
-use gatewayd_codec::batch::{ESTIMATED_HEADER, ID_HEADER, Line, PATH_HEADER, TIME_HEADER, TOPIC_PREFIX};
+use gatewayd_codec::batch::{
+    ESTIMATED_HEADER, ID_HEADER, Line, PATH_HEADER, TAGS_HEADER, TIME_HEADER, TOPIC_PREFIX,
+};
 use gatewayd_codec::gzip::{self, Inflater, Progress};
 use gatewayd_codec::mqtt::PropertyList;
 
@@ -189,6 +191,9 @@ fn message_of(line: &Line<'_>, sender: Sender<'_>, assurance: Assurance) -> Opti
     headers.user_property(ID_HEADER, &id);
     headers.user_property(PATH_HEADER, &path);
     headers.user_property(TIME_HEADER, &line.time_ms.to_string());
+    if let Some(tags) = line.tags.as_deref().filter(|tags| is_plain(tags, HEADER_BYTES_MAX)) {
+        headers.user_property(TAGS_HEADER, tags);
+    }
     let freshness = if is_replayed { Freshness::History } else { line.freshness };
     for name in line.is_estimated.then_some(ESTIMATED_HEADER).into_iter().chain(freshness.header()) {
         headers.user_property(name, "true");

@@ -374,12 +374,15 @@ pub(super) fn alarms_pass(config: &UplinkSettings) -> bool {
     config.drain != Drain::Fifo || config.options.alarms_first
 }
 
-/// Gives the spool an alarm queue if alarms may pass.
+/// Gives the spool an alarm queue if alarms may pass other messages, or outlast them.
 pub(super) fn plan_queue(broker: &mut Broker, spool: SpoolIndex, config: &UplinkSettings) {
     let is_change = |message: &Message| {
         AlarmMessage::is_alarm(&message.body) && message.exchange.as_deref() != Some(REPLAY_MARK)
     };
-    broker.plan_alarm_queue(spool, is_change, alarms_pass(config));
+    let options = &config.options;
+    let is_wanted = alarms_pass(config) || options.backfill || !options.clock_wait.is_zero();
+    broker.plan_alarm_queue(spool, is_change, is_wanted);
+    broker.prefer_alarms(spool, options.backfill);
 }
 
 /// A message of another spool as it enters this one, where it gets a new serial number.

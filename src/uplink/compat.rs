@@ -179,15 +179,16 @@ impl Uplinks {
         next: Option<u64>,
     ) {
         let (name, asked) = replay;
-        let entry =
-            self.entries.get_mut(&name).filter(|entry| entry.machine.saved.replay.as_ref() == Some(&asked));
-        let Some(entry) = entry else { return };
+        let Some(entry) = self.entries.get_mut(&name) else { return };
         let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
-        let readings = asked.readings + page.len() as u64;
+        let job = machine.saved.replay_job.as_mut().filter(|job| job.next_page().as_ref() == Some(&asked));
+        let Some(job) = job else { return };
+        job.note_spooled(page.len() as u64, next);
         for (offset, message) in page {
             crate::replay::spool_message(context, &asked.collection, offset, message);
         }
-        machine.advance_replay(context, Replay { offset: next, readings, ..asked });
+        machine.saved.write(context);
+        machine.poll_replay_jobs(context);
     }
 }
 

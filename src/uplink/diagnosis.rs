@@ -15,6 +15,7 @@ use super::{Entry, Uplinks};
 /// An uplink's status, and the advice for each thing that may be wrong with it.
 #[derive(Debug)]
 pub struct Diagnosis {
+    /// Its completeness is left empty.
     pub status: UplinkStatus,
     /// Its table in the configuration, such as `bridge.cloud`.
     pub table: String,
@@ -44,7 +45,7 @@ impl Diagnosis {
 #[must_use]
 pub fn diagnoses(uplinks: &Uplinks, now: Now, broker: &Broker) -> Vec<Diagnosis> {
     let diagnose = |Entry { machine, spool, config, .. }: &Entry| {
-        let status = machine.status(now, broker, *spool, config);
+        let status = machine.brief_status(now, broker, *spool, config);
         Diagnosis {
             table: table_of(config),
             stopped_at_ms: machine

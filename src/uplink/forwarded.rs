@@ -5,8 +5,8 @@ use std::sync::Arc;
 use gatewayd_base::freshness::{DELAYED_HEADER, Freshness, REPLAYED_HEADER};
 use gatewayd_base::message::{Message, Value};
 use gatewayd_base::time::Wall;
-use gatewayd_codec::batch::{ESTIMATED_HEADER, ID_HEADER, PATH_HEADER, TIME_HEADER};
-use gatewayd_ingest::Forwarded;
+use gatewayd_codec::batch::{ESTIMATED_HEADER, ID_HEADER, PATH_HEADER, TAGS_HEADER, TIME_HEADER};
+use gatewayd_ingest::{Forwarded, replayed};
 use gatewayd_series::replayed_fraction_ns;
 
 use super::Protocols;
@@ -49,6 +49,12 @@ pub fn provenance(
         is_new: false,
     });
     (forwarded, first_of(&path).map(Into::into))
+}
+
+/// The tags in the header of a replayed reading. Any publisher may set it, so it is checked.
+#[must_use]
+pub fn payload_tags(protocols: Protocols, message: &Message) -> Option<String> {
+    protocols.text(message, TAGS_HEADER).filter(|json| replayed::read_tags(json).is_some())
 }
 
 fn first_of(path: &str) -> Option<&str> {

@@ -6,6 +6,7 @@ use gatewayd_config::uplink::{Drain, Uplink};
 
 use super::UplinkContext;
 use super::alarms::alarms_pass;
+use super::clock_wait::ClockWait;
 use super::objections::Objections;
 use super::parcel::Item;
 
@@ -23,6 +24,7 @@ pub(super) struct Lanes {
     alarm_lead: u8,
     /// An alarm has passed other messages. The sender resets this.
     pub has_alarm_passed: bool,
+    pub clock_wait: ClockWait,
 }
 
 impl Lanes {
@@ -37,6 +39,7 @@ impl Lanes {
         let set_aside = context.broker.set_aside_segment(context.spool);
         let is_closed = set_aside.is_some() && !objections.admits_set_aside(context);
         let closed = if is_closed { set_aside } else { None };
+        let awaits_clock = self.clock_wait.ends_at(context).is_some();
         let UplinkContext { now, spool, config, .. } = *context;
         let broker = &mut *context.broker;
         let queues = broker.spool_queues(spool);
@@ -49,6 +52,9 @@ impl Lanes {
 
         let mut segments = queues.segments.iter().copied().filter(has_ready);
         let alarms = broker.alarm_queue(spool).filter(has_ready);
+        if awaits_clock {
+            return Item::take(now, broker, alarms?);
+        }
         let Some(oldest) = segments.next() else {
             let replay = Some(queues.replay).filter(|queue| has_ready(queue) && objections.has_much_room());
             return Item::take(now, broker, alarms.or(replay)?);

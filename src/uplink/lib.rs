@@ -7,8 +7,8 @@
 //! backs off, `receiver` publishes what the far end sends, `sources` feeds the spool from named queues, and
 //! `machine` joins them for one uplink. `shaping` makes the bodies of webhooks, and `alarms` restates an alarm
 //! that an older message has followed. `resend` gives a remote broker the retained values again. `escalation` holds
-//! alarms back for a second person. `missed` tells what the spool has dropped, and `replay` and `backfill` send it from
-//! a collection.
+//! alarms back for a second person. `missed` tells what the spool has dropped, and a `replay_job` sends its `selection`
+//! from a collection, for `replay` or `backfill`.
 //!
 //! The driver reports what happens to a connection with [`Uplinks::handle`], calls [`Uplinks::poll`] in every
 //! round, and does what [`Uplinks::poll_output`] says.
@@ -17,6 +17,7 @@ mod advice;
 mod alarms;
 mod backfill;
 mod by_hand;
+mod clock_wait;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod connector;
@@ -24,6 +25,7 @@ mod control;
 mod diagnosis;
 mod discards;
 mod escalation;
+mod estimates;
 mod forwarded;
 mod lag;
 mod lanes;
@@ -41,11 +43,13 @@ mod reason;
 mod receiver;
 mod refused_logins;
 pub mod replay;
+mod replay_job;
 mod reporting;
 mod rerouted;
 mod resend;
 mod saved_state;
 mod seen;
+mod selection;
 mod sender;
 mod shaping;
 mod sources;
@@ -55,7 +59,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 pub use advice::test_advice;
-pub use backfill::backfill_awaits_flush;
 pub use by_hand::ParkRefused;
 pub use connector::{STEP_TIMEOUT, printable};
 pub use control::{ProbeKind, UplinkControl};
@@ -63,13 +66,15 @@ pub use diagnosis::{Diagnosis, diagnoses};
 pub use discards::{DiscardKind, Discards, discards};
 use escalation::Escalation;
 pub use escalation::{EscalationCounts, MuteLookup, UplinkEscalation};
-pub use forwarded::{Arrival, provenance};
+use estimates::Estimates;
+pub use forwarded::{Arrival, payload_tags, provenance};
 use line_protocol::Lines;
 use link::websocket::WebSocketLink;
 use link::{Link, LinkFactory, LinkSetup, Step};
 use machine::Machine;
 pub use moving::MoveRefused;
 pub use reason::Reason;
+pub use replay_job::replay_awaits_flush;
 pub use reporting::{Listening, ReportBody, UplinkReports};
 use resend::Resend;
 pub use saved_state::Replay;
@@ -231,6 +236,7 @@ impl Uplinks {
                 let saved = self.shared.read_saved_state(name, context.broker.spool_memo(spool));
                 let mut machine = Machine::new(saved, self.shared.protocols);
                 machine.sender.alarms.open(context.now, context.broker, spool, name);
+                machine.sender.estimates = Estimates::restored(&machine.saved.estimates, context, spool);
                 machine.escalation = Escalation::load(context.broker, name);
                 Entry { config: unconfigured(name), spool, machine }
             });
@@ -321,7 +327,9 @@ impl Uplinks {
                     machine.sources.unparking = usize::MAX;
                 }
             }
-            Order::Replay(replay) => machine.saved.replay = replay,
+            Order::Replay(replay) => {
+                machine.saved.replay_job = replay.map(|replay| machine.job_for(context, replay))
+            }
             Order::Move(to) => machine.saved.moves_to = Some(to),
         }
         machine.saved.write(context);
@@ -479,8 +487,9 @@ impl Entry {
             is_removed.then(|| now.mono + REMOVED_KEPT.saturating_sub(Duration::from_millis(gone_ms)));
 
         machine.wake(Some(now.mono));
-        context.broker.plan_spool(now, context.spool, config.enabled.then(|| spool_plan(&config)));
+        // New bounds may drop messages at once, so the order of drops comes first.
         alarms::plan_queue(context.broker, context.spool, &config);
+        context.broker.plan_spool(now, context.spool, config.enabled.then(|| spool_plan(&config)));
         let connected_only = config.forwarding.connected_only.iter().map(|filter| filter.as_str().into());
         context.broker.set_bypass_filters(context.spool, connected_only.collect());
         self.config = config;
@@ -574,8 +583,8 @@ pub fn open_spools_of(
     let mut random = Random::new(seed);
     for uplink in uplinks.filter(|uplink| uplink.enabled) {
         let spool = saved_state::open_spool(now, broker, &uplink.name, random.next());
-        broker.plan_spool(now, spool, Some(spool_plan(&uplink)));
         alarms::plan_queue(broker, spool, &uplink);
+        broker.plan_spool(now, spool, Some(spool_plan(&uplink)));
         escalation::set_diversion(broker, spool, &uplink);
     }
 }

@@ -118,15 +118,19 @@ impl Machine {
                 self.fail(context, failure);
             }
             self.poll_resend(context);
-            self.poll_backfill(context);
+            self.poll_replay_jobs(context);
             self.poll_leaving(context);
             self.poll_interval(context);
             self.poll_connector(context);
             self.wake(self.sender.objections.blocked_at().filter(|at| *at > context.now.mono));
         } else {
-            self.poll_backfill(context);
+            self.poll_replay_jobs(context);
         }
         self.poll_loss_spans(context);
+        let is_down = self.connector.failure.is_some() && !self.can_send();
+        self.sender.lanes.clock_wait.poll(context, is_down);
+        self.wake(self.sender.lanes.clock_wait.ends_at(context));
+        self.save_estimates(context, is_down);
         context.broker.set_bypass_open(context.spool, self.can_send());
         self.watch_lag(context);
         self.log_changes(context);
@@ -198,6 +202,21 @@ impl Machine {
         self.reporter.disconnected();
         self.sender.release(context);
         self.receiver.disconnected();
+        let is_down = true;
+        self.save_estimates(context, is_down);
+    }
+
+    /// Writes what has changed about estimated times into the batch that holds the cause.
+    pub fn save_estimates(&mut self, context: &mut UplinkContext<'_>, is_down: bool) {
+        let estimates = &mut self.sender.estimates;
+        estimates.poll(context);
+        if is_down {
+            estimates.stop_sending();
+        }
+        if let Some(runs) = estimates.take_changes(context.broker.open_batch()) {
+            self.saved.estimates = runs;
+            self.saved.write(context);
+        }
     }
 
     /// Closes the connection until there is work, and until `not_before`.
@@ -562,6 +581,7 @@ impl Machine {
         self.sender.reset_watchdog(context.now.mono);
         self.reporter.reset_watchdog(context.now.mono);
         self.report_not_before = context.now.mono;
+        self.sender.lanes.clock_wait.connected(context.now.mono);
         context.broker.set_bypass_open(context.spool, self.can_send());
         self.resend.connected(context, self.sender.skipped(context.broker, context.spool));
         if context.config.drain != Drain::Fifo {

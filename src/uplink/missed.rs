@@ -1,19 +1,25 @@
-//! What the remote broker has missed, for the operator: the open loss spans, the replays that close them, and the
-//! progress of the backfill.
+//! What the remote broker has missed, as the spool's account has it: how far it is complete, the open loss spans, the
+//! replays that close them, and the progress of the backfill.
 
-use gatewayd_base::time::{Wall, calendar};
+use std::ops::Range;
+
+use gatewayd_base::time::{Now, Wall, calendar};
 use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
-use gatewayd_broker::{Broker, LossReason, LossSpan, SpanCause, SpoolAlarmQueue, SpoolIndex, SpoolLosses};
+use gatewayd_broker::{
+    Broker, LossReason, LossSpan, SpanCause, SpoolAccounts, SpoolAlarmQueue, SpoolIndex, SpoolLosses,
+};
 use gatewayd_config::UplinkSettings;
-use gatewayd_documents::{BackfillStatus, MissedSpan};
+use gatewayd_documents::{BackfillStatus, Completeness, MissedSpan, MissingSpan};
 use gatewayd_ingest::Route;
 use gatewayd_ingest::route::PayloadFormat;
 use gatewayd_series::DATABASE_TOPICS;
 
-use super::backfill::{has_ready_messages, waiting_replayed};
+use super::UplinkContext;
+use super::backfill::has_ready_messages;
 use super::machine::Machine;
 use super::replay::source_queues;
-use super::{Replay, UplinkContext};
+use super::replay_job::waiting_replayed;
+use super::selection::Selection;
 
 /// The advice names at most so many replays at once.
 const COMMANDS_MAX: usize = 4;
@@ -23,6 +29,7 @@ impl Machine {
     /// backfill is still to send them.
     pub(super) fn poll_loss_spans(&mut self, context: &mut UplinkContext<'_>) {
         let UplinkContext { now, spool, config, .. } = *context;
+        context.broker.review_account(now, spool);
         let settled = self.sender.tally.confirmed + self.sender.tally.parked.values().sum::<u64>();
         let has_settled = std::mem::replace(&mut self.settled_seen, settled) != settled;
         let Some(spans) = context.broker.loss_spans(spool).filter(|spans| !spans.open.is_empty()) else {
@@ -45,49 +52,70 @@ impl Machine {
         let is_closed = |span: &LossSpan| match span.cause {
             SpanCause::Size => span.is_acknowledged && !config.options.backfill && self.ends_at.is_none(),
             SpanCause::Other => span.is_acknowledged,
-            // A running backfill has taken its own already. These are of the operator's replay.
+            // A job that reads them again has taken its own already.
             SpanCause::Replay => true,
         };
         while let Some(at) = open_spans(context.broker, spool).iter().position(is_closed) {
             let spans = context.broker.edit_loss_spans(now, spool);
-            let LossSpan { cause, first, last, messages, .. } = spans.open.remove(at);
+            let LossSpan { cause, first, last, messages, .. } = spans.close(at);
             if cause == SpanCause::Replay {
+                spans.doubt_backfill();
                 spans.insert(LossSpan::new(SpanCause::Other, first, last, messages));
             }
         }
     }
 
     /// Closes the spans that an operator's replay by arrival has just finished.
-    pub(super) fn note_replayed(&self, context: &mut UplinkContext<'_>, replay: &Replay) {
+    pub(super) fn note_replayed(
+        &self,
+        context: &mut UplinkContext<'_>,
+        collection: &str,
+        span_ms: Range<i64>,
+    ) {
         let UplinkContext { now, spool, config, .. } = *context;
-        if replay.topic.is_some() || open_spans(context.broker, spool).is_empty() {
+        let carried = self.collections_of_loss(context.broker, config, Selection::Missed);
+        if open_spans(context.broker, spool).is_empty() || !carried.iter().any(|name| name == collection) {
             return;
         }
-        let carried: Vec<String> = self.replayable(context.broker, config).map(str::to_owned).collect();
-        context.broker.edit_loss_spans(now, spool).open.retain_mut(|span| {
-            let from = unreplayed_from(span, &replay.collection);
-            let is_covered = from.is_some_and(|from| (replay.from_ms..replay.to_ms).contains(&from));
-            if !is_covered || is_backfilled(span, config) || !carried.contains(&replay.collection) {
-                return true;
+        let spans = context.broker.edit_loss_spans(now, spool);
+        for at in (0..spans.open.len()).rev() {
+            let span = &mut spans.open[at];
+            let is_covered = unreplayed_from(span, collection).is_some_and(|from| span_ms.contains(&from));
+            if !is_covered || is_backfilled(span, config) {
+                continue;
             }
             // During an outage, the span has grown since the command was suggested.
-            span.replayed_until.insert(replay.collection.clone(), Wall(replay.to_ms.cast_unsigned()));
-            carried.iter().any(|name| unreplayed_from(span, name).is_some())
-        });
+            span.replayed_until.insert(collection.to_owned(), Wall(span_ms.end.cast_unsigned()));
+            if carried.iter().all(|name| unreplayed_from(span, name).is_none()) {
+                spans.close(at);
+            }
+        }
     }
 
-    /// The collections that may store what the uplink carries.
-    fn replayable<'b>(
-        &'b self,
-        broker: &'b Broker,
+    pub(super) fn completeness(
+        &self,
+        now: Now,
+        broker: &Broker,
+        spool: SpoolIndex,
         config: &UplinkSettings,
-    ) -> impl Iterator<Item = &'b str> {
-        // A queue may be bound to the topics of any collection. The replay finds that out for each reading.
-        let has_queue = source_queues(config).next().is_some();
-        let rerouted = &self.saved.rerouted.collections;
-        let names = broker.collections().map(|(_, name)| name).filter(|name| !rerouted.contains(*name));
-        let carried = names.filter(move |name| has_queue || self.carries_collection(config, name));
-        carried.chain(rerouted.iter().map(String::as_str))
+    ) -> Completeness {
+        let sources: Vec<_> = source_queues(config).filter_map(|name| broker.named_queue(name)).collect();
+        let known = broker.completeness(now, spool, &sources);
+
+        // The readings in the replay queue stand for messages of the span, which must not count twice.
+        let running = self.saved.backfill.as_ref().map(|job| job.messages.saturating_sub(job.readings()));
+        let pending = open_spans(broker, spool).iter().filter(|span| is_backfilled(span, config));
+        let dropped = pending.map(|span| span.messages).chain(running);
+        let span_of =
+            |(first, last): (Wall, Wall)| MissingSpan { from_ms: first.0, to_ms: last.0.saturating_add(1) };
+        Completeness {
+            uplink: config.name.clone(),
+            state_id: format!("{:016x}", known.state_id),
+            since_ms: known.since.map(|at| at.0),
+            until_ms: known.until.map(|at| at.0),
+            missing: known.missing.into_iter().map(span_of).collect(),
+            owed_messages: dropped.fold(broker.spool_account(spool).waiting, u64::saturating_add),
+        }
     }
 
     /// How the dropped readings get to the remote broker, if it misses any that a collection stores.
@@ -97,8 +125,11 @@ impl Machine {
         spool: SpoolIndex,
         config: &UplinkSettings,
     ) -> Option<String> {
-        let carried: Vec<&str> = self.replayable(broker, config).collect();
         let spans = open_spans(broker, spool);
+        if spans.is_empty() && self.saved.backfill.is_none() {
+            return None;
+        }
+        let carried = self.collections_of_loss(broker, config, Selection::Missed);
         let mut commands = Vec::new();
         let mut has_unstored = false;
         for span in spans.iter().filter(|span| !span.is_acknowledged && !is_backfilled(span, config)) {
@@ -119,7 +150,7 @@ impl Machine {
             let text = "the backfill sends the dropped readings by itself, once the spool is sent";
             return (is_pending && !carried.is_empty()).then(|| text.to_owned());
         }
-        if self.saved.replay.is_some() {
+        if self.saved.replay_job.is_some() {
             return Some(
                 "a replay is running; when it has ended, `gatewayd uplink ls` shows what is still missing"
                     .to_owned(),
@@ -147,8 +178,8 @@ impl Machine {
         config: &UplinkSettings,
     ) -> Vec<MissedSpan> {
         let running = self.saved.backfill.iter().map(|backfill| MissedSpan {
-            from_ms: backfill.first_ms,
-            to_ms: backfill.last_ms.saturating_add(1),
+            from_ms: backfill.first_ms.cast_unsigned(),
+            to_ms: backfill.span_ms().end.cast_unsigned(),
             messages: backfill.messages,
             backfilled: true,
         });
@@ -179,15 +210,23 @@ impl Machine {
         let mut sent = 0;
         if let Some(backfill) = &self.saved.backfill {
             messages = messages.saturating_add(backfill.earlier_messages);
-            sent = backfill.readings().saturating_sub(waiting_replayed(broker, spool));
+            sent = backfill
+                .earlier_readings
+                .saturating_add(backfill.readings())
+                .saturating_sub(waiting_replayed(broker, spool));
         }
 
         let mut notes = Vec::new();
-        let not_stored = broker.loss_spans(spool).map_or(0, |spans| spans.unrecovered);
+        let spans = broker.loss_spans(spool)?;
+        let not_stored = spans.unrecovered;
         if not_stored > 0 {
             notes.push(format!(
                 "at least {not_stored} dropped messages were not backfilled: no collection has them, or their \
                  topics are skipped"
+            ));
+        } else if let unproven @ 1.. = spans.unproven() {
+            notes.push(format!(
+                "the backfill cannot prove that it has made up for all of {unproven} dropped messages, so their loss stays"
             ));
         }
         let others = count(false);
@@ -209,7 +248,7 @@ impl Machine {
         if messages > 0 || not_stored > 0 || receipts().next().is_some() {
             notes.extend(self.sources.backfill_notes.iter().cloned());
         }
-        Some(BackfillStatus { messages, sent, not_stored, notes })
+        Some(BackfillStatus { messages, sent, not_stored, not_stored_total: spans.not_stored_total(), notes })
     }
 }
 

@@ -114,15 +114,13 @@ impl Uplinks {
         {
             return;
         }
-        let spans = std::mem::take(&mut context.broker.edit_loss_spans(context.now, context.spool).open);
+        let spans = context.broker.edit_loss_spans(context.now, context.spool).hand_over();
         let rerouted = std::mem::take(&mut machine.saved.rerouted);
         machine.saved.write(context);
 
         let new = self.entries.get_mut(to).expect("the move was checked");
         let (machine, context) = &mut new.machine_and_context(outer, &mut self.shared);
-        for span in spans {
-            context.broker.edit_loss_spans(context.now, context.spool).insert(span);
-        }
+        context.broker.edit_loss_spans(context.now, context.spool).take_over(spans);
         machine.saved.backfill = machine.saved.backfill.take().or(backfill);
         machine.saved.rerouted.take_over(rerouted);
         machine.saved.write(context);
@@ -151,6 +149,7 @@ impl Uplinks {
                 .chain(queues.segments.iter().copied())
                 .chain([queues.replay])
                 .collect();
+            let estimates = old.machine.sender.estimates.clone();
             let new = self.entries.get_mut(&to).expect("the move was checked");
             let (machine, context) = &mut new.machine_and_context(context, &mut self.shared);
             for _ in 0..MOVES_MAX {
@@ -168,12 +167,15 @@ impl Uplinks {
                     (SpoolLane::Replay, item.held.message.clone())
                 } else {
                     machine.sender.unsynced_serials.note_next(context.broker, context.spool);
-                    (SpoolLane::Live, alarms::moved(&item.held.message))
+                    let corrected = estimates.corrected(&item);
+                    (SpoolLane::Live, alarms::moved(corrected.as_ref().unwrap_or(&item.held.message)))
                 };
                 context.broker.add_to_spool(context.now, context.spool, lane, message);
                 context.settle(std::iter::once((queue, item.tag)), Settlement::Accept);
                 machine.sources.has_arrivals = true;
             }
+            let is_down = false;
+            machine.save_estimates(context, is_down);
         }
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use gatewayd_base::message::Message;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
-use gatewayd_broker::Settlement;
+use gatewayd_broker::{Settlement, SpoolLosses};
 
 use super::UplinkContext;
 use super::parcel::{Load, Parcel};
@@ -404,7 +404,17 @@ pub(super) fn can_park(context: &UplinkContext<'_>, load: Load) -> bool {
 pub(super) fn park(context: &mut UplinkContext<'_>, parcel: &Parcel) {
     let queue = context.config.parking_queue();
     for item in parcel.items.iter() {
-        context.broker.park(context.now, &queue, item.held.message.clone());
+        let message = item.message();
+        let spans = context.broker.edit_loss_spans(context.now, context.spool);
+        let is_published = !item.is_receipt() && !item.is_replayed();
+        spans.note_parked(
+            context.now,
+            is_published.then_some((message.received_at, !message.received_trusted)),
+        );
+        if item.is_replayed() {
+            spans.doubt_backfill();
+        }
+        context.broker.park(context.now, &queue, message.clone());
     }
     context.settle(parcel.tags(), Settlement::Accept);
 }

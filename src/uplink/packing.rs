@@ -12,7 +12,7 @@ use gatewayd_config::uplink::{BatchForm, Body, TOPIC_PLACEHOLDER, Transport, Upl
 
 use super::alarms::{is_alarm, is_deletion};
 use super::connector::Connection;
-use super::forwarded::FIRST_ID_HEADER;
+use super::forwarded::{FIRST_ID_HEADER, payload_tags};
 use super::link::{CONTENT_ENCODING, HeaderValue, LinkEvent, Offer, Outcome, Outgoing, Token};
 use super::parcel::{Item, Parcel};
 use super::reason::PAYLOAD_BYTES_MAX;
@@ -67,7 +67,7 @@ impl Parcel {
         let UplinkContext { now, config, .. } = *context;
         let is_plain = config.batch.messages == 1 || self.first().is_receipt() || self.goes_singly;
         if is_plain && config.body == Body::Payload {
-            let shaped = context.shared.shaped(config, &self.first().held.message);
+            let shaped = context.shared.shaped(config, self.first().message());
             if let Some(message) = &shaped {
                 self.note_body(&message.body);
             }
@@ -164,7 +164,7 @@ impl Parcel {
         let shared = &*context.shared;
         let is_empty = lines.is_empty();
         let id = format!("{}+{}-{:08x}", first.id(config, shared), self.items.len(), crc32fast::hash(&lines));
-        let Message { address, assurance, received_at, .. } = first.held.message.clone();
+        let Message { address, assurance, received_at, .. } = first.message().clone();
         let body = if config.gzips { batch::gzip(&lines) } else { lines }.into();
         let message = Message { address, assurance, received_at, body, ..Message::default() };
         Some(Packed { message, id: short_id(id), content_type, is_empty })
@@ -186,7 +186,7 @@ impl Item {
     /// True for a message that would not arrive as the same one without its line. HTTP has no request for a
     /// deletion, and a gateway must get a repeat under the identifier that the line has.
     fn needs_line(&self, config: &UplinkSettings, shared: &Shared) -> bool {
-        let message = &self.held.message;
+        let message = self.message();
         let has_other_id = || {
             shared.protocols.forwarded_id(message).is_some() || self.id(config, shared).len() > ID_BYTES_MAX
         };
@@ -201,7 +201,7 @@ impl Item {
     fn outgoing_in<'a>(&'a self, buffers: Buffers, context: &'a UplinkContext<'_>) -> Outgoing<'a> {
         let UplinkContext { now, config, .. } = *context;
         let shared = &*context.shared;
-        let message = &self.held.message;
+        let message = self.message();
         let Buffers { mut id, mut headers } = buffers;
         id.reserve(ID_BYTES_MAX);
         id.extend(self.id_parts(config, shared));
@@ -241,7 +241,7 @@ impl Item {
     fn add_common_headers<'a>(&self, headers: &mut Headers<'a>, config: &'a Uplink, shared: &'a Shared) {
         if config.gateway_headers {
             let own = shared.gateway_id.as_str();
-            let earlier = shared.protocols.path_of(&self.held.message);
+            let earlier = shared.protocols.path_of(self.message());
             let path = earlier.map_or(Cow::Borrowed(own), |path| format!("{path},{own}").into());
             headers.push((PATH_HEADER, HeaderValue::Text(path)));
         }
@@ -255,7 +255,7 @@ impl Item {
     /// Under `batch_topic` a line has the topic that the message would have had alone, since the batch's own
     /// key no longer shows a prefix.
     fn put_line(&self, out: &mut Vec<u8>, config: &Uplink, shared: &Shared) {
-        let message = &self.held.message;
+        let message = self.message();
         let arrival = shared.protocols.arrival(message);
         let is_for_gateway = config.batches_for_gateway();
         let is_mqtt = config.protocol.is_mqtt();
@@ -270,6 +270,7 @@ impl Item {
             retain: is_for_gateway && is_mqtt && config.retain && message.retain,
             via: shared.protocols.path_of(message).map(Into::into),
             first_id: shared.protocols.forwarded_id(message).map(Into::into),
+            tags: payload_tags(shared.protocols, message).map(Into::into),
             body: Cow::Borrowed(&message.body),
         };
         line.put(out, if is_for_gateway { Spacing::Exact } else { Spacing::Joined });

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::rank::{is_resent, recipient_of};
-use gatewayd_base::message::swap_separators;
+use gatewayd_base::message::{Message, swap_separators};
 use gatewayd_base::short_list::ShortList;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, Got, Held, QueueIndex, SpoolBypass};
@@ -36,6 +36,8 @@ pub(super) struct Item {
     pub is_alarm: bool,
     /// The message is one of `connected_only`, and in no queue.
     pub bypasses_spool: bool,
+    /// The message with its true arrival time in place of an estimate. The sender fills it in.
+    pub corrected: Option<Box<Message>>,
 }
 
 /// One message, or a batch of messages, that the far end answers as one. It is never empty.
@@ -106,6 +108,7 @@ impl Item {
             key: String::new(),
             is_alarm: false,
             bypasses_spool: false,
+            corrected: None,
         })
     }
 
@@ -125,7 +128,13 @@ impl Item {
             key: String::new(),
             is_alarm: false,
             bypasses_spool: true,
+            corrected: None,
         })
+    }
+
+    /// The message as it leaves.
+    pub fn message(&self) -> &Message {
+        self.corrected.as_deref().unwrap_or(&self.held.message)
     }
 
     /// The delivery to settle.

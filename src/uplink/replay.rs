@@ -1,19 +1,21 @@
-//! Which stored readings a replay sends and in what form, and the pages in which they reach the spool.
+//! How an operator's replay begins and ends, the pages that the driver reads for any job, and the form of their readings.
 
 use std::borrow::Cow;
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Wall;
 use gatewayd_base::topic::{TopicFilter, filters_overlap, matches_text};
-use gatewayd_broker::{Broker, FlashFaults, SpoolIndex, SpoolLane, SpoolLosses};
-use gatewayd_codec::batch::PATH_HEADER;
+use gatewayd_broker::{Broker, FlashFaults, SpoolAccounts, SpoolIndex, SpoolLane, SpoolLosses};
+use gatewayd_codec::batch::{PATH_HEADER, TAGS_HEADER};
 use gatewayd_codec::mqtt::PropertyList;
 use gatewayd_config::SiteConfig;
 use gatewayd_config::uplink::{Body, Source, Uplink};
 use gatewayd_ingest::Route;
 use gatewayd_ingest::import::{Imported, MessageWriter};
+use gatewayd_ingest::replayed::tags_to_send;
 use gatewayd_ingest::route::{GATEWAY_TEMPLATE, gateway_tags};
 use gatewayd_series::{
     Allowed, ArrivalSpan, DATABASE_TOPICS, ExactTime, Item, Origin, Query, QueryError, Scan, StreamPage,
@@ -26,6 +28,8 @@ use super::forwarded::is_gateway_name;
 use super::machine::Machine;
 use super::missed::backfill_notes;
 use super::parcel::REPLAY_MARK;
+use super::replay_job::ReplayJob;
+use super::selection::Selection;
 use super::{Context, Entry, Order, Replay, UplinkContext, UplinkOutput, Uplinks};
 
 const PAGE_READINGS: u64 = 1000;
@@ -57,7 +61,7 @@ pub struct PageRequest {
     pub uplink: String,
     pub replay: Replay,
     by_arrival: bool,
-    is_backfill: bool,
+    selection: Selection,
 }
 
 impl PageRequest {
@@ -65,7 +69,9 @@ impl PageRequest {
     #[must_use]
     pub fn query(&self) -> Query {
         let ms = self.replay.from_ms..self.replay.to_ms;
-        let arrived = self.by_arrival.then_some(ArrivalSpan { ms, includes_corrected: !self.is_backfill });
+        // A person may have taken the times from a query, which shows the corrected ones.
+        let includes_corrected = self.selection != Selection::Backfilled;
+        let arrived = self.by_arrival.then_some(ArrivalSpan { ms, includes_corrected });
         Query { limit: Some(PAGE_READINGS), arrived, ..series_of(&self.replay) }
     }
 
@@ -92,27 +98,19 @@ pub fn series_of(replay: &Replay) -> Query {
 #[must_use]
 pub fn next_page(uplinks: &Uplinks, broker: &Broker) -> Option<PageRequest> {
     uplinks.entries.iter().find_map(|(name, Entry { config, spool, machine })| {
-        let saved = &machine.saved;
-        let is_idle = saved.replay.is_none() && saved.backfill.is_none();
-        if is_idle || !config.enabled || broker.must_transfers_wait() || !runs_low(broker, *spool) {
-            return None;
-        }
-
-        let uplink = name.clone();
-        if let Some(replay) = saved.replay.clone() {
-            return Some(PageRequest {
-                uplink,
-                replay,
-                by_arrival: saved.replay_scope.by_arrival,
-                is_backfill: false,
-            });
-        }
+        let job = machine.saved.jobs().next()?;
         // With less room, most of the page would be read in vain.
-        if has_ready_messages(broker, *spool) || broker.replay_room_percent(*spool) < 50 {
+        let has_room = runs_low(broker, *spool) && broker.replay_room_percent(*spool) >= 50;
+        let yields = job.selection == Selection::Backfilled && has_ready_messages(broker, *spool);
+        if !config.enabled || broker.must_transfers_wait() || !has_room || yields {
             return None;
         }
-        let replay = saved.backfill.as_ref()?.next_page()?;
-        Some(PageRequest { uplink, replay, by_arrival: true, is_backfill: true })
+        Some(PageRequest {
+            replay: job.next_page()?,
+            uplink: name.clone(),
+            by_arrival: !job.is_by_time,
+            selection: job.selection,
+        })
     })
 }
 
@@ -208,54 +206,34 @@ pub fn prepare(
 
 /// Spools those readings of a page that belong to the replay.
 pub fn spool_page(uplinks: &mut Uplinks, context: &mut Context<'_>, request: PageRequest, page: StreamPage) {
-    let PageRequest { uplink: name, replay, by_arrival, is_backfill } = request;
-    let Some(entry) = uplinks.entries.get_mut(&name) else { return };
+    let Some(entry) = uplinks.entries.get_mut(&request.uplink) else { return };
     let (machine, context) = &mut entry.machine_and_context(context, &mut uplinks.shared);
 
-    // Either may have ended or gone back while the page was read.
-    if is_backfill {
-        if let Some(backfill) = &mut machine.saved.backfill
-            && backfill.next_page() == Some(replay)
-        {
-            backfill.spool_page(context, &machine.saved.rerouted, page);
-            machine.saved.write(context);
-        }
-        return;
+    // The job may have ended or gone back while the page was read.
+    let has_asked = |job: &ReplayJob| {
+        job.selection == request.selection && job.next_page().as_ref() == Some(&request.replay)
+    };
+    let Some(job) = machine.saved.jobs().find(|job| has_asked(job)) else { return };
+    let skipped = machine.skipped_filters(context.config, job.selection, job.earlier_collections());
+    if let Some(job) = machine.saved.jobs_mut().find(|job| has_asked(job)) {
+        job.spool_page(context, &skipped, page);
     }
-    if machine.saved.replay.as_ref() != Some(&replay) {
-        return;
-    }
-
-    let only_carried = machine.saved.replay_scope.only_carried;
-    let mut readings = replay.readings;
-    for reading in page.readings {
-        let is_in_span = by_arrival || (replay.from_ms..replay.to_ms).contains(&reading.time.ms);
-        if is_in_span
-            && (!only_carried || carries(context.broker, context.config, &replay.collection, &reading.origin))
-        {
-            spool_reading(context, &replay.collection, reading);
-            readings += 1;
-        }
-    }
-
-    // A binding of a source queue may have gone since the replay was checked.
-    if page.caught_up && only_carried && readings == 0 {
-        let line = format!(
-            "{name}  the replay has found no reading on the uplink's topics; --all sends the other topics too"
-        );
-        context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
-    }
-    let offset = (!page.caught_up).then_some(page.next);
-    machine.advance_replay(context, Replay { offset, readings, ..replay });
+    machine.saved.write(context);
+    machine.poll_replay_jobs(context);
 }
 
 /// Puts a stored reading into the replay queue.
 pub(super) fn spool_reading(context: &mut UplinkContext<'_>, collection: &str, reading: StreamReading) {
     let reading = if context.config.body == Body::LineProtocol { finished(reading) } else { reading };
-    let site = site_of(&context.shared.lines.routes, collection, &reading.origin);
+    let mut routes = context.shared.lines.routes.iter();
+    let route = routes.find(|route| route.collection == collection && stores(route, &reading.origin.topic));
+    let site = route.and_then(|route| site_of(route, &reading.origin));
     // Its own name in the header would look like a loop.
     let site = site.filter(|site| context.config.gateway_headers && *site != context.shared.gateway_id);
-    spool_message(context, collection, reading.offset, message_of(&reading, site));
+    // Line protocol has the tags in the payload.
+    let sends_tags = context.config.gateway_headers && context.config.body == Body::Payload;
+    let tags = sends_tags.then(|| tags_to_send(&reading.origin, route)).flatten();
+    spool_message(context, collection, reading.offset, message_of(&reading, site, tags.as_deref()));
 }
 
 pub(super) fn spool_message(
@@ -280,6 +258,7 @@ impl Uplinks {
             (Ok(one), Ok(other)) => filters_overlap(one, other),
             _ => false,
         };
+        let all_routes: Rc<[Route]> = site.routes.as_slice().into();
         for entry in self.entries.values_mut() {
             let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
             let config = context.config;
@@ -291,26 +270,47 @@ impl Uplinks {
             }
             machine.sources.collections = routes.iter().map(with_retention).collect_tree();
             machine.sources.backfill_notes = backfill_notes(config, &site.routes);
+            machine.sources.routes = Rc::clone(&all_routes);
+            if config.enabled {
+                let coverage = config.options.backfill.then(|| machine.backfill_coverage(config));
+                context.broker.set_backfill_coverage(context.now, context.spool, coverage);
+            }
         }
     }
 }
 
 impl Machine {
-    /// Saves how far the operator's replay has come. Without an offset it is over.
-    pub(super) fn advance_replay(&mut self, context: &mut UplinkContext<'_>, replay: Replay) {
-        if replay.offset.is_none() {
-            let Replay { collection, readings, .. } = &replay;
-            let line = format!(
-                "{}  the replay of {collection} has spooled its {readings} readings",
-                context.config.name
-            );
-            context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
-            if self.saved.replay_scope.by_arrival {
-                self.note_replayed(context, &replay);
-            }
+    /// The job for an operator's replay. One that asks for the arrivals of an open loss span sends what was missed.
+    pub(super) fn job_for(&self, context: &UplinkContext<'_>, replay: Replay) -> ReplayJob {
+        let scope = self.saved.replay_scope;
+        let missed = self.missed(context.broker, context.spool, context.config);
+        let is_of_loss = missed.iter().any(|span| {
+            span.from_ms.cast_signed() < replay.to_ms && replay.from_ms < span.to_ms.cast_signed()
+        });
+        let mut job = ReplayJob::of_operator(replay, scope);
+        if is_of_loss && scope.by_arrival && scope.only_carried {
+            job.select_missed(self.collections_of_loss(context.broker, context.config, Selection::Missed));
         }
-        self.saved.replay = replay.offset.is_some().then_some(replay);
-        self.saved.write(context);
+        job
+    }
+
+    pub(super) fn finish_replay(&self, context: &mut UplinkContext<'_>, done: &ReplayJob) {
+        let name = &context.config.name;
+        let mut log = |line| context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
+        // A binding of a source queue may have gone since the replay was checked.
+        if done.readings() == 0 && done.selection != Selection::All {
+            log(format!(
+                "{name}  the replay has found no reading on the uplink's topics; --all sends the other topics too"
+            ));
+        }
+        log(format!(
+            "{name}  the replay of {} has spooled its {} readings",
+            done.collection(),
+            done.readings()
+        ));
+        if !done.is_by_time && done.topic.is_none() {
+            self.note_replayed(context, done.collection(), done.span_ms());
+        }
     }
 
     /// An uplink that was set up only for replays has no topics of its own choice. It sends the collection that it
@@ -321,7 +321,7 @@ impl Machine {
         !has_chosen_topics && !self.carries_collection(config, collection)
     }
 
-    pub(super) fn carries_collection(&self, config: &Uplink, collection: &str) -> bool {
+    fn carries_collection(&self, config: &Uplink, collection: &str) -> bool {
         self.sources.collections.contains_key(collection)
             || self.saved.rerouted.collections.contains(collection)
             || config.filters().any(|filter| matches_text(filter, &topic_of_writes(collection)))
@@ -329,7 +329,7 @@ impl Machine {
 }
 
 /// Whether the uplink would forward a new message of this series.
-fn carries(broker: &mut Broker, config: &Uplink, collection: &str, origin: &Origin) -> bool {
+pub(super) fn carries(broker: &mut Broker, config: &Uplink, collection: &str, origin: &Origin) -> bool {
     let topic = &*topic_of(collection, origin);
     config.filters().any(|filter| matches_text(filter, topic))
         || source_queues(config)
@@ -341,11 +341,11 @@ pub(super) fn topic_of<'o>(collection: &str, origin: &'o Origin) -> Cow<'o, str>
     if origin.is_written() { topic_of_writes(collection).into() } else { Cow::Borrowed(&origin.topic) }
 }
 
-pub(super) fn stores(route: &Route, topic: &str) -> bool {
+fn stores(route: &Route, topic: &str) -> bool {
     route.filters.iter().any(|filter| matches_text(&filter.plain, topic))
 }
 
-fn topic_of_writes(collection: &str) -> String {
+pub(super) fn topic_of_writes(collection: &str) -> String {
     format!("{DATABASE_TOPICS}{collection}")
 }
 
@@ -357,8 +357,7 @@ pub(super) fn source_queues(config: &Uplink) -> impl Iterator<Item = &String> {
 }
 
 /// The first gateway of a stored reading, if a route keeps it as a tag.
-fn site_of<'o>(routes: &[Route], collection: &str, origin: &'o Origin) -> Option<&'o str> {
-    let route = routes.iter().find(|route| route.collection == collection && stores(route, &origin.topic))?;
+fn site_of<'o>(route: &Route, origin: &'o Origin) -> Option<&'o str> {
     let tag = gateway_tags(route).find(|tag| route.tags[*tag] == GATEWAY_TEMPLATE)?;
     origin.tag(tag).filter(|name| is_gateway_name(name))
 }
@@ -373,10 +372,14 @@ fn finished(reading: StreamReading) -> StreamReading {
     StreamReading { payload: writer.take().into(), ..reading }
 }
 
-fn message_of(reading: &StreamReading, site: Option<&str>) -> Message {
-    let properties = site.map(|site| {
+fn message_of(reading: &StreamReading, site: Option<&str>, tags: Option<&str>) -> Message {
+    let properties = (site.is_some() || tags.is_some()).then(|| {
         let mut headers = PropertyList::from_encoded(vec![PROPERTIES_MQTT5]);
-        headers.user_property(PATH_HEADER, site);
+        for (name, value) in [(PATH_HEADER, site), (TAGS_HEADER, tags)] {
+            if let Some(value) = value {
+                headers.user_property(name, value);
+            }
+        }
         headers.into_bytes().into()
     });
     Message {

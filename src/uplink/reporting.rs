@@ -9,6 +9,7 @@ use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Mono;
 use gatewayd_codec::batch::PATH_HEADER;
 use gatewayd_config::UplinkSettings;
+use gatewayd_documents::Completeness;
 
 use super::connector::Connection;
 use super::link::{HeaderValue, Offer, Outcome, Outgoing, Token};
@@ -258,8 +259,12 @@ pub trait UplinkReports {
     /// True when an uplink waits for [`UplinkReports::send_reports`].
     fn awaits_report(&self) -> bool;
 
-    /// Gives each uplink that waits for one the report that `make` returns for its interval.
-    fn send_reports(&mut self, context: &mut Context<'_>, make: &mut dyn FnMut(Duration) -> ReportBody);
+    /// Gives each uplink that waits for one the report that `make` returns for its interval and completeness.
+    fn send_reports(
+        &mut self,
+        context: &mut Context<'_>,
+        make: &mut dyn FnMut(Duration, Completeness) -> ReportBody,
+    );
 
     /// True when any uplink has the key `report`.
     fn sends_reports(&self) -> bool;
@@ -280,12 +285,18 @@ impl UplinkReports for Uplinks {
         self.shared.awaits_report
     }
 
-    fn send_reports(&mut self, context: &mut Context<'_>, make: &mut dyn FnMut(Duration) -> ReportBody) {
+    fn send_reports(
+        &mut self,
+        context: &mut Context<'_>,
+        make: &mut dyn FnMut(Duration, Completeness) -> ReportBody,
+    ) {
         self.shared.awaits_report = false;
         for entry in self.entries.values_mut() {
             let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
             if let (Stage::AwaitingBody, Some(interval)) = (machine.reporter.stage, context.config.report) {
-                machine.send_report(context, make(interval));
+                let completeness =
+                    machine.completeness(context.now, context.broker, context.spool, context.config);
+                machine.send_report(context, make(interval, completeness));
                 machine.poll(context);
             }
         }

@@ -6,16 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::message::Message;
-use gatewayd_base::time::{Now, calendar};
-use gatewayd_broker::{Broker, LossReason, LossReceipt, SpoolIndex, SpoolLane};
+use gatewayd_base::time::{Now, Wall, calendar};
+use gatewayd_broker::{Broker, LossReason, LossReceipt, SpoolIndex, SpoolLane, SpoolLosses};
 use gatewayd_config::uplink::{BridgeTopic, Uplink};
 use serde::{Deserialize, Serialize};
 
 use super::UplinkContext;
 use super::alarms::SavedAlarm;
-use super::backfill::Backfill;
+use super::estimates::EstimatedRun;
 use super::parcel::RECEIPT_MARK;
 use super::replay::ReplayScope;
+use super::replay_job::ReplayJob;
 use super::rerouted::Rerouted;
 
 /// The most lines of a bridge's earlier `topics` that are remembered.
@@ -28,12 +29,16 @@ pub(super) struct SavedState {
     pub paused: bool,
     /// When the uplink was found missing from the configuration, by a trusted clock.
     pub removed_at_ms: Option<u64>,
-    pub replay: Option<Replay>,
+    /// The operator's replay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay_job: Option<ReplayJob>,
+    /// The rest of that job as versions up to 0.8.0 save it, so that it survives an upgrade and a rollback.
+    replay: Option<Replay>,
     /// The options of that replay. [`Replay`] is frozen.
     #[serde(skip_serializing_if = "ReplayScope::is_default")]
     pub replay_scope: ReplayScope,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub backfill: Option<Backfill>,
+    pub backfill: Option<ReplayJob>,
     pub rerouted: Rerouted,
     /// When the present outage began, by a trusted clock.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -44,6 +49,9 @@ pub(super) struct SavedState {
     /// The alarms whose newest message has left before older ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<SavedAlarm>,
+    /// The runs whose messages leave with corrected times.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub estimates: Vec<EstimatedRun>,
     /// The checksums of the topics of parked alarms.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub parked_alarms: BTreeSet<u32>,
@@ -94,10 +102,26 @@ struct LossReport<'a> {
 impl SavedState {
     /// Decodes the state in a spool's record. Without one, it has the defaults.
     pub fn read(stored: &[u8]) -> Result<Self, serde_json::Error> {
-        if stored.is_empty() { Ok(Self::default()) } else { serde_json::from_slice(stored) }
+        let mut state: Self =
+            if stored.is_empty() { Self::default() } else { serde_json::from_slice(stored)? };
+        if state.replay_job.is_none() {
+            state.replay_job =
+                state.replay.take().map(|replay| ReplayJob::of_operator(replay, state.replay_scope));
+        }
+        Ok(state)
     }
 
-    pub fn write(&self, context: &mut UplinkContext<'_>) {
+    /// The operator's job comes first.
+    pub fn jobs(&self) -> impl Iterator<Item = &ReplayJob> {
+        self.replay_job.iter().chain(&self.backfill)
+    }
+
+    pub fn jobs_mut(&mut self) -> impl Iterator<Item = &mut ReplayJob> {
+        self.replay_job.iter_mut().chain(&mut self.backfill)
+    }
+
+    pub fn write(&mut self, context: &mut UplinkContext<'_>) {
+        self.replay = self.replay_job.as_ref().and_then(ReplayJob::remainder);
         context.broker.set_spool_memo(
             context.now,
             context.spool,
@@ -137,14 +161,18 @@ impl SavedState {
             if messages == receipt.messages {
                 continue;
             }
+            let spans = context.broker.edit_loss_spans(context.now, context.spool);
+            let (first, last) = spans
+                .take_unreported(&receipt, receipt.messages - messages)
+                .unwrap_or((Wall(from_ms), receipt.last_received_at));
             let report = LossReport {
                 gateway: &context.shared.gateway_id,
                 uplink: &context.config.name,
                 reason: receipt.reason.name(),
                 messages: receipt.messages - messages,
                 bytes: receipt.bytes.saturating_sub(bytes),
-                from: calendar::show(from_ms.cast_signed()),
-                to: calendar::show(receipt.last_received_at.0.cast_signed().saturating_add(1)),
+                from: calendar::show(first.0.cast_signed()),
+                to: calendar::show(last.0.cast_signed().saturating_add(1)),
                 text: format!(
                     "uplink {} has dropped {} messages ({})",
                     context.config.name,
@@ -180,4 +208,34 @@ pub(super) fn open_spool(now: Now, broker: &mut Broker, name: &str, random: u64)
 /// far end has had it, and a report would go round the same loop.
 pub(super) fn unsent_losses(broker: &Broker, spool: SpoolIndex) -> impl Iterator<Item = &LossReceipt> {
     broker.spool_receipts(spool).filter(|receipt| receipt.reason != LossReason::Unrouted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::selection::Selection;
+
+    #[test]
+    fn the_jobs_of_version_0_8_0_go_on_without_proof_and_keep_their_members() {
+        let stored = r#"{"replay":{"collection":"a","topic":null,"from_ms":1,"to_ms":9,"offset":null,"readings":0},
+            "replay_scope":{"only_carried":true,"by_arrival":false},
+            "backfill":{"first_ms":5,"last_ms":7,"messages":40,"collections":["a","b"],"collections_done":1,
+            "spooled":{"offset":6000,"readings":30},"confirmed":{"offset":5120,"readings":20},
+            "earlier_messages":3,"earlier_readings":2}}"#;
+        let old: serde_json::Value = serde_json::from_str(stored).unwrap();
+        let state = SavedState::read(stored.as_bytes()).unwrap();
+        let (replay, backfill) = (state.replay_job.unwrap(), state.backfill.unwrap());
+        assert_eq!(serde_json::to_value(replay.next_page()).unwrap(), old["replay"]);
+        assert_eq!((replay.selection, replay.is_by_time), (Selection::Carried, true));
+        assert_eq!(
+            (backfill.selection, backfill.is_by_time, backfill.is_whole),
+            (Selection::Backfilled, false, false)
+        );
+
+        let new = serde_json::to_value(backfill).unwrap();
+        assert!(
+            old["backfill"].as_object().unwrap().iter().all(|(name, value)| new[name] == *value),
+            "{new}"
+        );
+    }
 }

@@ -3,11 +3,15 @@
 //! same way.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::message::Assurance;
-use gatewayd_broker::{Credit, Delivery, FlashFaults, QueueIndex, Service, Settlement, Subscriber};
+use gatewayd_broker::{
+    Credit, Delivery, FlashFaults, QueueIndex, Service, Settlement, SpoolLosses, Subscriber,
+};
 use gatewayd_config::uplink::Source;
+use gatewayd_ingest::Route;
 
 use super::UplinkContext;
 use super::moving::UnsyncedSerials;
@@ -29,6 +33,8 @@ pub(super) struct Sources {
     pub has_arrivals: bool,
     /// The collections whose routes share topics with the uplink, each with its retention.
     pub collections: BTreeMap<String, Duration>,
+    /// All routes of the gateway.
+    pub routes: Rc<[Route]>,
     /// What a backfill cannot make up for with these routes.
     pub backfill_notes: Vec<String>,
 }
@@ -47,6 +53,7 @@ impl Sources {
             key: String::new(),
             is_alarm: false,
             bypasses_spool: false,
+            corrected: None,
         });
         self.has_arrivals = true;
     }
@@ -63,6 +70,9 @@ impl Sources {
             // The serial number of another spool means nothing in this one.
             let keeps_serial =
                 context.broker.named_queue(&context.config.parking_queue()) == Some(item.queue);
+            if keeps_serial {
+                context.broker.edit_loss_spans(context.now, context.spool).note_unparked();
+            }
             let was_spooled = !item.serial().is_empty();
             if keeps_serial && !was_spooled {
                 // Earlier releases let clients publish to the parking queue.

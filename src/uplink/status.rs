@@ -6,10 +6,10 @@ use std::time::Duration;
 use gatewayd_base::message::Message;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, SpoolAccount, SpoolIndex};
+use gatewayd_broker::{Broker, SpoolAccount, SpoolAccounts, SpoolIndex};
 use gatewayd_config::UplinkSettings;
 use gatewayd_config::uplink::{Source, Uplink};
-use gatewayd_documents::UplinkStatus;
+use gatewayd_documents::{Completeness, SpoolIntake, UplinkStatus};
 
 use super::advice::Advice;
 use super::link::Step;
@@ -110,7 +110,7 @@ impl Machine {
                 lacks_inbound,
                 logged_at: now,
             };
-            let line = self.status(context.now, context.broker, context.spool, context.config).line;
+            let line = self.brief_status(context.now, context.broker, context.spool, context.config).line;
             context
                 .shared
                 .outputs
@@ -158,6 +158,20 @@ impl Machine {
     }
 
     pub(super) fn status(
+        &self,
+        now: Now,
+        broker: &Broker,
+        spool: SpoolIndex,
+        config: &UplinkSettings,
+    ) -> UplinkStatus {
+        UplinkStatus {
+            completeness: self.completeness(now, broker, spool, config),
+            ..self.brief_status(now, broker, spool, config)
+        }
+    }
+
+    /// The status without its completeness, which takes a look at every message in memory.
+    pub(super) fn brief_status(
         &self,
         now: Now,
         broker: &Broker,
@@ -244,9 +258,11 @@ impl Machine {
                 .map(|(step, count)| (step.name().to_owned(), *count))
                 .collect_tree(),
             commands: owned(&self.receiver.tally),
-            replaying: self.saved.replay.as_ref().map(|replay| replay.collection.clone()),
+            replaying: self.saved.replay_job.as_ref().map(|job| job.collection().to_owned()),
             missed: self.missed(broker, spool, config),
             backfill: self.backfill_status(broker, spool, config),
+            completeness: Completeness::default(),
+            intake: intake(now.mono, broker, spool),
             line: String::new(),
         };
         status.line = line(&status, self.sender.skipped(broker, spool));
@@ -412,6 +428,15 @@ pub fn skipped_messages<'a>(
         .entries
         .iter()
         .map(|(name, entry)| (name.as_str(), entry.machine.sender.skipped(broker, entry.spool)))
+}
+
+fn intake(now: Mono, broker: &Broker, spool: SpoolIndex) -> SpoolIntake {
+    let intake = broker.spool_intake(spool);
+    SpoolIntake {
+        duration_ms: millis(now.since(intake.since)),
+        messages: intake.messages,
+        bytes: intake.bytes,
+    }
 }
 
 fn line(status: &UplinkStatus, skipped: u64) -> String {

@@ -3,7 +3,8 @@
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::message::record::{put_bytes, put_integer};
-use gatewayd_broker::{MemoGroup, SpoolLosses};
+use gatewayd_broker::MemoGroup;
+use gatewayd_documents::UplinkStatus;
 use gatewayd_ingest::{Collector, Routing, clocks};
 use gatewayd_series::copy::{Restoring, SeriesEntry, for_each};
 use gatewayd_series::{
@@ -30,6 +31,7 @@ const CLOCK_NOTE_KEY: &[u8] = b"\x0a\xff\xff\xff\xff\x01r\x01a";
 const RECORD_ROW: u8 = 6;
 const MEMO_RECORD: u8 = 12;
 const LOSS_SPANS_SERVICE: u8 = 254;
+const ACCOUNTS_SERVICE: u8 = 253;
 
 thread_local!(static ENTRIES: Vec<SeriesEntry> = entries_of_one_reading());
 
@@ -39,6 +41,7 @@ pub fn record(input: &[u8]) -> bool {
         Some((1, content)) => kept_values(content),
         Some((2, content)) => clock_note(content),
         Some((3, content)) => loss_spans(content),
+        Some((4, content)) => account(content),
         _ => false,
     }
 }
@@ -99,13 +102,26 @@ fn clock_note(content: &[u8]) -> bool {
 }
 
 fn loss_spans(content: &[u8]) -> bool {
-    let mut row = vec![MEMO_RECORD];
-    put_integer(&mut row, *MemoGroup::of_service(LOSS_SPANS_SERVICE).start());
-    row.push(1);
-    put_bytes(&mut row, b"amq.uplink.u");
-    row.extend_from_slice(content);
+    !status_with_memos(content, &[]).missed.is_empty()
+}
+
+fn account(content: &[u8]) -> bool {
+    status_with_memos(&[0; 3], content).completeness.state_id.starts_with("00000000")
+}
+
+/// The status of a bridge whose spool has these loss spans and this account.
+fn status_with_memos(spans: &[u8], account: &[u8]) -> UplinkStatus {
+    let mut named_spans = Vec::new();
+    put_bytes(&mut named_spans, b"amq.uplink.u");
+    named_spans.extend_from_slice(spans);
     let mut batch = BatchBuilder::new(BatchNumber(1));
-    batch.push(RECORD_ROW, &row).expect("the row fits");
+    for (service, content) in [(LOSS_SPANS_SERVICE, &*named_spans), (ACCOUNTS_SERVICE, account)] {
+        let mut row = vec![MEMO_RECORD];
+        put_integer(&mut row, *MemoGroup::of_service(service).start());
+        row.push(1);
+        row.extend_from_slice(content);
+        batch.push(RECORD_ROW, &row).expect("the row fits");
+    }
 
     let setup = Setup::of(parse_config(BRIDGE).expect("the bridge is valid"));
     let disk = SimDisk::new(0);
@@ -114,8 +130,7 @@ fn loss_spans(content: &[u8]) -> bool {
     store.close(None).expect("the disk works");
 
     let (gateway, _) = Workers::start(disk.disk(), &setup, NOW, 0).expect("the gateway always starts");
-    let spool = gateway.uplinks().bridge_spools()[0];
-    gateway.broker().loss_spans(spool).is_some_and(|spans| !spans.open.is_empty())
+    gateway.uplinks().statuses(NOW, gateway.broker()).remove(0)
 }
 
 pub fn examples() -> Vec<Vec<u8>> {
@@ -125,5 +140,6 @@ pub fn examples() -> Vec<Vec<u8>> {
         (2, b"\x03\x01\x05\x01\x02\x03\x04\x05\x06\x01\0\x05\x06\x09\x06"),
         (2, b"\x04\x01\x05\x01\x02\x02\0\x07\x09\x06"),
         (3, b"\0\0\x01\x01\x02\0\0\x10\x05\x03\x07\0\x02\x01\x30\x05\x02\0\x01\x01r\x32"),
+        (4, b"\x07\0\0\0\0\0\0\0\0\0\0\0\0\x01\x05\x02\0\0\0\0\0\0\0\0\0\0\0"),
     ])
 }

@@ -131,7 +131,7 @@ impl BacklogContext<'_> {
         }
         let span_ms_max = self.span_ms_max(first);
         let taker = first.takers.borrow().first().and_then(|taker| self.queues.by_id(taker.queue));
-        let is_of_segment = taker.is_some_and(|queue| queue.is_segment());
+        let is_of_segment = taker.is_some_and(|queue| queue.is_accounted());
         let mut bytes = rows_bytes(first);
         let joins = |pair: &&[&Rc<Chunk>]| {
             let next = pair[1];

@@ -217,7 +217,7 @@ fn chunk_len(rows: &[Candidate<'_>]) -> usize {
         filled <= CHUNK_BYTES as u64
     };
     let rows = &rows[..rows.iter().take_while(fits).count().max(1)];
-    if rows[0].claims.iter().any(|claim| claim.queue.is_segment()) {
+    if rows[0].claims.iter().any(|claim| claim.queue.is_accounted()) {
         return bounded_by_ends(rows);
     }
     let Some(first_offset) = rows[0].offset() else { return rows.len() };

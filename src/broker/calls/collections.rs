@@ -299,7 +299,13 @@ impl Broker {
         (messages, bytes): (u64, u64),
         [first, last]: [Wall; 2],
     ) {
-        let run = LostRun { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last) };
+        let run = LostRun {
+            messages,
+            bytes,
+            first: (RowKey(0), first),
+            last: (RowKey(0), last),
+            is_estimated: false,
+        };
         for record in self.losses.add_run(name, Some(QueueKind::Collection), reason, run) {
             self.ledger.touch_soon(now.mono, record);
         }

@@ -108,9 +108,12 @@ impl Broker {
     /// Gives the service `name` a receipt for a message that it could not read or publish.
     pub fn report_service_loss(&mut self, now: Now, name: &str, reason: LossReason, bytes: u64) {
         let at = (RowKey(0), now.wall);
-        for record in
-            self.losses.add_run(name, None, reason, LostRun { messages: 1, bytes, first: at, last: at })
-        {
+        for record in self.losses.add_run(
+            name,
+            None,
+            reason,
+            LostRun { messages: 1, bytes, first: at, last: at, is_estimated: false },
+        ) {
             self.ledger.touch_soon(now.mono, record);
         }
         if reason == LossReason::Expired {

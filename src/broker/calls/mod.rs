@@ -1,6 +1,7 @@
 //! The broker's public calls, by caller. A call reads the broker's state, or builds a module's context and
 //! lets that module act.
 
+pub(crate) mod accounts;
 pub(crate) mod acknowledgements;
 mod backlog;
 pub(crate) mod bypass;

@@ -14,6 +14,9 @@ pub trait SpoolAlarmQueue {
     /// Says which messages are alarms, and whether the spool should have a queue for them.
     fn plan_alarm_queue(&mut self, spool: SpoolIndex, is_alarm: fn(&Message) -> bool, is_wanted: bool);
 
+    /// Lets a full spool drop other messages first, while its alarms take at most half of its bounds.
+    fn prefer_alarms(&mut self, spool: SpoolIndex, is_preferred: bool);
+
     /// Names the topic of an alarm from before the start, so that its deletion follows it.
     fn add_alarm_topic(&mut self, spool: SpoolIndex, topic: &str);
 
@@ -41,6 +44,10 @@ impl SpoolAlarmQueue for Broker {
         alarms.is_alarm = Some(is_alarm);
         alarms.is_wanted = is_wanted;
         self.queues.spool_mut(spool).alarms = alarms;
+    }
+
+    fn prefer_alarms(&mut self, spool: SpoolIndex, is_preferred: bool) {
+        self.queues.spool_mut(spool).alarms.is_preferred = is_preferred;
     }
 
     fn add_alarm_topic(&mut self, spool: SpoolIndex, topic: &str) {

@@ -24,8 +24,8 @@ impl SpoolLosses for Broker {
     }
 
     fn edit_loss_spans(&mut self, now: Now, spool: SpoolIndex) -> &mut LossSpans {
-        let (spans, record) = self.losses.spans.edit(&self.queues.spool_queue(spool.0).name);
-        self.ledger.touch_soon(now.mono, record);
+        let (spans, records) = self.losses.spans.edit(&self.queues.spool_queue(spool.0).name);
+        self.ledger.touch_all_soon(now.mono, records);
         spans
     }
 

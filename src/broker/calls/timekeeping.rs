@@ -3,7 +3,7 @@
 //! The time that this run has lasted rides along with batches that are written anyway. It costs a write of its own
 //! only while something on flash waits for a time.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use gatewayd_base::ids::BatchNumber;
@@ -14,6 +14,7 @@ use gatewayd_base::time::{Mono, Now, Stamp};
 use crate::Broker;
 use crate::context::ages::{Lifetime, arrival_of};
 use crate::queue::Queue;
+use crate::queue::spool::SpoolIndex;
 use crate::terms::memo_groups::{MemoGroup, MemoOwner};
 use crate::terms::queue::NEVER;
 
@@ -42,6 +43,9 @@ pub(crate) struct Timekeeping {
     is_kept: bool,
     /// A bit for each [`MemoOwner`] that has a stamp on flash, and waits for a time after it.
     waiting_services: u32,
+    system: Option<SystemClock>,
+    /// See [`ClockCorrection::trusted_ahead_ms`].
+    trusted_ahead_ms: Option<i64>,
 }
 
 impl Timekeeping {
@@ -52,6 +56,8 @@ impl Timekeeping {
             has_earlier_changed: true,
             is_kept: false,
             waiting_services: 0,
+            system: None,
+            trusted_ahead_ms: None,
         }
     }
 }
@@ -84,6 +90,41 @@ impl TimelineWaits for Broker {
     fn set_has_service_waits(&mut self, owner: MemoOwner, has_waits: bool) {
         self.timekeeping.waiting_services &= !(1 << owner as u32);
         self.timekeeping.waiting_services |= u32::from(has_waits) << owner as u32;
+    }
+}
+
+/// What it takes to correct the times that were estimated before the clock was trusted.
+pub trait ClockCorrection {
+    fn system_clock(&self) -> Option<SystemClock>;
+
+    /// How far the trusted clock is ahead of the monotonic one. The two are rounded apart, so the first answer is kept:
+    /// collections and uplinks then correct by the same millisecond.
+    fn trusted_ahead_ms(&mut self, now: Now) -> Option<i64>;
+
+    /// Serial numbers of a spool that only this run gives out, from its first one on.
+    fn serials_of_run(&self, spool: SpoolIndex) -> Range<u64>;
+
+    /// The serial numbers of the messages that have entered a spool since the last call with an estimate that was made
+    /// earlier, and so perhaps by another run.
+    fn take_old_estimates(&mut self, spool: SpoolIndex) -> Option<Range<u64>>;
+}
+
+impl ClockCorrection for Broker {
+    fn system_clock(&self) -> Option<SystemClock> {
+        self.timekeeping.system
+    }
+
+    fn trusted_ahead_ms(&mut self, now: Now) -> Option<i64> {
+        now.wall_trusted
+            .then(|| *self.timekeeping.trusted_ahead_ms.get_or_insert_with(|| now.wall_ahead_ms()))
+    }
+
+    fn serials_of_run(&self, spool: SpoolIndex) -> Range<u64> {
+        self.queues.spool(spool).serials_of_run.clone()
+    }
+
+    fn take_old_estimates(&mut self, spool: SpoolIndex) -> Option<Range<u64>> {
+        self.queues.spool_mut(spool).old_estimates.take()
     }
 }
 
@@ -141,6 +182,7 @@ impl Broker {
         let saved: Vec<_> =
             self.memos.contents.range(TIMELINE_MEMOS).map(|(_, content)| &**content).collect();
         self.timekeeping.is_kept = !saved.is_empty();
+        self.timekeeping.system = system;
         self.ages.timeline = Timeline::new(now, run, system, saved);
     }
 

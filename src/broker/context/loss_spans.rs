@@ -1,14 +1,18 @@
 //! Loss spans: the arrival times of the messages that a spool has dropped, for as long as the remote broker misses them.
 //!
 //! A receipt sums up all losses that there ever were. A span covers one unbroken run of drops, so that a replay sends
-//! little else. The spans of a spool are one memo, which reaches flash in the batch of the drop.
+//! little else. The spans of a spool are one memo, which reaches flash in the batch of the drop. Its account is a
+//! second memo, and the two are always written together.
+
+mod debts;
 
 use std::collections::BTreeMap;
 
 use gatewayd_base::ids::QueueId;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
-use gatewayd_base::time::Wall;
+use gatewayd_base::time::{Now, Wall};
 
+use super::account::{Account, Debt};
 use super::receipt::LossReceipt;
 use crate::ledger::rows::RecordKey;
 use crate::terms::memo_groups::MemoGroup;
@@ -42,6 +46,7 @@ pub struct LossSpan {
     pub replayed_until: BTreeMap<String, Wall>,
     /// The queue whose next drop extends the span.
     growing_in: Option<QueueId>,
+    pub(crate) debt: Debt,
 }
 
 impl LossSpan {
@@ -55,6 +60,7 @@ impl LossSpan {
             is_acknowledged: false,
             replayed_until: BTreeMap::new(),
             growing_in: None,
+            debt: Debt::default(),
         }
     }
 
@@ -64,14 +70,15 @@ impl LossSpan {
         self.messages = self.messages.saturating_add(later.messages);
         self.is_acknowledged &= later.is_acknowledged;
         self.growing_in = self.growing_in.or(later.growing_in);
+        self.debt.join(&later.debt);
         for until in self.replayed_until.values_mut() {
             *until = later.first.min(*until);
         }
     }
 }
 
-/// The open spans of one spool.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+/// The open spans of one spool, and its account.
+#[derive(Debug, Default)]
 pub struct LossSpans {
     /// In the order of their beginnings.
     pub open: Vec<LossSpan>,
@@ -81,6 +88,9 @@ pub struct LossSpans {
     pub(crate) receipted: u64,
     /// Times around which messages were purged, each as its earliest and its latest.
     purges: Vec<(Wall, Wall)>,
+    /// The span that the backfill is sending.
+    backfilled: Option<LossSpan>,
+    pub(crate) account: Account,
 }
 
 impl LossSpans {
@@ -138,13 +148,15 @@ impl LossSpans {
         if let Some(pair) = nearest {
             self.join(pair);
         } else {
-            self.unrecovered = self.unrecovered.saturating_add(self.open.remove(0).messages);
+            self.unrecovered = self.unrecovered.saturating_add(self.close(0).messages);
         }
     }
 
-    pub(crate) fn acknowledge(&mut self) {
+    pub(crate) fn acknowledge(&mut self, queue: Option<&str>) {
         self.open.iter_mut().for_each(|span| span.is_acknowledged = true);
         self.unrecovered = 0;
+        self.account.unproven = 0;
+        self.forget_shares(queue);
     }
 
     /// The position of each span, with that of the next one of the same cause.
@@ -227,23 +239,37 @@ impl SpansBySpool {
         self.0.get(head_of(queue)).map(|(_, spans)| spans)
     }
 
-    /// The spans of the spool that has this queue, and the record to write after a change.
-    pub fn edit(&mut self, queue: &str) -> (&mut LossSpans, RecordKey) {
+    /// The spans of the spool that has this queue, and the records to write after a change.
+    pub fn edit(&mut self, queue: &str) -> (&mut LossSpans, Records) {
         let head = head_of(queue);
         if !self.0.contains_key(head) {
             let highest = self.0.values().map(|(memo, _)| *memo).max();
             let memo = highest.map_or(*MemoGroup::LOSS_SPANS.start(), |highest| highest + 1);
             self.0.insert(head.into(), (memo, LossSpans::default()));
         }
-        let (memo, spans) = self.0.get_mut(head).expect("it was just inserted");
-        (spans, RecordKey::Memo(*memo))
+        self.of_head(head).expect("it was just inserted")
+    }
+
+    /// The same by the name of the head, for a spool that has been opened.
+    pub fn of_head(&mut self, head: &str) -> Option<(&mut LossSpans, Records)> {
+        self.0.get_mut(head).map(|(memo, spans)| (spans, records_of(*memo)))
+    }
+
+    /// Calls `change` for each spool. Returns the records of those for which it answers true.
+    pub fn edit_all(&mut self, mut change: impl FnMut(&mut LossSpans) -> bool) -> Vec<RecordKey> {
+        let changed =
+            self.0.values_mut().filter_map(|(memo, spans)| change(spans).then(|| records_of(*memo)));
+        changed.flatten().collect()
     }
 
     /// Follows a change of the messages on a receipt, if `queue` lies below a spool that has spans. Returns their record.
-    pub fn follow_receipt(&mut self, queue: &str, change: i64) -> Option<RecordKey> {
+    pub fn follow_receipt(&mut self, queue: &str, change: i64) -> Option<Records> {
         let (memo, spans) = self.0.get_mut(queue.split_once('/')?.0)?;
         spans.receipted = spans.receipted.saturating_add_signed(change);
-        Some(RecordKey::Memo(*memo))
+        if change < 0 {
+            spans.forget_shares(Some(queue));
+        }
+        Some(records_of(*memo))
     }
 
     /// Adds spans for what only the receipts of a spool know. Their times may cover much that has arrived. Returns the
@@ -252,7 +278,7 @@ impl SpansBySpool {
         &mut self,
         head: &str,
         receipts: impl Iterator<Item = &'r LossReceipt>,
-    ) -> Option<RecordKey> {
+    ) -> Option<Records> {
         let mut receipted = 0;
         let mut candidates = Vec::new();
         for receipt in
@@ -283,8 +309,8 @@ impl SpansBySpool {
         Some(record)
     }
 
-    pub fn remove(&mut self, head: &str) -> Option<RecordKey> {
-        self.0.remove(head).map(|(memo, _)| RecordKey::Memo(memo))
+    pub fn remove(&mut self, head: &str) -> Option<Records> {
+        self.0.remove(head).map(|(memo, _)| records_of(memo))
     }
 
     /// Acknowledges the spans of the spool that has this queue, or all. Returns the records that changed.
@@ -292,15 +318,15 @@ impl SpansBySpool {
         let mut changed = Vec::new();
         for (head, (memo, spans)) in &mut self.0 {
             if queue.is_none_or(|queue| head_of(queue) == &**head) {
-                spans.acknowledge();
-                changed.push(RecordKey::Memo(*memo));
+                spans.acknowledge(queue);
+                changed.extend(records_of(*memo));
             }
         }
         changed
     }
 
     pub fn records(&self) -> impl Iterator<Item = RecordKey> {
-        self.0.values().map(|(memo, _)| RecordKey::Memo(*memo))
+        self.0.values().flat_map(|(memo, _)| records_of(*memo))
     }
 
     pub fn record(&self, number: u64) -> Option<Vec<u8>> {
@@ -311,6 +337,22 @@ impl SpansBySpool {
         Some(out)
     }
 
+    pub fn account_record(&self, number: u64) -> Option<Vec<u8>> {
+        let (_, spans) = self.0.values().find(|(memo, _)| account_memo(*memo) == number)?;
+        let mut out = Vec::new();
+        spans.put_account(&mut out);
+        Some(out)
+    }
+
+    /// Takes the record of an account, after those of all spans. `None` when its spool is gone.
+    pub fn recover_account(&mut self, now: Now, number: u64, content: &[u8]) -> Option<()> {
+        let (_, spans) = self.0.values_mut().find(|(memo, _)| account_memo(*memo) == number)?;
+        if spans.read_account(&mut Reader::new(content), now).is_none() {
+            spans.restart_account(now);
+        }
+        Some(())
+    }
+
     /// Takes a record that a start has found. `None` when it is unreadable.
     pub fn recover(&mut self, number: u64, content: &[u8]) -> Option<()> {
         let mut reader = Reader::new(content);
@@ -318,6 +360,17 @@ impl SpansBySpool {
         self.0.insert(head.into(), (number, LossSpans::read(&mut reader)?));
         Some(())
     }
+}
+
+/// The records of a spool's spans and of its account.
+pub(crate) type Records = [RecordKey; 2];
+
+const fn records_of(memo: u64) -> Records {
+    [RecordKey::Memo(memo), RecordKey::Memo(account_memo(memo))]
+}
+
+const fn account_memo(spans_memo: u64) -> u64 {
+    *MemoGroup::ACCOUNTS.start() + (spans_memo - *MemoGroup::LOSS_SPANS.start())
 }
 
 fn head_of(queue: &str) -> &str {
@@ -336,7 +389,13 @@ mod tests {
     const HEAD: &str = "amq.uplink.cloud";
 
     fn lose(losses: &mut Losses, queue: &str, at: Wall) -> Vec<RecordKey> {
-        let run = LostRun { messages: 1, bytes: 1, first: (RowKey(0), at), last: (RowKey(0), at) };
+        let run = LostRun {
+            messages: 1,
+            bytes: 1,
+            first: (RowKey(0), at),
+            last: (RowKey(0), at),
+            is_estimated: false,
+        };
         losses.add_run(queue, None, LossReason::QueueBound, run)
     }
 
@@ -417,7 +476,8 @@ mod tests {
 
             let mut stored = Vec::new();
             spans.put(&mut stored);
-            assert_eq!(LossSpans::read(&mut Reader::new(&stored)), Some(spans));
+            let parts = |spans: LossSpans| (spans.open, spans.unrecovered, spans.receipted, spans.purges);
+            assert_eq!(LossSpans::read(&mut Reader::new(&stored)).map(parts), Some(parts(spans)));
         }
     }
 }

@@ -2,10 +2,13 @@
 //!
 //! The context holds no queue, so one queue cannot reach another. Work for other queues goes on the `agenda`.
 
+pub(crate) mod account;
 pub(crate) mod agenda;
 pub(crate) mod ages;
+pub(crate) mod arrival_set;
 pub(crate) mod chunks;
 pub(crate) mod deferrals;
+pub(crate) mod doubts;
 pub(crate) mod event;
 pub(crate) mod loss_spans;
 pub(crate) mod receipt;
@@ -75,8 +78,8 @@ impl QueueContext<'_> {
 
     /// The loss spans of the spool that has this queue, for a change that the open batch stores.
     pub fn edit_loss_spans(&mut self, queue: &str) -> &mut LossSpans {
-        let (spans, record) = self.losses.spans.edit(queue);
-        self.ledger.touch_soon(self.now.mono, record);
+        let (spans, records) = self.losses.spans.edit(queue);
+        self.ledger.touch_all_soon(self.now.mono, records);
         spans
     }
 

@@ -8,7 +8,8 @@ use gatewayd_base::message::Message;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_base::time::Wall;
 
-use super::loss_spans::SpansBySpool;
+use super::account::Shares;
+use super::loss_spans::{Records, SpansBySpool};
 use crate::ledger::rows::RecordKey;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::QueueKind;
@@ -50,6 +51,8 @@ pub(crate) struct Losses {
     numbers: BTreeMap<(Box<str>, LossReason), u32>,
     next: u32,
     pub spans: SpansBySpool,
+    /// Tells the last restore of the state folder from earlier ones; 0 without any.
+    pub restore_mark: u32,
     pub totals: BTreeMap<(LossReason, Option<QueueKind>), u64>,
     /// Some receipt has changed since subscribers were last told.
     pub untold: bool,
@@ -131,12 +134,12 @@ impl Losses {
             receipt.last_received_at = receipt.last_received_at.max(run.first.1).max(run.last.1);
         }
         changed.push(RecordKey::Loss(number));
-        changed.extend(self.spans.follow_receipt(queue, run.messages.cast_signed()));
+        changed.extend(self.spans.follow_receipt(queue, run.messages.cast_signed()).into_iter().flatten());
         changed
     }
 
     /// See [`SpansBySpool::adopt_receipts`].
-    pub fn adopt_receipts(&mut self, head: &str) -> Option<RecordKey> {
+    pub fn adopt_receipts(&mut self, head: &str) -> Option<Records> {
         self.spans.adopt_receipts(head, self.receipts.values())
     }
 
@@ -146,6 +149,21 @@ impl Losses {
         for (number, receipt) in &mut self.receipts {
             if receipt.unacknowledged > 0 && queue.is_none_or(|queue| *queue == *receipt.queue) {
                 receipt.unacknowledged = 0;
+                changed.push(RecordKey::Loss(*number));
+            }
+        }
+        changed
+    }
+
+    /// Takes messages that have reached the remote broker after all off the unacknowledged ones. Returns the records
+    /// that changed.
+    pub fn settle(&mut self, shares: Shares) -> Vec<RecordKey> {
+        let mut changed = Vec::new();
+        for share in shares.0 {
+            if let Some(number) = self.numbers.get(&(share.queue, share.reason))
+                && let Some(receipt) = self.receipts.get_mut(number)
+            {
+                receipt.unacknowledged = receipt.unacknowledged.saturating_sub(share.messages);
                 changed.push(RecordKey::Loss(*number));
             }
         }
@@ -253,7 +271,12 @@ impl Losses {
             receipt.last_received_at = receipt.last_received_at.max(old.last_received_at);
         }
         let mut changed = vec![RecordKey::Loss(number), RecordKey::Loss(rest)];
-        changed.extend(self.spans.follow_receipt(&old.queue, old.messages.cast_signed().wrapping_neg()));
+        changed.extend(
+            self.spans
+                .follow_receipt(&old.queue, old.messages.cast_signed().wrapping_neg())
+                .into_iter()
+                .flatten(),
+        );
         changed
     }
 }
@@ -265,12 +288,20 @@ pub(crate) struct LostRun {
     pub bytes: u64,
     pub first: (RowKey, Wall),
     pub last: (RowKey, Wall),
+    /// These times are known to come from an untrusted clock.
+    pub is_estimated: bool,
 }
 
 impl LostRun {
     /// One message, whose row has this key.
     pub fn of(message: &Message, key: RowKey) -> Self {
         let at = (key, message.received_at);
-        Self { messages: 1, bytes: message.charge() as u64, first: at, last: at }
+        Self {
+            messages: 1,
+            bytes: message.charge() as u64,
+            first: at,
+            last: at,
+            is_estimated: !message.received_trusted,
+        }
     }
 }

@@ -372,6 +372,10 @@ impl Ledger {
         self.touch(now, key, Urgency::Lazy(LAZY_OTHER));
     }
 
+    pub fn touch_all_soon(&mut self, now: Mono, keys: impl IntoIterator<Item = RecordKey>) {
+        keys.into_iter().for_each(|key| self.touch_soon(now, key));
+    }
+
     /// Has the open batch closed within a second.
     pub fn request_commit_soon(&mut self, now: Mono) {
         self.request_commit(now, Urgency::Lazy(LAZY_OTHER));

@@ -13,6 +13,7 @@ mod room;
 mod spool;
 mod spool_accounts;
 mod spool_alarms;
+mod spool_losses;
 mod sweep;
 
 use std::rc::Rc;

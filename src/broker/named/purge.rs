@@ -52,6 +52,7 @@ impl NamedContext<'_> {
         let owed = queue.owed_drops();
         let oldest_at = queue.oldest_received_at().unwrap_or(context.now.wall);
         context.agenda.purge_waits.remove(&index);
+        queue.account_for_purge(context);
         for entry in queue.take_waiting(|_| true) {
             count += 1;
             context.counters.searched += 2;
@@ -81,7 +82,8 @@ impl NamedContext<'_> {
             count = count.saturating_sub(usize::try_from(owed.messages).unwrap_or(usize::MAX));
             context.counters.discarded = context.counters.discarded.saturating_sub(owed.messages);
             let (first, last) = ((RowKey(0), oldest_at), (RowKey(0), context.now.wall));
-            let run = LostRun { messages: owed.messages, bytes: owed.bytes, first, last };
+            let run =
+                LostRun { messages: owed.messages, bytes: owed.bytes, first, last, is_estimated: false };
             // These times include the purged messages, so they make no loss span.
             queue.dropped += run.messages;
             context.count_lost(&queue.name, queue.kind(), LossReason::QueueBound, run);

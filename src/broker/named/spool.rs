@@ -24,6 +24,7 @@ use gatewayd_base::time::Now;
 use super::NamedContext;
 use super::charges::queue_bytes;
 use super::spool_accounts::oldest_received_at;
+use super::spool_losses::Entrance;
 use crate::context::receipt::LostRun;
 use crate::ledger::held::{Acknowledgement, Held};
 use crate::ledger::rows::RecordKey;
@@ -33,8 +34,8 @@ use crate::queue::diversion::Diversion;
 use crate::queue::entry::Entry;
 use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::{
-    PARKING_SUFFIX, REPLAY_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolIndex, SpoolLane, SpoolPlan,
-    SpoolQueues,
+    PARKING_SUFFIX, REPLAY_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolIndex, SpoolIntake, SpoolLane,
+    SpoolPlan, SpoolQueues,
 };
 use crate::queue::spool_alarms::SpoolAlarms;
 use crate::queue::{Crowding, DURABLE, Offered, Queue};
@@ -63,6 +64,11 @@ fn first_serial(now: Now, reserved: u64, random: u64) -> u64 {
     let is_told_by_clock = now.wall_trusted && clock_us >= reserved;
     let skipped_max = if is_told_by_clock { SERIALS_RESERVED / 4 } else { SERIALS_SKIPPED_MAX };
     reserved.max(clock_us).min(u64::MAX / 2) + random % skipped_max
+}
+
+/// True for a message that has got its estimated time just now, unlike one that has waited in another queue.
+fn has_present_estimate(message: &Message, now: Now) -> bool {
+    !now.wall_trusted && now.wall.0.checked_sub(message.received_at.0).is_some_and(|age_ms| age_ms < 1000)
 }
 
 impl NamedContext<'_> {
@@ -94,14 +100,18 @@ impl NamedContext<'_> {
         let named = self.queues.spool_named(head);
         let mut record = Reader::new(&named.options.arguments);
         let reserved = record.integer().unwrap_or(0);
+        let next_serial = first_serial(self.context.now, reserved, random);
         named.kind = NamedKind::Spool(Box::new(Spool {
             plan: None,
             queues,
-            next_serial: first_serial(self.context.now, reserved, random),
+            next_serial,
+            serials_of_run: next_serial..next_serial + SERIALS_RESERVED,
+            old_estimates: None,
             reserved,
             memo: record.remaining().to_vec(),
             muted: false,
             entered,
+            intake: SpoolIntake { since: self.context.now.mono, messages: 0, bytes: 0 },
             dropped_by_ended: 0,
             is_watched: None,
             watched: Vec::new(),
@@ -111,6 +121,7 @@ impl NamedContext<'_> {
         }));
         self.find_alarm_queue(SpoolIndex(head));
         self.open_loss_spans(SpoolIndex(head), &name);
+        self.open_account(SpoolIndex(head), random);
         SpoolIndex(head)
     }
 
@@ -122,8 +133,8 @@ impl NamedContext<'_> {
                 self.write_arguments(segment, Vec::new());
             }
         }
-        if let Some(record) = self.context.losses.adopt_receipts(head) {
-            self.context.ledger.touch_soon(self.context.now.mono, record);
+        if let Some(records) = self.context.losses.adopt_receipts(head) {
+            self.context.ledger.touch_all_soon(self.context.now.mono, records);
         }
     }
 
@@ -139,6 +150,7 @@ impl NamedContext<'_> {
                 SubscribeOptions::new(Assurance::AtLeastOnce),
             );
         }
+        self.account_for_plan(spool, plan.as_ref());
         self.queues.spool_mut(spool).plan = plan;
         for segment in self.queues.spool(spool).bounded_queues().collect::<Vec<_>>() {
             self.configure_segment(spool, segment);
@@ -153,13 +165,19 @@ impl NamedContext<'_> {
         if account.waiting > 0 {
             let first = (RowKey(0), account.oldest_received_at.unwrap_or(now.wall));
             let last = (RowKey(0), now.wall);
-            let run = LostRun { messages: account.waiting, bytes: account.waiting_bytes, first, last };
+            let run = LostRun {
+                messages: account.waiting,
+                bytes: account.waiting_bytes,
+                first,
+                last,
+                is_estimated: false,
+            };
             self.queues.act(spool.0, &mut self.context, |queue, context| {
                 queue.count_lost(context, LossReason::Expired, run)
             });
         }
-        if let Some(record) = self.context.losses.spans.remove(&self.queues.spool_queue(spool.0).name) {
-            self.context.ledger.touch_soon(now.mono, record);
+        if let Some(records) = self.context.losses.spans.remove(&self.queues.spool_queue(spool.0).name) {
+            self.context.ledger.touch_all_soon(now.mono, records);
         }
         let discarded = self.context.counters.discarded;
         for index in self.queues.spool(spool).all_queues().collect::<Vec<_>>() {
@@ -202,8 +220,7 @@ impl NamedContext<'_> {
     }
 
     pub fn add_to_spool(&mut self, spool: SpoolIndex, lane: SpoolLane, message: Message) {
-        let is_awaited = true;
-        self.enter_spool(spool, lane, message, is_awaited);
+        self.enter_spool(spool, lane, message, Entrance::Added);
         self.flush_within(UNACKNOWLEDGED_FLUSH);
     }
 
@@ -215,6 +232,8 @@ impl NamedContext<'_> {
             self.queues.spool_mut(spool).queues.segments.insert(0, segment);
             segment
         });
+        // The remote broker has refused it, and would refuse its reading too.
+        self.account_for_entry(spool, &message, Entrance::Added);
         // The message has had its room in the spool, so the segment must not refuse it.
         self.queues.spool_queue_mut(segment).bounds = UNBOUNDED;
         let held = Held::new(message, self.context.memory);
@@ -292,7 +311,9 @@ impl NamedContext<'_> {
         let diversion = &mut self.queues.spool_mut(spool).diversion;
         if diversion.covers(&copy) {
             diversion.push(copy);
-        } else if let Some(copy) = self.enter_spool(spool, SpoolLane::Live, copy, held.is_awaited()) {
+        } else if let Some(copy) =
+            self.enter_spool(spool, SpoolLane::Live, copy, Entrance::Routed { is_awaited: held.is_awaited() })
+        {
             *spooled = Some(copy);
         } else {
             return Some(Offered::Refused);
@@ -326,14 +347,20 @@ impl NamedContext<'_> {
         spool: SpoolIndex,
         lane: SpoolLane,
         mut message: Message,
-        is_awaited: bool,
+        entrance: Entrance,
     ) -> Option<Rc<Held>> {
         message.assurance = Assurance::AtLeastOnce;
         message.priority = 0;
-        let serial = &mut message.annotations.get_or_insert_default().serial;
-        serial.get_or_insert_with(|| self.take_serial(spool).to_string().into());
+        let has_old_estimate = !message.received_trusted && !has_present_estimate(&message, self.context.now);
+        message.annotations.get_or_insert_default().serial.get_or_insert_with(|| {
+            let serial = self.take_serial(spool);
+            if has_old_estimate {
+                self.queues.spool_mut(spool).old_estimates.get_or_insert(serial..serial).end = serial + 1;
+            }
+            serial.to_string().into()
+        });
         let held = Held::new(message, self.context.memory);
-        if !is_awaited {
+        if matches!(entrance, Entrance::Routed { is_awaited: false }) {
             held.acknowledgement.set(Acknowledgement::Optional);
         }
 
@@ -352,7 +379,14 @@ impl NamedContext<'_> {
                 && alarm_queue.is_none_or(|queue| self.queues.crowding(queue, bytes, usage) == Crowding::None)
         };
         let is_refused = lane == SpoolLane::Live && rejects && !has_room();
+        if lane == SpoolLane::Live && alarm_queue.is_none() {
+            self.account_for_entry(spool, &held.message, entrance);
+        }
         let state = self.queues.spool_mut(spool);
+        if lane == SpoolLane::Live {
+            state.intake.messages += 1;
+            state.intake.bytes += held.charge() as u64;
+        }
         if state.is_watched.is_some_and(|is_watched| is_watched(&held.message)) {
             state.watched.push(((!is_refused).then_some(lane), held.message.clone()));
         }
@@ -379,6 +413,7 @@ impl NamedContext<'_> {
     /// receipt.
     fn count_rejected(&mut self, spool: SpoolIndex, held: Rc<Held>, reason: LossReason) {
         self.queues.spool_mut(spool).entered += 1;
+        self.account_for_entry(spool, &held.message, Entrance::Routed { is_awaited: held.is_awaited() });
         let live = self.queues.spool_queues(spool).live();
         self.queues.act(live, &mut self.context, |queue, context| {
             queue.lose(context, &Entry::new(held, Assurance::AtMostOnce), reason)
@@ -427,6 +462,8 @@ impl NamedContext<'_> {
             state.reserved = serial + SERIALS_RESERVED;
             self.write_spool_record(spool);
             self.mark_alarm_queue(spool);
+            self.context.edit_loss_spans(&self.queues.spool_queue(spool.0).name).account.reserved =
+                serial + SERIALS_RESERVED;
         }
         serial
     }

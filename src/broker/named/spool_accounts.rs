@@ -46,6 +46,13 @@ impl Queues {
         spool.is_some_and(|spool| self.named_queue(&format!("{SPOOL_PREFIX}{spool}")).is_some())
     }
 
+    /// The messages in the spool's parking queue, with those in flight.
+    pub fn parked_messages(&self, spool: SpoolIndex) -> u64 {
+        let name = self.spool_queue(spool.0).name.strip_prefix(SPOOL_PREFIX).unwrap_or_default();
+        let parking = self.named_queue(&format!("{name}{PARKING_SUFFIX}")).and_then(|index| self.get(index));
+        parking.map_or(0, |queue| queue.messages.into())
+    }
+
     /// True when the parking queue `name` keeps so many more messages on flash, and drops none for them.
     pub fn parking_has_room(&self, name: &str, messages: u64, bytes: u64, usage: Usage<'_>) -> bool {
         let Some(index) = self.named_queue(name) else {

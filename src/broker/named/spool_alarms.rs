@@ -65,8 +65,8 @@ impl NamedContext<'_> {
         self.end_queue(index);
     }
 
-    /// Drops alarms while the spool is over its `bounds` and they are its oldest messages. Returns what the remaining
-    /// ones leave to the segments.
+    /// Drops alarms while the spool is over its `bounds` and they are its oldest messages, unless they are preferred.
+    /// Returns what the remaining ones leave to the segments.
     pub(super) fn keep_alarm_bounds(&mut self, spool: SpoolIndex, bounds: QueueBounds) -> QueueBounds {
         let Some(index) = self.queues.spool(spool).alarms.queue else { return bounds };
         self.queues.spool_queue_mut(index).bounds = bounds;
@@ -93,6 +93,13 @@ impl NamedContext<'_> {
         let Some(alarm) = self.queues.spool_queue(alarms).next_in_spool() else { return false };
         let (messages, bytes) = self.queues.spool_load(spool);
         if messages <= u64::from(bounds.messages_max) && bytes <= bounds.bytes_max {
+            return false;
+        }
+        // The share keeps a flapping alarm from pushing out all that no collection has.
+        let queue = self.queues.spool_queue(alarms);
+        let is_within_share =
+            queue.messages <= bounds.messages_max / 2 && queue.bytes <= bounds.bytes_max / 2;
+        if self.queues.spool(spool).alarms.is_preferred && is_within_share {
             return false;
         }
         let mut segments = self.queues.spool_queues(spool).segments.iter();

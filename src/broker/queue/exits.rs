@@ -78,13 +78,16 @@ impl Queue {
             }
         }
         self.count_lost(context, reason, entry.lost_run(key));
+        if self.is_segment() {
+            context.edit_loss_spans(&self.name).note_dropped_topic(&entry.held.message.address);
+        }
         self.abandon(context, entry);
     }
 
     pub fn count_lost(&mut self, context: &mut QueueContext<'_>, reason: LossReason, run: LostRun) {
         self.dropped += run.messages;
         context.count_lost(&self.name, self.kind(), reason, run);
-        self.note_loss_span(context, reason, run);
+        self.account_for_loss(context, reason, run);
         // Retention removes the oldest messages of a stream. Any other loss may take its newest.
         if self.messages == 0 || !matches!(reason, LossReason::Expired | LossReason::QueueBound) {
             self.write_floor(context);

@@ -1,9 +1,10 @@
 //! The types of an uplink's spool. This is plain data; `named/spool.rs` acts on it.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use gatewayd_base::message::Message;
-use gatewayd_base::time::Wall;
+use gatewayd_base::time::{Mono, Wall};
 
 use super::Queue;
 use super::bypass::Bypass;
@@ -80,6 +81,14 @@ pub struct SpoolAccount {
     pub oldest_received_at: Option<Wall>,
 }
 
+/// The new messages that a spool was offered since it was opened.
+#[derive(Clone, Copy, Debug)]
+pub struct SpoolIntake {
+    pub since: Mono,
+    pub messages: u64,
+    pub bytes: u64,
+}
+
 /// The state of a spool, which its head queue holds.
 #[derive(Debug)]
 pub(crate) struct Spool {
@@ -89,11 +98,15 @@ pub(crate) struct Spool {
     pub next_serial: u64,
     /// The record allows serial numbers below this.
     pub reserved: u64,
+    /// See [`ClockCorrection`](crate::ClockCorrection) for these two.
+    pub serials_of_run: Range<u64>,
+    pub old_estimates: Option<Range<u64>>,
     /// The uplink's part of the record.
     pub memo: Vec<u8>,
     /// The message being routed came from this spool's own far end.
     pub muted: bool,
     pub entered: u64,
+    pub intake: SpoolIntake,
     pub dropped_by_ended: u64,
     /// Tells the messages of which the uplink wants to know as soon as they come.
     pub is_watched: Option<fn(&Message) -> bool>,

@@ -21,6 +21,8 @@ pub(crate) struct SpoolAlarms {
     pub is_alarm: Option<fn(&Message) -> bool>,
     /// The first alarm creates the queue. Without this, the queue is deleted once it is empty.
     pub is_wanted: bool,
+    /// A full spool drops newer readings before an alarm, since those can be sent again from their collection.
+    pub is_preferred: bool,
     /// The queue was created since the uplink last asked.
     pub is_new: bool,
     /// The fingerprints of the topics that have had an alarm.

@@ -252,6 +252,8 @@ impl Recovered {
         let mut wills = Vec::new();
         // Queues may name an exchange that they delay for, and bindings name both.
         let pass = |key: &RecordKey| match key {
+            // An account refers to the loss spans of its spool.
+            RecordKey::Memo(number) if MemoGroup::ACCOUNTS.contains(number) => 1,
             RecordKey::Session(_) | RecordKey::Will(_) | RecordKey::Loss(_) | RecordKey::Exchange(_) => 0,
             RecordKey::Backlog | RecordKey::Cold(_) | RecordKey::Memo(_) | RecordKey::Series => 0,
             RecordKey::Queue(_) => 1,
@@ -280,6 +282,9 @@ impl Recovered {
                 RecordKey::Series => series::recover(broker, content),
                 RecordKey::Memo(number) if MemoGroup::LOSS_SPANS.contains(number) => {
                     broker.losses.spans.recover(*number, content)
+                }
+                RecordKey::Memo(number) if MemoGroup::ACCOUNTS.contains(number) => {
+                    broker.losses.spans.recover_account(now, *number, content)
                 }
                 RecordKey::Memo(number) => {
                     broker.hold_memo(*number, Some(content));
@@ -625,6 +630,7 @@ impl Broker {
             received_trusted: now.wall_trusted,
             ..Message::default()
         };
+        self.doubt_backfills(now, None);
         for record in self.losses.add(what, None, LossReason::Damage, &message, RowKey(0)) {
             self.ledger.touch_soon(now.mono, record);
         }

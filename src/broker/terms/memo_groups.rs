@@ -48,6 +48,8 @@ impl MemoGroup {
     pub const SETPOINT_DEVICES: RangeInclusive<u64> = Self::of_service(3);
     /// The loss spans of each spool. The broker keeps them itself.
     pub(crate) const LOSS_SPANS: RangeInclusive<u64> = Self::of_service(254);
+    /// The account of each spool, at the index of its loss spans.
+    pub(crate) const ACCOUNTS: RangeInclusive<u64> = Self::of_service(253);
 
     /// The numbers of the memos of one service in [`Self::Services`]. The highest byte of an index names the service.
     /// The broker itself has 255, for unfinished replays of retained values.

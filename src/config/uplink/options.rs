@@ -1,12 +1,14 @@
 //! The open table of `[uplink.NAME]` and `[bridge.NAME]`. A new key of both sections is one row here.
 
+use std::time::Duration;
+
 use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
 use gatewayd_ingest::route::PayloadFormat;
 use gatewayd_series::DATABASE_TOPICS;
 
 use super::{BatchForm, Body, Drain, Transport, Uplink};
 use crate::findings::Findings;
-use crate::form::Flag;
+use crate::form::{Flag, Time};
 use crate::futile_keys::table_of;
 use crate::table::table;
 use crate::{SiteConfig, UplinkSettings};
@@ -19,6 +21,9 @@ table! {
         /// With `drain = "fifo"`, lets an alarm pass older readings once it has waited a second. The other orders
         /// always do.
         alarms_first: bool = false, Flag;
+        /// While the clock is not trusted, holds readings for at most this long after connecting, so that they leave
+        /// with corrected times. Alarms do not wait.
+        clock_wait: Duration = Duration::ZERO, Time(Duration::ZERO, Duration::from_hours(1));
     }
 }
 
@@ -139,5 +144,6 @@ fn route_that_loses_tags<'c>(config: &'c SiteConfig, uplink: &UplinkSettings) ->
         (route.format == PayloadFormat::LineProtocol || route.tags_from.is_some())
             && route.filters.iter().any(|filter| is_sent(&filter.plain))
     })?;
-    (uplink.body != Body::LineProtocol).then_some(&route.name)
+    let has_header = uplink.gateway_headers && (uplink.transport.has_broker() || uplink.batch.messages > 1);
+    (uplink.body != Body::LineProtocol && !has_header).then_some(&route.name)
 }

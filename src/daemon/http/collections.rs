@@ -142,6 +142,13 @@ pub(super) async fn delete_selected(
     flush_received(&state.rounds, &query.collection).await.map_err(|why| {
         ApiError::Unavailable(format!("nothing is deleted, readings are not stored: {why}"))
     })?;
+    let ticket = state
+        .core()
+        .with_gateway(|gateway, now| gatewayd_gateway::announce_deletion(gateway, now, &query.collection));
+    if let Some(ticket) = ticket {
+        // The deletion goes on if that write fails, since it may be what frees a full disk.
+        state.core().wait_kept(ticket).await;
+    }
     let deleted = state.core().series().delete(query, margins).await;
     state.tiles.clear().await;
     Ok(deleted?)

@@ -13,8 +13,10 @@ use crate::core::Core;
 use crate::stores::collections;
 use gatewayd_gateway::{Acknowledgements, StoreCondition, fill};
 
-/// The system's trust in the wall clock is asked for this often.
-const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
+/// The status line is updated this often.
+const STATUS_INTERVAL: Duration = Duration::from_secs(60);
+/// A clock that is not trusted is checked this often, since what an uplink sends meanwhile keeps its wrong time.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 /// The series thread may spend this many of the watchdog's intervals on one request.
 const SERIES_INTERVALS_MAX: u32 = 10;
 
@@ -22,8 +24,12 @@ const SERIES_INTERVALS_MAX: u32 = 10;
 pub(crate) async fn run_periodic_tasks(core: Rc<Core>) {
     loop {
         notify::status(&status_line(&core));
-        tokio::time::sleep(CLOCK_INTERVAL).await;
-        core.refresh_clock_trust();
+        let due_at = core.now().mono + STATUS_INTERVAL;
+        while !core.now().wall_trusted && core.now().mono < due_at {
+            tokio::time::sleep(CLOCK_INTERVAL).await;
+            core.refresh_clock_trust();
+        }
+        tokio::time::sleep(due_at.since(core.now().mono)).await;
         // The scrub and the hourly essentials have no timer of their own.
         core.request_round();
     }

@@ -1,9 +1,9 @@
 //! The readings that a deletion waits for. One that is only in the row log would come back at the next start.
 
 use gatewayd_base::time::Now;
-use gatewayd_broker::{QueueIndex, next_reading};
+use gatewayd_broker::{QueueIndex, SpoolAccounts, next_reading};
 
-use crate::Gateway;
+use crate::{Gateway, Ticket};
 
 /// The readings that a collection had received at one moment.
 #[derive(Debug)]
@@ -26,4 +26,11 @@ impl FlushGoal {
     pub fn is_reached(&self, gateway: &Gateway) -> bool {
         self.end.is_none_or(|(index, end)| gateway.broker.oldest_reading(index) >= end)
     }
+}
+
+/// Tells the backfills that readings of a collection are about to be deleted. The deletion waits for the ticket, or a
+/// power cut could leave a backfill that takes the remaining readings for all.
+pub fn announce_deletion(gateway: &mut Gateway, now: Now, collection: &str) -> Option<Ticket> {
+    let gate = gateway.broker.note_deletion(now, collection).then(|| gateway.broker.commit(now))?;
+    Some(gateway.answer_behind(now, gate))
 }

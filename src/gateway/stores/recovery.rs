@@ -6,9 +6,10 @@ use gatewayd_base::limits;
 use gatewayd_base::message::record::{Reader, put_bytes};
 use gatewayd_base::time::Now;
 use gatewayd_base::time::timeline::SystemClock;
-use gatewayd_broker::{Broker, Policy, Recovered, RecoverySummary};
+use gatewayd_broker::{Broker, Policy, Recovered, RecoverySummary, SpoolAccounts, StateHistory};
 use gatewayd_store::batch::RowSpan;
 use gatewayd_store::chunk::ChunkRead;
+use gatewayd_store::restore::restore_mark;
 use gatewayd_store::{Recovery, Store, StoreError};
 
 use crate::Gateway;
@@ -41,11 +42,17 @@ pub(crate) fn recover_broker_on(
         recovered.stopped_cleanly();
     }
     let mut damage = recover_window(store, found, &mut recovered)?;
+    let history = StateHistory {
+        restore_mark: restore_mark(store),
+        was_stop_clean: found.clean,
+        has_lost_rows: !damage.is_empty(),
+    };
     damage.extend(recover_backlog(store, found, &mut recovered, now)?);
     let usage = store.usage();
     let policy = policy(usage.quota_bytes, usage.backlog_quota_bytes);
     let (mut broker, summary) = recovered.finish(policy, seed, now, found.last_batch, found.boot);
     broker.set_overhead(store.overhead_bytes());
+    broker.note_state_history(now, history);
     for what in &damage {
         broker.report_damage(now, what);
     }

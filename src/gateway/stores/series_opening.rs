@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, reading_keys};
+use gatewayd_broker::{Broker, ClockCorrection, reading_keys};
 use gatewayd_config::{Config, SiteConfig};
 use gatewayd_series::{DefaultLimits, OpenReport, Salvaging, SeriesOptions, SeriesStore, Start, StartFacts};
 use gatewayd_store::{Disk, StoreError};
@@ -128,7 +128,7 @@ impl SeriesOpener {
             }
         };
         // An earlier start during this boot may have stored estimated times.
-        let correction_ms = now.wall_trusted.then(|| now.wall_ahead_ms());
+        let correction_ms = broker.trusted_ahead_ms(now);
         let mut worker = SeriesWorker::new(state, write_error, config, correction_ms);
         notices.extend(worker.take_notices());
         if worker.store().is_some_and(SeriesStore::is_migrating) {

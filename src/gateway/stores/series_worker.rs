@@ -11,10 +11,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_base::units::DAY;
+use gatewayd_broker::SpoolAccounts;
 use gatewayd_config::SiteConfig;
-use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks};
+use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks, take_unstored};
 use gatewayd_series::{
     DefaultLimits, DroppedReadings, FlushTo, KeepPolicy, Margins, Notes, Origin, Query, QueryError, Reading,
     ReadingsLost, Removal, Rules, Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
@@ -48,6 +49,14 @@ pub enum SeriesAnswer {
     Unrepaired(bool),
     Scrubbed(Scrubbed),
     Removed(Vec<Removal>),
+    /// The collection lacks readings of some messages that arrived between these times.
+    Unstored {
+        collection: Arc<str>,
+        first: Wall,
+        last: Wall,
+    },
+    /// Readings of this collection were deleted on request.
+    Deleted(Box<str>),
     /// Bytes that went to the flash since the last such answer.
     Written(u64),
     /// Readings wait for the next message of their series. [`SeriesRequest::EndWaits`] is due after this deadline.
@@ -80,6 +89,10 @@ impl SeriesAnswer {
             Self::Newest { collection, sequences, stream_end } => {
                 gateway.services.readings.take_newest(now, &collection, sequences, stream_end);
             }
+            Self::Unstored { collection, first, last } => {
+                gateway.broker.note_unstored(now, &collection, first, last)
+            }
+            Self::Deleted(collection) => _ = gateway.broker.note_deletion(now, &collection),
             Self::Removed(removals) => gateway.report_removals(now, &removals),
         }
     }
@@ -247,7 +260,12 @@ impl SeriesWorker {
     pub fn handle(&mut self, request: SeriesRequest, show: &mut dyn FnMut(&Reading)) {
         match (request, &mut self.state) {
             (SeriesRequest::Take(taken), SeriesState::Serving(store)) => {
+                let (collection, arrival_ms) = (Arc::clone(&taken.collection), taken.received_at);
+                let expired = store.counters().expired;
                 self.collector.ingest(taken, store, show);
+                if take_unstored(&mut self.collector) || store.counters().expired > expired {
+                    self.report_unstored(collection, Wall(arrival_ms.max(0).cast_unsigned()));
+                }
                 self.report_deadline();
                 for warning in self.collector.take_warnings() {
                     self.notices.push(Notice::warning(warning));
@@ -393,6 +411,9 @@ impl SeriesWorker {
         if deleted.is_err() && store.is_damaged() && store.reopen().is_ok() {
             deleted = store.delete_flushed(&query.collection, &wanted, &span);
             self.report();
+        }
+        if !matches!(deleted, Ok(0)) {
+            self.answers.push_back(SeriesAnswer::Deleted((*query.collection).into()));
         }
         deleted.inspect_err(|error| self.recover("readings were not deleted", error))
     }
@@ -657,6 +678,15 @@ impl SeriesWorker {
         let is_damaged = self.is_damaged();
         if std::mem::replace(&mut self.is_reported_damaged, is_damaged) != is_damaged {
             self.answers.push_back(SeriesAnswer::Unrepaired(is_damaged));
+        }
+    }
+
+    fn report_unstored(&mut self, name: Arc<str>, at: Wall) {
+        match self.answers.back_mut() {
+            Some(SeriesAnswer::Unstored { collection, first, last }) if *collection == name => {
+                (*first, *last) = (at.min(*first), at.max(*last));
+            }
+            _ => self.answers.push_back(SeriesAnswer::Unstored { collection: name, first: at, last: at }),
         }
     }
 

@@ -33,4 +33,11 @@ pub(super) fn write(scrape: &mut Scrape, gateway: &Gateway, now: Now) {
     by_site(named!("gatewayd_site_alarms"), |site| site.alarms_open);
     by_site(named!("gatewayd_site_spool_messages"), |site| site.spool_messages);
     by_site(named!("gatewayd_site_lost_messages"), |site| site.lost_messages);
+
+    let mut complete = scrape.family(named!("gatewayd_site_complete_until_timestamp_seconds"));
+    for site in &sites {
+        if let Some(until_ms) = site.complete_until_ms {
+            complete.with(&[&site.id], until_ms / 1000);
+        }
+    }
 }

@@ -22,6 +22,13 @@ pub(super) fn write(scrape: &mut Scrape, gateway: &Gateway, uplinks: &[UplinkSta
         escalated.with(&[name], counts.escalated);
     }
 
+    let mut complete = scrape.family(named!("gatewayd_uplink_complete_until_timestamp_seconds"));
+    for uplink in uplinks {
+        if let Some(until_ms) = uplink.completeness.until_ms {
+            complete.with(&[&uplink.name], until_ms / 1000);
+        }
+    }
+
     let mut plain = |family: &'static Family, value: fn(&UplinkStatus) -> f64| {
         let mut samples = scrape.family(family);
         for uplink in uplinks {

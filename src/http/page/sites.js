@@ -157,6 +157,7 @@ function showFigures(site, report) {
       reported("buffered size", "spool_bytes", bytes),
       reported("buffer fill", "spool_fill", fill => fillBar(fill * 100)),
     ] : []),
+    figure("complete until", "complete_until_ms", time => (time === null ? NONE : `${localTime(time)}${site.has_missing_spans ? ", with gaps" : ""}`)),
     figure("lost", "lost_messages", count),
     figure("lost, not acknowledged", "lost_unacknowledged", lost => losses(lost, site)),
     figure("received by", "via", uplink => (uplink === null ? "a listener" : `uplink ${uplink}`)),

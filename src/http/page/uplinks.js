@@ -3,7 +3,7 @@
 import { Refusal, request, roleButton, send } from "./api.js";
 import { Details } from "./details.js";
 import { byId, element, fillBar, notify, opener, pill, prose, reason, update } from "./dom.js";
-import { brief, bytes, count, counted, duration, MINUTE, NONE, seconds } from "./format.js";
+import { brief, bytes, count, counted, duration, localTime, MINUTE, NONE, seconds } from "./format.js";
 import { openQueue } from "./queue.js";
 import { refresh } from "./refresh.js";
 import { countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, proseColumn, Table, textColumn } from "./table.js";
@@ -51,6 +51,7 @@ const missedTable = new Table("uplink-missed", "MissedSpan", [
   countColumn("messages", "messages"),
   flagColumn("backfill", "backfilled"),
 ]);
+const missingTable = new Table("uplink-missing", "MissingSpan", [momentColumn("from", "from_ms"), momentColumn("to", "to_ms")]);
 
 let openedName = "";
 
@@ -90,7 +91,7 @@ async function flush({ name, parked_waiting: waiting }, parked) {
 /** @param {Api.UplinkStatus | undefined} uplink @returns {void} */
 function showUplink(uplink) {
   if (!uplink) return uplinkDetails.close();
-  const { name, backfill, missed } = uplink;
+  const { name, backfill, missed, completeness } = uplink;
   uplinkDetails.offer(
     roleButton("operator", "Test", name, () => testUplink(name)),
     roleButton("operator", "Send now", name, () => flush(uplink, false)),
@@ -100,6 +101,9 @@ function showUplink(uplink) {
   update(byId("uplink-trouble"), [uplink.reason, uplink.advice, ...(backfill?.notes ?? [])].flatMap(text => (text ? element("p", {}, prose(text)) : [])));
   byId("uplink-missed").hidden = missed.length === 0;
   missedTable.show(missed, "");
+  byId("uplink-missing").hidden = completeness.missing.length === 0;
+  missingTable.show(completeness.missing, "");
+  const complete = figuresOf("Completeness", completeness);
   const figure = figuresOf("UplinkStatus", uplink);
   linkFigures.show([
     figure("state", "state", () => uplinkPill(uplink)),
@@ -113,6 +117,8 @@ function showUplink(uplink) {
   const openParked = () => openQueue("queue", `${name}.unroutable`);
   messageFigures.show([
     figure("waiting", "waiting_messages", count),
+    complete("owed", "owed_messages", count),
+    complete("complete until", "until_ms", time => (time === null ? NONE : localTime(time))),
     figure("oldest", "oldest_age_ms", duration),
     figure("full in", "full_in_s", seconds),
     figure("confirmed", "confirmed", count),

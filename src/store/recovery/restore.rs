@@ -14,7 +14,7 @@ use crate::backlog::{Backlog, part_key};
 use crate::batch::RowSpan;
 use crate::counters::{Counted, Counters};
 use crate::disk::{self, Disk};
-use crate::engine::StoreOptions;
+use crate::engine::{Store, StoreOptions};
 use crate::error::StoreError;
 use crate::journal::Journal;
 use crate::journal::page::Slot;
@@ -22,6 +22,17 @@ use crate::log::overlay::Overlay;
 use crate::log::sizes::Sizes;
 use crate::log::{ApplyMode, LOG, Log, LogError, Marker};
 use crate::row::Piece;
+
+/// Holds the boot count of the copy from which the folder was restored. No copy contains it.
+/// It is named after the journal, so that every version moves it with the files of the store.
+const MARK_FILE: &str = "gateway.journal.restored";
+
+/// A number that changes when the state is restored from a copy; 0 if it never was.
+#[must_use]
+pub fn restore_mark(store: &Store) -> u32 {
+    let content = disk::read_whole(&store.disk, MARK_FILE, 4).ok().flatten();
+    content.and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_le_bytes)
+}
 
 /// The files of a store while they are built from a copy.
 #[derive(Debug)]
@@ -137,6 +148,8 @@ impl Restoring {
         if let Some(content) = &omissions.essentials {
             essentials::write(&*self.disk, content, state.boot, state.last_batch)?;
         }
+
+        disk::write_whole(&*self.disk, MARK_FILE, &state.boot.max(1).to_le_bytes())?;
 
         let marker = Marker {
             applied: state.last_batch,

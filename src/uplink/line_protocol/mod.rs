@@ -177,7 +177,7 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
         let is_replayed = item.is_replayed();
         let place = Place { serial, is_replayed };
         counts.begin_message(place);
-        let message = &item.held.message;
+        let message = item.message();
         let taken =
             released_take.map_or_else(|| take(message), |take| take(message).as_ref().map(Into::into));
         let Some(mut taken) = taken else { continue };

@@ -30,6 +30,7 @@ use gatewayd_config::uplink::{Body, BridgeTopic, Uplink};
 use super::alarms::{Alarms, is_deletion};
 use super::connector::Connection;
 use super::discards::Unrouted;
+use super::estimates::Estimates;
 use super::lanes::Lanes;
 use super::link::{Offer, Token};
 use super::moving::UnsyncedSerials;
@@ -127,6 +128,7 @@ pub(super) struct Sender {
     pub throttle: Option<Throttle>,
     pub objections: Objections,
     pub alarms: Alarms,
+    pub estimates: Estimates,
     pub unrouted: Unrouted,
     /// The number of the last parcel that had no subscriber.
     last_discarded: u64,
@@ -143,7 +145,7 @@ pub(super) struct Sender {
     line_window: LineWindow,
     /// Why [`Sender::send`] has last stopped.
     limit: Option<SendLimit>,
-    lanes: Lanes,
+    pub lanes: Lanes,
     /// The last message that was taken came from the bypass.
     is_spools_turn: bool,
     /// Parcels that are still being filled, by queue and key.
@@ -396,6 +398,7 @@ impl Sender {
             }
             if self.awaits_answer()
                 || self.staged.front().is_some_and(|parcel| self.unsynced_serials.delay(context, parcel))
+                || self.staged.front_mut().is_some_and(|parcel| self.estimates.stamp(context, parcel))
             {
                 return None;
             }
@@ -672,6 +675,7 @@ impl Sender {
             tally: std::mem::take(&mut self.tally),
             unsynced: std::mem::take(&mut self.unsynced),
             alarms: std::mem::take(&mut self.alarms),
+            estimates: std::mem::take(&mut self.estimates),
             unsynced_serials: std::mem::take(&mut self.unsynced_serials),
             next_token: self.next_token,
             sent_serials: self.sent_serials,

@@ -4,6 +4,7 @@
 //! `seeds` brings misfortune at random; the other files each show a group of rules.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod account;
 mod alarm_queue;
 mod alarms;
 mod amqp10;
@@ -29,6 +30,7 @@ mod notifications;
 mod objections;
 mod pace;
 mod placeholders;
+mod replays;
 mod reports;
 mod retained;
 mod room;

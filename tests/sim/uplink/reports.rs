@@ -16,7 +16,7 @@ fn is_report(arrival: &Arrival) -> bool {
     arrival.body.contains("\"interval_s\"")
 }
 
-fn reports(site: &Site) -> Vec<Value> {
+pub fn reports(site: &Site) -> Vec<Value> {
     let reports = site.cloud.stored.iter().filter(|arrival| is_report(arrival));
     reports.map(|arrival| serde_json::from_str(&arrival.body).unwrap()).collect()
 }
@@ -41,7 +41,7 @@ fn report(id: &str, run: u64, sequence: u64) -> Value {
     json!({ "id": id, "run": run.to_string(), "sequence": sequence, "interval_s": 300 })
 }
 
-fn deliver(centre: &mut Site, report: &Value) {
+pub fn deliver(centre: &mut Site, report: &Value) {
     let id = report["id"].as_str().unwrap();
     centre.session().deliver(&format!("{id}.gateway.{id}.status"), &report.to_string(), None, None);
     centre.settle();

@@ -10,6 +10,7 @@ use gatewayd_documents::UplinkStatus;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::setup::parse_config;
 use gatewayd_uplink::link::Step;
+use gatewayd_uplink::replay::{next_page, spool_page};
 use gatewayd_uplink::{Dial, DialEvent, Order, UplinkControl, UplinkOutput, Uplinks};
 
 use super::cloud::{Cloud, Session};
@@ -226,7 +227,19 @@ impl Site {
     /// Carries bytes until nothing moves; no time passes.
     pub fn settle(&mut self) {
         self.round();
-        while self.carry_up(usize::MAX) | self.carry_down(usize::MAX) {}
+        while self.carry_up(usize::MAX) | self.carry_down(usize::MAX) | self.feed_replay() {}
+    }
+
+    /// Reads a page for a replay or a backfill, as the daemon does. True when one was wanted.
+    fn feed_replay(&mut self) -> bool {
+        let World { gateway, workers, now, setup, .. } = &mut self.world;
+        let Some(request) = next_page(gateway.uplinks(), gateway.broker()).filter(|_| setup.series) else {
+            return false;
+        };
+        let page = workers.series_mut().read_stream(&request.query(), request.start()).unwrap();
+        gateway.with_uplinks(*now, |uplinks, context| spool_page(uplinks, context, request, page));
+        self.round();
+        true
     }
 
     /// Seconds pass on a perfect line.

@@ -203,6 +203,7 @@ pub(crate) fn read_cold_record(content: &[u8]) -> Option<(LostRun, ChunkRanges)>
     let bytes = reader.integer()?;
     let first = Wall(reader.integer()?);
     let last = Wall(reader.integer()?);
-    let run = LostRun { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last) };
+    let run =
+        LostRun { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last), is_estimated: false };
     Some((run, ChunkRanges::read(&mut reader)?))
 }

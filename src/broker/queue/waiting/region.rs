@@ -63,6 +63,7 @@ impl ChunkRef {
             bytes: self.bytes,
             first: (self.next(), self.chunk.first_received_at),
             last: (self.chunk.last, self.chunk.last_received_at),
+            is_estimated: !self.chunk.trusted,
         }
     }
 

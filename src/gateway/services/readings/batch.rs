@@ -46,6 +46,7 @@ pub(super) struct Arrival {
     pub forwarded: Option<Forwarded>,
     pub gateway: Option<Arc<str>>,
     pub freshness: Freshness,
+    pub payload_tags: Option<Arc<str>>,
 }
 
 /// A [`Taken`] that borrows from the broker's message, and has no collection yet.
@@ -59,7 +60,8 @@ pub(super) struct Lent<'m> {
 
 impl Arrival {
     fn taken(self, collection: Arc<str>, topic: &str, payload: Bytes) -> Taken {
-        let Self { sequence, received_at, estimated, replayed, forwarded, gateway, freshness } = self;
+        let Self { sequence, received_at, estimated, replayed, forwarded, gateway, freshness, payload_tags } =
+            self;
         Taken {
             collection,
             sequence,
@@ -71,6 +73,7 @@ impl Arrival {
             forwarded,
             gateway,
             freshness,
+            payload_tags,
             payload,
         }
     }
@@ -174,6 +177,7 @@ mod tests {
                 }),
                 gateway: (below(2) == 0).then(|| "north".into()),
                 freshness: Freshness::from_code(sequence.cast_signed() % 3),
+                payload_tags: (below(2) == 0).then(|| "{}".into()),
             };
             let message = Lent {
                 arrival,

@@ -58,7 +58,7 @@ impl Gateway {
         let (services, context) = &mut self.lend_to_services(now);
         // A flush that has failed keeps its pause.
         let is_idle = services.readings.flushing.is_none() && services.readings.failing.is_none();
-        if is_idle && gatewayd_uplink::backfill_awaits_flush(&services.uplinks, context.broker) {
+        if is_idle && gatewayd_uplink::replay_awaits_flush(&services.uplinks, context.broker) {
             services.readings.want_flush();
         }
 

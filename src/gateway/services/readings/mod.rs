@@ -17,11 +17,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{
-    self as broker, Broker, Delivery, FlashFaults, QueueIndex, Ration, TraceStep, next_reading,
+    self as broker, Broker, ClockCorrection, Delivery, FlashFaults, QueueIndex, Ration, TraceStep,
+    next_reading,
 };
 use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
@@ -351,9 +353,11 @@ impl Readings {
     fn watch_clock(&mut self, context: &mut ServiceContext<'_>, requests: &mut SeriesBatch) {
         if !context.now.wall_trusted {
             self.estimates = true;
-        } else if self.estimates {
+        } else if self.estimates
+            && let Some(ahead_ms) = context.broker.trusted_ahead_ms(context.now)
+        {
             self.estimates = false;
-            requests.push_front(SeriesRequest::Correct { ahead_ms: context.now.wall_ahead_ms() });
+            requests.push_front(SeriesRequest::Correct { ahead_ms });
             // The rows hold the estimated times, so the corrected ones must be flushed.
             self.wanted = true;
         }
@@ -574,6 +578,7 @@ fn lend(message: &Message) -> Option<Lent<'_>> {
     let tag = if is_import { Some(ingest::import::mark()) } else { filter_tag(message) };
     let freshness = super::uplinks::PROTOCOLS.freshness(message);
     let (forwarded, gateway) = gatewayd_uplink::provenance(super::uplinks::PROTOCOLS, message, freshness);
+    let is_replayed = freshness == Freshness::History && forwarded.is_some();
     let arrival = Arrival {
         sequence: 0,
         received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
@@ -582,6 +587,9 @@ fn lend(message: &Message) -> Option<Lent<'_>> {
         forwarded,
         gateway,
         freshness,
+        payload_tags: is_replayed
+            .then(|| gatewayd_uplink::payload_tags(super::uplinks::PROTOCOLS, message).map(Into::into))
+            .flatten(),
     };
     Some(Lent { arrival, topic: &message.address, tag, payload: &message.body })
 }

@@ -248,6 +248,8 @@ impl Entry {
             spool_fill: report.spool_fill,
             lost_messages: report.lost_messages,
             lost_unacknowledged: self.lost_unacknowledged(),
+            complete_until_ms: report.completeness.as_ref().and_then(|known| known.until_ms),
+            has_missing_spans: report.completeness.as_ref().is_some_and(|known| !known.missing.is_empty()),
         }
     }
 

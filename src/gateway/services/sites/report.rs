@@ -1,13 +1,16 @@
 //! The bounds of a status report, which sender and receiver both apply, and the parsers of what a site sends.
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::replace_controls;
-use gatewayd_documents::{Document, SiteReport};
+use gatewayd_documents::{Document, MissingSpan, SiteReport};
 use serde_json::Value;
 
 /// A longer report is ignored.
 pub const REPORT_BYTES_MAX: usize = 4096;
 /// The most entries of each list.
 pub(super) const ENTRIES_MAX: usize = 16;
+/// Missing spans are short, so their list is so many times as long as the others.
+const SPANS_PER_ENTRY: usize = 2;
 const LABELS_MAX: usize = 8;
 const WORD_BYTES_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 64;
@@ -81,6 +84,21 @@ pub(super) fn cut_lists(report: &mut SiteReport, entries: usize) {
     report.problems.truncate(entries);
     report.alarms.truncate(entries);
     report.uplinks.truncate(entries);
+    if let Some(completeness) = &mut report.completeness {
+        join_spans(&mut completeness.missing, (entries * SPANS_PER_ENTRY).max(1));
+    }
+}
+
+/// Joins the nearest spans until so many are left. Leaving one out would call its messages delivered.
+fn join_spans(spans: &mut Vec<MissingSpan>, count_max: usize) {
+    spans.compact_sort_by_key(|span| span.from_ms);
+    while spans.len() > count_max
+        && let Some(at) =
+            (1..spans.len()).min_by_key(|at| spans[*at].from_ms.saturating_sub(spans[at - 1].to_ms))
+    {
+        let later = spans.remove(at);
+        spans[at - 1].to_ms = spans[at - 1].to_ms.max(later.to_ms);
+    }
 }
 
 fn cut_texts(report: &mut SiteReport) {
@@ -91,6 +109,10 @@ fn cut_texts(report: &mut SiteReport) {
         cut(&mut name, WORD_BYTES_MAX);
         cut(&mut value, NAME_BYTES_MAX);
         report.labels.insert(name, value);
+    }
+    if let Some(completeness) = &mut report.completeness {
+        cut(&mut completeness.uplink, NAME_BYTES_MAX);
+        cut(&mut completeness.state_id, WORD_BYTES_MAX);
     }
     if let Some(trial) = &mut report.trial {
         cut(&mut trial.state, WORD_BYTES_MAX);
@@ -122,4 +144,35 @@ fn cut(text: &mut String, bytes_max: usize) {
         text.push_str("...");
     }
     *text = replace_controls(text, ' ').into_owned();
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::random::Random;
+    use gatewayd_documents::{Completeness, ReportedProblem};
+
+    use super::*;
+
+    #[test]
+    fn a_full_report_joins_spans_and_omits_none() {
+        for problems in 0..20 {
+            let mut random = Random::new(problems as u64);
+            let starts = (0..64).map(|_| 1_800_000_000_000 + random.below(1 << 32));
+            let spans: Vec<_> = starts.map(|from_ms| MissingSpan { from_ms, to_ms: from_ms + 9 }).collect();
+            let mut report = SiteReport {
+                problems: vec![
+                    ReportedProblem { what: "\"".repeat(300), ..ReportedProblem::default() };
+                    problems
+                ],
+                completeness: Some(Completeness { missing: spans.clone(), ..Completeness::default() }),
+                ..SiteReport::default()
+            };
+            assert!(fit(&mut report).len() <= REPORT_BYTES_MAX);
+            let listed = report.completeness.unwrap().missing;
+            let is_listed = |span: &MissingSpan| {
+                listed.iter().any(|one| one.from_ms <= span.from_ms && span.to_ms <= one.to_ms)
+            };
+            assert!(listed.len() >= 8 && spans.iter().all(is_listed), "{listed:?}");
+        }
+    }
 }

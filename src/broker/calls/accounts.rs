@@ -1,0 +1,187 @@
+//! The calls that keep and read the account of what each spool's remote broker lacks.
+
+use gatewayd_base::time::{Now, Wall};
+
+use crate::Broker;
+use crate::context::arrival_set::ArrivalSet;
+use crate::context::doubts::BackfillCoverage;
+use crate::queue::spool::{SpoolIndex, SpoolIntake};
+use crate::terms::queue::QueueIndex;
+
+/// What a start has found that bears on the accounts.
+#[derive(Clone, Copy, Debug)]
+pub struct StateHistory {
+    /// Tells the last restore of the state folder from earlier ones; 0 without any.
+    pub restore_mark: u32,
+    pub was_stop_clean: bool,
+    /// Damage has taken rows, and nobody knows whose.
+    pub has_lost_rows: bool,
+}
+
+/// Every message that arrived from `since` on and before `until` is confirmed, or lies in `missing`.
+#[derive(Debug, Default)]
+pub struct SpoolCompleteness {
+    pub state_id: u64,
+    pub since: Option<Wall>,
+    pub until: Option<Wall>,
+    /// The first and the last time of each span, in ascending order.
+    pub missing: Vec<(Wall, Wall)>,
+}
+
+/// It is a trait so that the frozen library does not gain these calls.
+pub trait SpoolAccounts {
+    /// A start calls this before it opens the spools.
+    fn note_state_history(&mut self, now: Now, history: StateHistory);
+
+    /// Says what a backfill can send, or with `None` that the uplink has none.
+    fn set_backfill_coverage(&mut self, now: Now, spool: SpoolIndex, coverage: Option<BackfillCoverage>);
+
+    /// Follows the clock, the spool and its parking queue. The uplink calls it in every round.
+    fn review_account(&mut self, now: Now, spool: SpoolIndex);
+
+    /// Notes that a collection has not stored all readings of the messages that arrived in this span.
+    fn note_unstored(&mut self, now: Now, collection: &str, first: Wall, last: Wall);
+
+    /// Notes that readings of any arrival may be deleted from a collection. True if a backfill relies on it.
+    fn note_deletion(&mut self, now: Now, collection: &str) -> bool;
+
+    /// Ends the backfill of so many messages. `is_whole` says that it has skipped nothing, and that all its readings are
+    /// confirmed. True if that proves it, and has settled its share of the receipts.
+    fn finish_backfill(
+        &mut self,
+        now: Now,
+        spool: SpoolIndex,
+        messages: u64,
+        readings: u64,
+        is_whole: bool,
+    ) -> bool;
+
+    /// `sources` are the queues whose messages are still to enter the spool. This looks at every message in memory.
+    fn completeness(&self, now: Now, spool: SpoolIndex, sources: &[QueueIndex]) -> SpoolCompleteness;
+
+    fn spool_intake(&self, spool: SpoolIndex) -> SpoolIntake;
+}
+
+impl Broker {
+    /// Doubts all that the backfills would take from this collection, or from any. True if that concerns one.
+    pub(crate) fn doubt_backfills(&mut self, now: Now, collection: Option<&str>) -> bool {
+        let records = self.losses.spans.edit_all(|spans| {
+            let doubts = &spans.account.doubts;
+            let is_concerned =
+                collection.map_or_else(|| doubts.has_backfill(), |name| doubts.relies_on(name));
+            if is_concerned {
+                spans.doubt_all(now);
+            }
+            is_concerned
+        });
+        self.ledger.touch_all_soon(now.mono, records.iter().copied());
+        !records.is_empty()
+    }
+}
+
+impl SpoolAccounts for Broker {
+    fn note_state_history(&mut self, now: Now, history: StateHistory) {
+        self.losses.restore_mark = history.restore_mark;
+        let records = self.losses.spans.edit_all(|spans| {
+            let was_cut = !history.was_stop_clean;
+            if history.has_lost_rows || was_cut && spans.account.has_sync_interval {
+                spans.restart_account(now);
+            } else if was_cut && spans.account.doubts.has_sync_interval {
+                spans.doubt_all(now);
+            } else {
+                return false;
+            }
+            true
+        });
+        self.ledger.touch_all_soon(now.mono, records);
+    }
+
+    fn set_backfill_coverage(&mut self, now: Now, spool: SpoolIndex, coverage: Option<BackfillCoverage>) {
+        let new = coverage.as_ref().map_or((0, false), |new| (new.checksum, new.has_sync_interval));
+        self.named_context(now).update_account(spool, |spans| {
+            let doubts = &mut spans.account.doubts;
+            let old = (doubts.checksum, doubts.has_sync_interval);
+            (doubts.checksum, doubts.has_sync_interval) = new;
+            doubts.coverage = coverage;
+            if old != new {
+                spans.doubt_all(now);
+            }
+            old != new
+        });
+        self.review_account(now, spool);
+    }
+
+    fn review_account(&mut self, now: Now, spool: SpoolIndex) {
+        let Some((spans, records)) = self.losses.spans.of_head(&self.queues.spool_queue(spool.0).name) else {
+            return;
+        };
+        let mut has_changed = spans.follow_clock(now);
+        let account = &mut spans.account;
+        if account.parked_messages > 0 && self.queues.parked_messages(spool) == 0 {
+            // They were purged, or a client has consumed them.
+            account.lose_parked();
+            has_changed = true;
+        }
+        let (waiting, _) = self.queues.spool_load(spool);
+        has_changed |= waiting == 0 && account.note_empty_spool();
+        if has_changed {
+            self.ledger.touch_all_soon(now.mono, records);
+        }
+    }
+
+    fn note_unstored(&mut self, now: Now, collection: &str, first: Wall, last: Wall) {
+        let records = self.losses.spans.edit_all(|spans| spans.doubt_arrivals(collection, first, last));
+        self.ledger.touch_all_soon(now.mono, records);
+    }
+
+    fn note_deletion(&mut self, now: Now, collection: &str) -> bool {
+        self.doubt_backfills(now, Some(collection))
+    }
+
+    fn finish_backfill(
+        &mut self,
+        now: Now,
+        spool: SpoolIndex,
+        messages: u64,
+        readings: u64,
+        is_whole: bool,
+    ) -> bool {
+        let (spans, records) = self.losses.spans.edit(&self.queues.spool_queue(spool.0).name);
+        self.ledger.touch_all_soon(now.mono, records);
+        let Some(shares) = spans.finish_backfill(messages, readings, is_whole) else { return false };
+        self.ledger.touch_all_soon(now.mono, self.losses.settle(shares));
+        true
+    }
+
+    fn completeness(&self, now: Now, spool: SpoolIndex, sources: &[QueueIndex]) -> SpoolCompleteness {
+        let Some(spans) = self.losses.spans.get(&self.queues.spool_queue(spool.0).name) else {
+            return SpoolCompleteness::default();
+        };
+        let account = &spans.account;
+        let Some(since) = account.since else {
+            return SpoolCompleteness { state_id: account.state_id, ..SpoolCompleteness::default() };
+        };
+
+        let mut waiting = ArrivalSet::<1>::default();
+        let queues = self.queues.spool(spool).bounded_queues().chain(sources.iter().copied());
+        for queue in queues.filter_map(|index| self.queues.get(index)) {
+            waiting.add_all(&queue.arrivals(queue.taken()));
+        }
+        let until =
+            account.dated(now, waiting).ranges().first().map_or(now.wall, |(first, _)| now.wall.min(*first));
+        let is_known = now.wall_trusted && !account.awaits_clock() && !account.is_suspended && until >= since;
+
+        let missing = spans.missing();
+        let missing = missing.ranges().iter().filter(|(_, last)| *last >= since);
+        SpoolCompleteness {
+            state_id: account.state_id,
+            since: Some(since),
+            until: is_known.then_some(until),
+            missing: missing.map(|(first, last)| (since.max(*first), *last)).collect(),
+        }
+    }
+
+    fn spool_intake(&self, spool: SpoolIndex) -> SpoolIntake {
+        self.queues.spool(spool).intake
+    }
+}

@@ -1,0 +1,203 @@
+//! Which stored readings a replay sends, and from which collections it takes those that a spool has dropped.
+
+use std::cmp::Reverse;
+
+use gatewayd_base::message::Message;
+use gatewayd_base::sort::CompactSort;
+use gatewayd_base::topic::{TopicFilter, covers, matches_text};
+use gatewayd_broker::{BackfillCoverage, Broker};
+use gatewayd_config::UplinkSettings;
+use gatewayd_documents::AlarmMessage;
+use gatewayd_ingest::route::Durability;
+use gatewayd_series::{DATABASE_TOPICS, StreamReading};
+use serde::{Deserialize, Serialize};
+
+use super::machine::Machine;
+use super::replay::{carries, source_queues, topic_of, topic_of_writes};
+
+/// Where rules publish their alarms by default.
+const ALARM_TOPICS: &str = "alarms/#";
+
+/// The readings of its span that a replay sends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Selection {
+    /// As `Missed`, without source queues and inbound topics. Such a reading may never have been in the spool, so only
+    /// a person may have it sent.
+    #[default]
+    Backfilled,
+    /// Those that the uplink forwards, without alarms and `connected_only`, and each topic from one collection.
+    Missed,
+    /// Those that the uplink forwards.
+    Carried,
+    All,
+}
+
+impl Selection {
+    /// True if it makes up for a loss span.
+    pub const fn is_of_loss(self) -> bool {
+        matches!(self, Self::Backfilled | Self::Missed)
+    }
+
+    /// `skipped` comes from [`Machine::skipped_filters`].
+    pub fn sends(
+        self,
+        broker: &mut Broker,
+        config: &UplinkSettings,
+        skipped: &[String],
+        collection: &str,
+        reading: &StreamReading,
+    ) -> bool {
+        let topic = topic_of(collection, &reading.origin);
+        let is_forwarded = match self {
+            Self::Backfilled => config.filters().any(|filter| matches_text(filter, &topic)),
+            Self::Missed | Self::Carried => carries(broker, config, collection, &reading.origin),
+            Self::All => true,
+        };
+        // A stored alarm would page somebody. The uplink restates the present state of each by itself.
+        let is_old_alarm = self.is_of_loss() && AlarmMessage::is_alarm(&reading.payload);
+        is_forwarded && !is_old_alarm && !skipped.iter().any(|filter| matches_text(filter, &topic))
+    }
+}
+
+impl Machine {
+    /// The topics that a replay leaves out of a collection that comes after the `earlier` ones.
+    pub(super) fn skipped_filters(
+        &self,
+        config: &UplinkSettings,
+        selection: Selection,
+        earlier: &[String],
+    ) -> Vec<String> {
+        let mut skipped = match selection {
+            Selection::Backfilled => config.filters_without_backfill(),
+            Selection::Missed => config.forwarding.connected_only.clone(),
+            Selection::Carried | Selection::All => return Vec::new(),
+        };
+        let reliable = earlier.iter().filter(|name| !self.saved.rerouted.collections.contains(*name));
+        skipped.extend(reliable.flat_map(|name| self.stored_filters(name)).map(str::to_owned));
+        skipped
+    }
+
+    /// The collections from which a selection can send anything of a loss span. A topic is taken from the first that
+    /// stores it.
+    pub(super) fn collections_of_loss(
+        &self,
+        broker: &Broker,
+        config: &UplinkSettings,
+        selection: Selection,
+    ) -> Vec<String> {
+        let rerouted = &self.saved.rerouted.collections;
+        let mut names: Vec<_> =
+            broker.collections().map(|(_, name)| name).filter(|name| !rerouted.contains(*name)).collect();
+        // The collection that keeps its readings longest has most of the span.
+        names.compact_sort_by_key(|name| Reverse(self.sources.collections.get(*name)));
+
+        // A queue may be bound to any topic. The replay finds that out for each reading.
+        let is_advised = selection == Selection::Missed;
+        let of_queues = source_queues(config).next().filter(|_| is_advised).map(|_| "#");
+        let mut collections = Vec::new();
+        for name in names {
+            let mut skipped = self.skipped_filters(config, selection, &collections);
+            // Nobody is asked to run a command for the collection that keeps the alarms.
+            skipped.extend(is_advised.then(|| ALARM_TOPICS.to_owned()));
+            let is_sent = |stored: &str| {
+                let mut shared =
+                    config.filters().chain(of_queues).filter_map(|sent| intersection(sent, stored));
+                shared.any(|shared| !skipped.iter().any(|skipped| is_within(&shared, skipped)))
+            };
+            if self.stored_filters(name).any(is_sent) || is_sent(&topic_of_writes(name)) {
+                collections.push(name.to_owned());
+            }
+        }
+        collections.extend(rerouted.iter().cloned());
+        collections
+    }
+
+    /// What the spool must know to tell whether a backfill can make up for a message.
+    pub(super) fn backfill_coverage(&self, config: &UplinkSettings) -> BackfillCoverage {
+        let mut coverage = BackfillCoverage {
+            checksum: 0,
+            collections: Vec::new(),
+            filters: Vec::new(),
+            skipped: config.filters_without_backfill(),
+            replaceable: Vec::new(),
+            is_reading,
+            has_sync_interval: false,
+        };
+        let shared_with =
+            |stored: &str| Vec::from_iter(config.filters().filter_map(|sent| intersection(sent, stored)));
+        // A point of a write replaces an earlier one of its series and time.
+        coverage.filters = shared_with(&format!("{DATABASE_TOPICS}+"));
+        coverage.replaceable.clone_from(&coverage.filters);
+        for route in &*self.sources.routes {
+            for shared in route.filters.iter().flat_map(|stored| shared_with(&stored.plain)) {
+                coverage.collections.push(route.collection.clone());
+                coverage.has_sync_interval |= route.durability != Durability::Ack;
+                coverage.replaceable.extend(route.replace.then(|| shared.clone()));
+                coverage.filters.push(shared);
+            }
+        }
+        let lists = [&coverage.collections, &coverage.filters, &coverage.skipped, &coverage.replaceable];
+        coverage.checksum = crc32fast::hash(lists.map(|list| list.join("\0")).join("\n").as_bytes()).max(1);
+        coverage
+    }
+
+    fn stored_filters(&self, collection: &str) -> impl Iterator<Item = &str> {
+        let routes = self.sources.routes.iter().filter(move |route| route.collection == collection);
+        routes.flat_map(|route| &route.filters).map(|filter| filter.plain.as_str())
+    }
+}
+
+/// An empty retained message only clears its topic.
+fn is_reading(message: &Message) -> bool {
+    !(message.retain && message.body.is_empty() || AlarmMessage::is_alarm(&message.body))
+}
+
+fn is_within(inner: &str, outer: &str) -> bool {
+    matches!((TopicFilter::parse(outer), TopicFilter::parse(inner)), (Ok(outer), Ok(inner)) if covers(outer, inner))
+}
+
+/// The filter of the topics that match both, if there are any.
+fn intersection(one: &str, other: &str) -> Option<String> {
+    // A leading wildcard spares reserved topics. [MQTT-4.7.2-1]
+    if one.starts_with('$') != other.starts_with('$') {
+        return None;
+    }
+    let (mut ones, mut others) = (one.split('/'), other.split('/'));
+    let mut levels = Vec::new();
+    loop {
+        match (ones.next(), others.next()) {
+            (None, None) => break,
+            (Some("#"), level) | (level, Some("#")) => {
+                // Nothing follows a `#`, so these are the levels of the other filter.
+                levels.extend(level.into_iter().chain(ones).chain(others));
+                break;
+            }
+            (Some("+"), Some(level)) | (Some(level), Some("+")) => levels.push(level),
+            (Some(level), Some(same)) if level == same => levels.push(level),
+            _ => return None,
+        }
+    }
+    Some(levels.join("/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_intersection_matches_what_both_filters_match() {
+        let filters = ["#", "+", "a", "a/#", "a/+", "+/b", "a/b", "+/+/#", "a/b/c", "b/#", "$a/#", "$a/b"];
+        let topics = ["a", "b", "a/a", "a/b", "b/b", "a/b/c", "b/a/c", "$a", "$a/b"];
+        for (one, other) in filters.iter().flat_map(|one| filters.map(|other| (one, other))) {
+            for topic in topics {
+                let is_shared = intersection(one, other).is_some_and(|shared| matches_text(&shared, topic));
+                assert_eq!(
+                    is_shared,
+                    matches_text(one, topic) && matches_text(other, topic),
+                    "{one} {other} {topic}"
+                );
+            }
+        }
+    }
+}
