@@ -2,7 +2,7 @@
 //! then drained and judged, all from one seed.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::check::Verdict;
 use super::run::{Driver, LedgerPlan};
@@ -36,6 +36,11 @@ pub fn crash_rounds(plan: LedgerPlan, rounds: Rounds, broker: &mut dyn Broker) -
     broker.start()?;
     broker.wait_listening()?;
     let mut driver = Driver::set_up(plan)?;
+    // On a busy machine, all lives could end before the first acknowledgement, and so prove nothing.
+    let began = Instant::now();
+    while driver.verdict().acknowledged == 0 && began.elapsed() < DRAIN_MAX {
+        driver.run_for(Duration::from_millis(10))?;
+    }
     for round in 1..=rounds.count {
         // One life in five is so short that recovery itself is cut.
         let short = rng.one_in(5);
