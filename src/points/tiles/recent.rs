@@ -147,6 +147,7 @@ impl Recent {
             }
             self.searched.push(field.to_owned());
         }
+        self.fields.expect_beside(birth);
         match own {
             Some(own) => self.fields.refresh(scan, own, &self.searched, now_ms)?,
             None => self.fields = LastFields::default(),

@@ -55,6 +55,9 @@ pub struct LastFields {
     /// Every reading after this time has been looked at.
     whole_since_ms: i64,
     live: LiveEnd,
+    /// The time of the reading for [`Self::note_beside`]. A search goes on until there, since that may have the only
+    /// value of a field.
+    beside_ms: Option<i64>,
 }
 
 /// How far a search goes on behind a reading.
@@ -105,6 +108,15 @@ impl LastFields {
     /// Readings that span less than this are one burst, and tell nothing of an interval.
     pub const BURST_MS: i64 = 5000;
 
+    /// Announces the series whose newest reading goes to [`Self::note_beside`]. After a new one all values are read
+    /// anew, since it may lack fields of the last one.
+    pub fn expect_beside(&mut self, beside: Option<&Member>) {
+        let time_ms = beside.map(|member| member.extent().last);
+        if self.beside_ms != time_ms {
+            *self = Self { beside_ms: time_ms, ..Self::default() };
+        }
+    }
+
     /// Takes the readings that have come since the last call. `wanted` are the fields that must not be left out.
     ///
     /// # Errors
@@ -133,6 +145,7 @@ impl LastFields {
             }
         }
         self.live = live;
+        self.beside_ms = before.beside_ms;
         let Some(newest_ms) = self.newest_ms else { return Ok(()) };
         // A newest reading that is older than before means that readings were deleted, or their times corrected.
         let since = before.newest_ms.filter(|before_ms| *before_ms <= newest_ms);
@@ -236,7 +249,8 @@ impl LastFields {
             self.note(item, wanted);
             readings += 1;
             bytes += item.payload.len();
-            let has_wanted = wanted.iter().all(|key| self.values.contains_key(key));
+            let has_wanted = wanted.iter().all(|key| self.values.contains_key(key))
+                && self.beside_ms.is_none_or(|beside_ms| item.time < beside_ms);
             goes_on = bytes < BYTES_MAX && readings < if has_wanted { READINGS_MAX } else { SEARCHED_MAX };
             goes_on
         })?;

@@ -91,7 +91,9 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
     assert_eq!(all[7]["fields"][1]["value"], 8.5, "the data is newer than the birth");
 
     // A new value proves that the tile was refreshed, and not taken from the cache.
-    device.publish("spBv1.0/g/NDATA/n", sparkplug_metric("x", 9.5, ""));
+    for x in [9.0; 70].into_iter().chain([9.5]) {
+        device.publish("spBv1.0/g/NDATA/n", sparkplug_metric("x", x, ""));
+    }
     let fields = |daemon: &Daemon| tiles(daemon, 8)[7]["fields"].as_array().unwrap().clone();
     wait_until("the tile is refreshed", || fields(&daemon).iter().any(|field| field["value"] == 9.5));
     assert_eq!(summary(&tiles(&daemon, 8)[7]), expected[7]);
@@ -99,6 +101,14 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
     daemon.terminate();
     daemon.start_listening();
     assert_eq!(refreshed, fields(&daemon), "a refreshed tile equals a newly read one");
+
+    for (name, count) in [("flow", 2), ("x", 1)] {
+        Client::new(&daemon).publish("spBv1.0/g/NBIRTH/n", sparkplug_metric(name, 3.0, ""));
+        wait_until("only the last birth counts", || {
+            let fields = fields(&daemon);
+            fields.len() == count && fields.iter().any(|field| field["value"] == 3.0)
+        });
+    }
 }
 
 #[test]
