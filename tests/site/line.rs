@@ -55,6 +55,8 @@ impl DerefMut for Line {
 pub struct Cable {
     protocol: ListenerProtocol,
     pub is_up: bool,
+    /// Nothing reaches the site while this is set.
+    pub holds_answers: bool,
     connection: Option<(Dial, ConnectionId)>,
     /// Connections that have ended.
     pub breaks: u32,
@@ -62,7 +64,7 @@ pub struct Cable {
 
 impl Cable {
     pub const fn new(protocol: ListenerProtocol) -> Self {
-        Self { protocol, is_up: true, connection: None, breaks: 0 }
+        Self { protocol, is_up: true, holds_answers: false, connection: None, breaks: 0 }
     }
 
     /// Does what the uplink asks for, and carries a piece in each direction. True when anything happened.
@@ -102,7 +104,7 @@ impl Cable {
             self.cut(near, far);
             return true;
         };
-        if !down.is_empty() {
+        if !down.is_empty() && !self.holds_answers {
             far.gateway.sent(far.now, id, down.len());
             far.settle();
             tell(near, dial, DialEvent::Received(&down));

@@ -15,7 +15,7 @@
 //! | `paging` | stories of one alarm, whose pages no import, replay or restart may change |
 //! | `watching` | stories of an operator who names, limits, groups and replaces sensors, none of which may go unwatched |
 //! | `failing_card` | stories of a read-only or full card, which must not end alarms or forwarding |
-//! | `backfill` | outages that are longer than the spool, after which no stored reading may be missing |
+//! | `backfill` | outages that are longer than the spool, after which no stored reading may be missing; what status reports promise |
 //! | `heap` | what a burst leaves on the heap, without a large story |
 //!
 //! ```text
@@ -55,6 +55,7 @@ mod settings;
 mod shrink;
 mod site;
 mod story;
+mod true_times;
 mod waiting_readings;
 mod watching;
 mod workers;

@@ -8,6 +8,8 @@
 //! ```
 
 mod cases;
+mod completeness;
+mod oracle;
 mod site;
 
 use gatewayd_base::random::Random;

@@ -156,3 +156,39 @@ fn a_slow_backlog_does_not_clear_a_newer_alarm() {
     assert_eq!(network.stored().len(), 73);
     assert_eq!(network.pages(), ["centre centre/alarms/warm/sensors/t raised"]);
 }
+
+#[test]
+fn a_backfilled_reading_joins_the_series_of_its_original() {
+    let formats = [
+        ("format = 'line-protocol'", "air,room=Küche n=N"),
+        ("format = 'senml'", r#"[{"n":"cellar","u":"Cel","v":N}]"#),
+        ("tags_from = 'tags'", r#"{"tags":{"room":"cellar"},"n":N}"#),
+        ("each = 'rooms'", r#"{"rooms":{"cellar":{"n":N}}}"#),
+    ];
+    let transports = [("mqtt5", ""), ("amqp091", ""), ("amqp10", ""), ("mqtt5", BATCHED)];
+    for ((keys, payload), (protocol, batched)) in formats.into_iter().zip(transports) {
+        let route = format!("[ingest.rooms]\ntopics = ['sensors/rooms']\n{keys}\n");
+        let mut network = Network::new(&format!("{route}{SITE_TAG}"));
+        // The centre has never seen the tag that the site's route adds.
+        let keys = format!("{batched}messages_max = 5\nbackfill = true\n{route}tags = {{ local = 'yes' }}");
+        let north = network.add("north", CENTRE, protocol, &keys);
+        network.set_line(north, false);
+        for n in 0..12 {
+            network.publish(north, "sensors/rooms", &payload.replace('N', &n.to_string()));
+            network.pass(10);
+        }
+        network.set_line(north, true);
+        network.pass(5000);
+
+        let mut stored = Vec::new();
+        let read = network.gateways[CENTRE].workers.query("rooms", |item| {
+            stored.push((item.origin.clone(), String::from_utf8_lossy(item.payload).into_owned()));
+            true
+        });
+        read.unwrap();
+        let (series, original) = stored.last().unwrap();
+        let expected = (0..12).map(|n| (series.clone(), original.replace("11", &n.to_string())));
+        assert_eq!(stored, Vec::from_iter(expected));
+        assert!(series.tags.len() > 1, "{series:?}");
+    }
+}
