@@ -14,6 +14,7 @@ mod drivers;
 mod memory;
 mod rules;
 mod serial;
+mod spools;
 mod unstored;
 mod uplinks;
 
@@ -198,6 +199,7 @@ pub fn findings_with(
             collections::check_payloads(&status.collections, examples, ask, &mut found);
             rules::check(config, &status.rules, &mut found);
             uplinks::check(config, status, &mut found);
+            spools::check(config, status, &mut found);
             running(status, grouping, &mut found);
         }
         Err(why) => found.push((Level::Problem, format!("gateway: {why}"))),
