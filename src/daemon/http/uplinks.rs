@@ -8,7 +8,7 @@ use super::gaps::with_gaps;
 use super::response::{HttpResponse, ok, whole};
 use super::scope;
 use super::state::HttpState;
-use crate::uplink::replay;
+use crate::uplink::{flush, replay};
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::moment;
 use gatewayd_base::topic::TopicFilter;
@@ -37,7 +37,10 @@ pub(super) async fn answer(
         }
         UplinkOperation::Pause => order(state, call.name(), Order::Pause).await,
         UplinkOperation::Resume => order(state, call.name(), Order::Resume).await,
-        UplinkOperation::Flush => order(state, call.name(), Order::Flush { parked: is_set("parked") }).await,
+        UplinkOperation::Flush => {
+            let status = order(state, call.name(), Order::Flush { parked: is_set("parked") }).await?;
+            Ok(flush::status_after_attempt(core, status).await)
+        }
         UplinkOperation::Move => {
             move_spool(state, call.name(), call.parameter("to").unwrap_or_default()).await
         }

@@ -1,10 +1,12 @@
 //! The sockets of uplinks: starts and closes a task for each connection that the gateway asks for.
 //!
 //! `dial` makes a connection and `connection` carries its bytes. `routes` notices that the network has
-//! changed, `probe` serves `uplink test`, and `replay` reads collections for `gatewayd replay`.
+//! changed, `probe` serves `uplink test`, `flush` serves `uplink flush`, and `replay` reads collections for
+//! `gatewayd replay`.
 
 mod connection;
 pub(super) mod dial;
+pub(super) mod flush;
 mod probe;
 mod proxy;
 pub(super) mod replay;
