@@ -235,6 +235,22 @@ def write_a_worker():
     """
 
 
+def store_readings_in_sql():
+    """test_sql_consumer.py checks the consumer closely. Here the unit's command runs in place of the service."""
+    install, publish, query, complete = commands("store-readings-in-sql")
+    start = re.search(r"^ExecStart=(.*)", (ROOT / "examples/uplink/gateway-consumer.service").read_text(), re.M)[1]
+    return f"""
+        mkdir -p /etc/systemd/system /var/lib/gateway-consumer
+        (cd "$0/examples/uplink"; {install.replace("sudo systemctl enable", ": enable")})
+        {at("rabbit")} {start} >consumer.txt & consumer=$!
+        until test -s consumer.txt; do kill -0 $consumer; sleep 0.05; done
+        {saved("store-readings-in-sql")}{publish}
+        until {query.strip()} | grep -Fx 'north|sensors/boiler|66.5'; do kill -0 $consumer; sleep 0.2; done
+        {complete.strip()} | grep -x 'north/cloud: unknown, no report covers it'
+        kill $consumer
+    """.replace("/usr/local/bin", str(Path.cwd()))
+
+
 def bought_devices():
     """Each measurement gets a point, and nothing else does."""
     print_names = "import json, sys; [print(tile['name']) for tile in json.load(sys.stdin)['tiles']]"
@@ -348,6 +364,7 @@ def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
         "move-from-mosquitto": move_from_mosquitto(),
         "getting-started": getting_started(),
         "write-a-worker": write_a_worker(),
+        "store-readings-in-sql": store_readings_in_sql(),
         "let-devices-in": typed("let-devices-in"),
         "bought-devices": bought_devices(),
         "alarms": typed("alarms"),
