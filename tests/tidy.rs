@@ -127,6 +127,7 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
     "StoreError",
     "StoreOptions",
     "last_writer",
+    "restore::restore_mark",
     "stopped_cleanly",
 ];
 
