@@ -15,6 +15,7 @@ struct Story {
     plan: Plan,
     random: Random,
     verify_s: u64,
+    expire_s: u64,
     /// For each tank, the seconds for which it has overflowed while its readings arrived and no problem named it.
     unnoticed_s: Vec<u64>,
     /// Until then, readings may not arrive.
@@ -22,7 +23,7 @@ struct Story {
     has_lost_power: bool,
 }
 
-fn pick<T: Copy>(random: &mut Random, choices: &[T]) -> T {
+pub fn pick<T: Copy>(random: &mut Random, choices: &[T]) -> T {
     choices[usize::try_from(random.below(choices.len() as u64)).unwrap()]
 }
 
@@ -35,12 +36,14 @@ impl Story {
             every_s: pick(&mut random, &[2, 5, 8]),
             is_clock_trusted: random.below(3) > 0,
         };
-        let verify_s = pick(&mut random, &[1, 5, 12]);
+        let verify_s = pick(&mut random, &[1, 5, 12, 20]);
+        let expire_s = pick(&mut random, &[4, 10, 10]);
         let always = protocol == Protocol::Modbus && random.below(3) == 0;
-        let keys = format!("verify = '{verify_s}s'\nalways = {always}\nper_day_max = 10000");
+        let keys =
+            format!("verify = '{verify_s}s'\nexpire = '{expire_s}s'\nalways = {always}\nper_day_max = 10000");
         let site = Site::new(plan, &(plan.config() + &keys));
         let unnoticed_s = vec![0; plan.tanks];
-        Self { site, plan, random, verify_s, unnoticed_s, readable_at_ms: 0, has_lost_power: false }
+        Self { site, plan, random, verify_s, expire_s, unnoticed_s, readable_at_ms: 0, has_lost_power: false }
     }
 
     fn disturb(&mut self) {
@@ -85,7 +88,12 @@ impl Story {
             self.check_overflows();
         }
 
-        let explained = seconds.div_ceil(self.plan.every_s) + seconds.div_ceil(self.verify_s) + 1;
+        // Beside the readings: a lost value is restored at once in each `verify`, and further repeats wait.
+        let wait_s = self.verify_s.min(self.expire_s * 3 / 4);
+        let explained = seconds.div_ceil(self.plan.every_s)
+            + seconds.div_ceil(self.verify_s)
+            + seconds.div_ceil(wait_s)
+            + 1;
         for tank in &self.site.tanks {
             let writes = tank.writes.len() as u64;
             assert!(writes <= explained, "{writes} writes in {seconds} s, with {:?}", self.plan);
