@@ -133,7 +133,7 @@ impl ReadingsNotice {
             }
             Self::OTHER_TYPE => {
                 format!(
-                    "a result is 0 because {}",
+                    "a comparison matches nothing because {}",
                     self.reason.as_deref().unwrap_or("its value has another type")
                 )
             }

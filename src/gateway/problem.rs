@@ -97,6 +97,7 @@ problem_kinds! {
     SetpointUnknown: "setpoint_unknown", "setpoint", Warning;
     SetpointDiffers: "setpoint_differs", "setpoint", Warning;
     SetpointFailed: "setpoint_failed", "setpoint", Warning;
+    SetpointConflict: "setpoint_conflict", "setpoint", Warning;
     SetpointLimit: "setpoint_limit", "setpoint", Warning;
 
     UplinkTroubled: "uplink_troubled", "uplink", Warning;

@@ -179,6 +179,9 @@ impl Deadband {
             let mut pairs = self.samples.iter().zip(&sent.samples).zip(&self.bands);
             let has_moved = pairs.any(|((sample, sent), (_, band))| sample.has_moved(*sent, *band));
             if !has_moved && (may_be_repeat || !is_stale(sent, step.plan, step.moment.listened_ms)) {
+                if !step.counters.uncomputed.is_empty() && step.plan.mapped(item).is_some() {
+                    step.counters.uncomputed.note_success(step.plan, item.origin);
+                }
                 step.counters.unreadable +=
                     u64::from(self.samples.iter().all(|one| one.kind == Type::Missing));
                 return;

@@ -54,9 +54,11 @@ mod table;
 mod tagging;
 mod trial;
 mod turn;
+mod uncomputed;
 mod unmatched_topics;
 mod upload;
 mod watchers;
+mod wrong_types;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -96,7 +98,8 @@ pub use step::{Output, arrival_hash};
 pub use summary::SummaryProperties;
 pub use trial::{ReplayRefused, Trial, joins_series, run_trial};
 use turn::Turn;
-pub use watchers::{UnwatchedTile, Watcher, keep_policy, unwatched_tiles, watchers};
+pub use uncomputed::{UncomputedCommand, next_uncomputed_command};
+pub use watchers::{UnwatchedTile, Watcher, Withheld, keep_policy, unwatched_tiles, watchers, withheld};
 
 /// Brings the readings of collections, a page at a time and in the order of their offsets.
 pub trait Feed {

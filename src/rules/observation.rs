@@ -3,7 +3,7 @@
 //! Only readings advance it, so it needs no timer, and an idle site draws no conclusion.
 
 /// Some devices send their fields in separate messages, so a few readings prove nothing.
-const READINGS_MIN: u64 = 20;
+pub(crate) const READINGS_MIN: u64 = 20;
 /// A device that reports daily has had two turns in this time.
 const LONG_MS: i64 = 2 * 86_400_000;
 /// The search for near misses looks at the first readings, and then at a sample. The stride is a prime, so that the

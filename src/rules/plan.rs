@@ -11,10 +11,12 @@ use gatewayd_config::rules::{
     Formula, RuleKind, Template, feeds_rule, has_payload_tags, is_written_topic, output_stores,
     relayed_topics,
 };
+use gatewayd_config::setpoints::COMMAND_PREFIX;
 use gatewayd_config::table::entries;
 use gatewayd_config::{RuleSettings, SiteConfig};
 use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
+use gatewayd_series::condition::why_no_value;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{Condition, FieldRef, Item, Origin, Query, Value, sparkplug};
 use jiff::tz::TimeZone;
@@ -45,6 +47,8 @@ pub(crate) struct Plan {
     relayed_topics: Vec<String>,
     /// It passes readings on to a collection that a rule reads.
     pub feeds_rule: bool,
+    /// Its messages are commands for set-points.
+    pub sends_commands: bool,
     /// For a rule with `inputs`, each collection that stores its output, with a filter for the topics.
     pub output_stores: Vec<(String, String)>,
     /// Payloads may have tags, so that several series can share a topic.
@@ -89,6 +93,7 @@ impl Plan {
             retention: collection.retention,
             relayed_topics: relayed_topics(config, &settings.collection),
             feeds_rule: feeds_rule(config, name, settings),
+            sends_commands: settings.output_topic().to_string().starts_with(COMMAND_PREFIX),
             output_stores: output_stores(config, name),
             series_max: collection.series_max as usize,
             has_payload_tags: has_payload_tags(config, &settings.collection),
@@ -235,6 +240,11 @@ impl Plan {
             && (self.has_payload_tags || is_written_topic(&self.settings.collection, &origin.topic));
         let tag = || if is_reserved { None } else { origin.tag(name) };
         level.or_else(tag).or_else(|| self.constants.get(name).map(String::as_str)).unwrap_or_default()
+    }
+
+    /// Why [`Plan::mapped`] makes nothing of a reading.
+    pub fn why_unmapped(&self, item: &Item<'_>) -> Option<String> {
+        self.settings.fields.values().find_map(|formula| why_no_value(formula.value.1.as_ref().ok()?, item))
     }
 
     /// The object that `fields` makes of a reading; `None` when none of them has a value.

@@ -19,6 +19,7 @@ use crate::step::{Counters, Delivery, Moment, Output, Step};
 use crate::summary::{Progress, Summaries};
 use crate::table::{Row, Table};
 use crate::unmatched_topics::UnmatchedTopics;
+use crate::wrong_types::WrongTypes;
 
 /// The state machine of each kind of rule.
 #[derive(Debug)]
@@ -38,6 +39,7 @@ pub(crate) struct Rule {
     pub group: Group,
     pub counters: Counters,
     pub missing_fields: MissingFields,
+    pub wrong_types: WrongTypes,
     pub unmatched_topics: UnmatchedTopics,
     pub machine: Machine,
     /// See [`Plan::selection`].
@@ -95,6 +97,7 @@ impl Rule {
             group,
             counters,
             missing_fields: MissingFields::new(&plan.settings),
+            wrong_types: WrongTypes::new(&plan.settings),
             unmatched_topics: UnmatchedTopics::new(&plan.settings.topics),
             machine,
             selection: None,
@@ -110,6 +113,7 @@ impl Rule {
         // The keys for those on call name no fields.
         if plan.settings.base != self.plan.settings.base {
             self.missing_fields = MissingFields::new(&plan.settings);
+            self.wrong_types = WrongTypes::new(&plan.settings);
             self.unmatched_topics = UnmatchedTopics::new(&plan.settings.topics);
         }
         match &mut self.machine {
@@ -150,7 +154,11 @@ impl Rule {
             return;
         }
 
-        if self.selection.as_ref().is_some_and(|query| !wants(query, selected)) {
+        let is_selected = self.selection.as_ref().is_none_or(|query| wants(query, selected));
+        if delivery.freshness != Freshness::History {
+            self.wrong_types.note(selected, is_selected, around.moment.listened_ms);
+        }
+        if !is_selected {
             let may_delay_others = item.measured && delivery.freshness == Freshness::Live;
             let (machine, mut step) = self.step(around);
             match machine {
@@ -238,7 +246,7 @@ impl Rule {
         matches!(&self.machine, Machine::Alarms(alarms) if alarms.is_timing(&self.plan))
     }
 
-    /// Forgets series, and returns their number. An expected topic begins its silence anew.
+    /// Forgets series, and returns their number. A topic in `expect` begins its silence anew.
     pub fn forget(&mut self, around: &mut Surroundings<'_>, is_meant: &dyn Fn(&Origin) -> bool) -> usize {
         let (machine, mut step) = self.step(around);
         match machine {
@@ -250,7 +258,7 @@ impl Rule {
             }
             Machine::Alarms(alarms) => {
                 let indexes = alarms.table.select(|origin, _| is_meant(origin));
-                indexes.iter().for_each(|index| alarms.forget(&mut step, *index));
+                indexes.iter().for_each(|index| alarms.forget_until_heard(&mut step, *index));
                 alarms.begin_review(step.plan);
                 indexes.len()
             }

@@ -52,21 +52,24 @@ fn names_its_readings(rule: &Rule) -> bool {
     !rule.plan.is_limits() && !rule.plan.is_computed()
 }
 
-/// The name of each rule that has yet to see one of its fields. Once that is a problem, it comes with the rest of a
-/// sentence about the rule, and with advice.
-pub fn awaiting_fields(rules: &Rules) -> impl Iterator<Item = (&str, Option<(String, &'static str)>)> {
-    let waiting =
-        rules.rules().filter(|(_, rule)| names_its_readings(rule) && !rule.missing_fields.is_empty());
-    waiting.map(|(_, rule)| (rule.plan.name.as_str(), rule.missing_fields.complaint()))
+/// The name of each rule that has yet to see one of its fields in a type that it can use. Once that is a problem, it
+/// comes with the rest of a sentence about the rule, and with advice.
+pub fn awaiting_fields(rules: &Rules) -> impl Iterator<Item = (&str, Option<(String, String)>)> {
+    let is_waiting = |rule: &Rule| !rule.missing_fields.is_empty() || rule.wrong_types.is_in_doubt();
+    let waiting = rules.rules().filter(move |(_, rule)| names_its_readings(rule) && is_waiting(rule));
+    waiting.map(|(_, rule)| {
+        let missing = || rule.missing_fields.complaint().map(|(text, advice)| (text, advice.to_owned()));
+        (rule.plan.name.as_str(), rule.wrong_types.complaint().or_else(missing))
+    })
 }
 
 /// The same for each rule with a filter that has yet to match a reading.
-pub fn awaiting_topics(rules: &Rules) -> impl Iterator<Item = (&str, Option<(String, &'static str)>)> {
+pub fn awaiting_topics(rules: &Rules) -> impl Iterator<Item = (&str, Option<(String, String)>)> {
     let waiting =
         rules.rules().filter(|(_, rule)| names_its_readings(rule) && !rule.unmatched_topics.is_empty());
     let advice = "correct the rule's topics, or the topic of the device";
     waiting.map(move |(_, rule)| {
-        (rule.plan.name.as_str(), rule.unmatched_topics.complaint().map(|text| (text, advice)))
+        (rule.plan.name.as_str(), rule.unmatched_topics.complaint().map(|text| (text, advice.to_owned())))
     })
 }
 

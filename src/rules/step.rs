@@ -9,6 +9,7 @@ use gatewayd_ingest::DATABASE_TOPICS;
 use gatewayd_series::{Item, Origin};
 
 use crate::plan::Plan;
+use crate::uncomputed::UncomputedCommands;
 
 /// A message that a rule wants published.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -82,6 +83,7 @@ pub(crate) struct Counters {
     pub late: u64,
     pub faults: u64,
     pub fault: Option<String>,
+    pub uncomputed: UncomputedCommands,
 }
 
 impl Counters {
@@ -162,8 +164,14 @@ impl Step<'_> {
         };
         let Some(payload) = payload else {
             self.counters.unreadable += 1;
+            if freshness == Freshness::Live {
+                self.counters
+                    .uncomputed
+                    .note_failure(self.plan, item.origin, || self.plan.why_unmapped(item));
+            }
             return false;
         };
+        self.counters.uncomputed.note_success(self.plan, item.origin);
         let Some(topic) = self.topic_for(item.origin) else { return false };
         let is_reading = !item.estimated;
         let sent = delivery.key_of(item).map(Sent::Reading);

@@ -6,7 +6,7 @@ use gatewayd_series::captions::{Captions, Unwatched};
 use gatewayd_series::{KeepPolicy, Origin};
 
 use crate::Rules;
-use crate::alarm::{Alarms, name_of};
+use crate::alarm::{Alarms, name_of, series_of};
 use crate::plan::Plan;
 use crate::rule::Machine;
 
@@ -87,6 +87,45 @@ pub fn watchers<'r>(rules: &'r Rules, collection: &str, origin: &Origin) -> Vec<
         }
     }
     watchers
+}
+
+/// Why nobody would be notified of a series now. The greater one lasts longer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Withheld {
+    Pending,
+    Muted,
+}
+
+impl Withheld {
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Muted => "muted",
+        }
+    }
+}
+
+/// What holds back the alarms of a series: those of the limits of `fields`, and of the rules with these `names`.
+#[must_use]
+pub fn withheld(
+    rules: &Rules,
+    (collection, origin): (&str, &Origin),
+    fields: &[String],
+    names: &[&str],
+) -> Option<Withheld> {
+    let of_rule = |(plan, alarms): (&Plan, &Alarms)| {
+        let of_series = |series: &Origin| {
+            let muted = alarms.mutes.of(series).map(|_| Withheld::Muted);
+            muted.or_else(|| alarms.is_pending(series).then_some(Withheld::Pending))
+        };
+        if plan.is_limits() {
+            fields.iter().filter_map(|field| of_series(&series_of(origin.clone(), field))).max()
+        } else {
+            names.contains(&plan.name.as_str()).then(|| of_series(origin))?
+        }
+    };
+    alarm_rules(rules).filter(|(plan, _)| plan.settings.collection == collection).filter_map(of_rule).max()
 }
 
 /// All tiles that their limits do not watch.

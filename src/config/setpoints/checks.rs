@@ -112,6 +112,14 @@ fn check_one(
         }
     }
 
+    check_values(setpoint)?;
+    let safe_value = setpoint.safe_value.as_ref().map(|value| setpoint.permitted(value));
+    setpoint.safe_value =
+        safe_value.transpose().map_err(|why| ("safe_value", format!("is not permitted: {why}")))?;
+    Ok(())
+}
+
+fn check_values(setpoint: &Setpoint) -> Result<(), Mistake> {
     refuse_if(setpoint.values.len() > VALUES_MAX, "values", &format!("has more than {VALUES_MAX} values"))?;
     match (setpoint.min, setpoint.max, setpoint.values.is_empty()) {
         (Some(min), Some(max), true) => refuse_if(min > max, "min", "is above max"),

@@ -60,6 +60,8 @@ table! {
         expire: Duration = 10 * SECOND, Time(SECOND, 10 * MINUTE);
         /// How long the device may take to show the value. `"0s"`: it is not checked.
         verify: Duration = 5 * SECOND, Time(Duration::ZERO, 5 * MINUTE);
+        /// While rules keep reversing each other, this value is written at once, and their other commands wait for `verify`.
+        safe_value: Option<Scalar> = None, OrEmpty(AnyScalar, "no command waits");
         /// Refuses a command without `id` and `time`, since a repeat of it could not be recognised.
         require_id_and_time: bool = false, Flag;
         /// Maximum number of writes to one device in 24 hours.

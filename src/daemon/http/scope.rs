@@ -141,6 +141,7 @@ const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
         ProblemKind::DriverFieldsFailing => Some("its readings lack fields"),
         ProblemKind::SetpointUnknown => Some("the result of a write is unknown"),
         ProblemKind::SetpointDiffers => Some("a device has not taken its value"),
+        ProblemKind::SetpointConflict => Some("rules keep reversing each other"),
         ProblemKind::SetpointLimit => Some("a device has reached per_day_max"),
         _ => None,
     }

@@ -139,7 +139,7 @@ impl Reloader {
         }
 
         let warnings = match self.trial.take() {
-            Some(trial) => self.adopt_candidate(&trial).await,
+            Some(trial) => Box::pin(self.adopt_candidate(&trial)).await,
             // The time ran out, or the gateway restarted, while the files were being installed.
             None => self.try_reload().await.map_err(Refusal::Invalid)?.warnings,
         };

@@ -177,7 +177,7 @@ impl Service for RuleService {
             problems.push(ProblemKind::RuleWithoutFields.about(
                 name,
                 format!("rule {name} {complaint}"),
-                advice,
+                &advice,
             ));
         }
         for (name, complaint) in awaiting_topics(&self.rules) {
@@ -185,7 +185,7 @@ impl Service for RuleService {
             problems.push(ProblemKind::RuleWithoutReadings.about(
                 name,
                 format!("rule {name} {complaint}"),
-                advice,
+                &advice,
             ));
         }
         for (name, complaint) in faulty_inputs(&self.rules, now) {
@@ -215,7 +215,9 @@ impl Gateway {
         self.with_services(now, |services, context| {
             let (rules, feed) = &mut services.rules.rules_and_feed(context.streams);
             feed.uplinks = Some(&services.uplinks);
-            rules.take_turn(now, context.broker, feed)
+            let job = rules.take_turn(now, context.broker, feed);
+            services.report_uncomputed_commands(context);
+            job
         })
     }
 

@@ -215,8 +215,8 @@ impl Row {
             other => other,
         };
         let number = match evaluate(expression, &input) {
-            Some(condition::Field::Text(text)) => return FieldResult::Text(text.into_owned()),
-            Some(condition::Field::Number(number)) => Number::of_float(number),
+            Ok(condition::Field::Text(text)) => return FieldResult::Text(text.into_owned()),
+            Ok(condition::Field::Number(number)) => Number::of_float(number),
             _ => None,
         };
         let scaled = number.and_then(|number| number.scaled(scale, offset));

@@ -1,8 +1,8 @@
 //! The last value of each field that a rule's conditions look at. Many devices send only what has changed.
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
-use gatewayd_series::condition::without_fields;
-use gatewayd_series::{Condition, Field, FieldRef, Item, Origin, Value};
+use gatewayd_series::condition::{field_of_value, without_fields};
+use gatewayd_series::{Condition, FieldRef, Item, Origin, Value};
 
 use crate::plan::Plan;
 
@@ -55,7 +55,7 @@ impl Known {
     fn complete(&self, plan: &Plan, condition: &Condition, item: &Item<'_>) -> Option<bool> {
         condition.judge_with(item, &|wanted| {
             let (name, _) = plan.condition_fields.iter().find(|(_, field)| field == wanted)?;
-            self.iter().find(|(known, _)| known == name).map(|(_, value)| field_of(value))
+            self.iter().find(|(known, _)| known == name).map(|(_, value)| field_of_value(value))
         })
     }
 
@@ -166,15 +166,5 @@ fn in_payload(field: &FieldRef, item: &Item<'_>) -> Value {
     match field.value(&Item { origin: &Origin::default(), ..*item }) {
         Value::Text(text) | Value::Large(text) if text.len() > TEXT_BYTES_MAX => Value::Whole,
         value => value,
-    }
-}
-
-fn field_of(value: &Value) -> Field<'_> {
-    match value {
-        Value::Number(_) | Value::Large(_) => value.number().map_or(Field::Whole, Field::Number),
-        Value::Text(text) => Field::Text((&**text).into()),
-        Value::Truth(truth) => Field::Truth(*truth),
-        Value::Null => Field::Null,
-        Value::Missing | Value::Whole | Value::List(_) => Field::Whole,
     }
 }

@@ -60,7 +60,7 @@ use extractors::Extractors;
 pub(crate) use forgetting::Subject;
 use hours::WeeklyHours;
 pub(crate) use mutes::{Mute, Mutes};
-pub(crate) use points::{FIELD_TAG, comparisons, field_of, sensor_and_field};
+pub(crate) use points::{FIELD_TAG, comparisons, field_of, sensor_and_field, series_of};
 use review::Review;
 pub(crate) use sentence::name_of;
 pub(crate) use survey::{Survey, SurveyJob, SurveyPage};
@@ -144,6 +144,12 @@ impl Alarms {
     /// The numbers of raised and of silent series.
     pub const fn open(&self) -> (usize, usize) {
         (self.counts[State::Raised as usize], self.counts[State::Silent as usize])
+    }
+
+    /// Whether a series meets its condition, but not yet for long enough.
+    pub fn is_pending(&self, origin: &Origin) -> bool {
+        let row = self.table.find(origin).and_then(|index| self.table.get(index));
+        row.is_some_and(|(_, watch)| matches!(watch.phase, Phase::Pending(_)))
     }
 
     /// When the next timer is due, the next mute ends, hours begin or end, or the survey goes on.
@@ -401,6 +407,7 @@ impl Alarms {
         let index = self.table.insert(origin.clone(), watch);
         self.owners.insert(topic, index);
         self.counts[State::Ok as usize] += 1;
+        self.review_forgotten(plan, &origin.topic);
         self.update(plan, index);
         Some(index)
     }

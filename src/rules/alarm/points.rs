@@ -61,7 +61,7 @@ pub(super) fn may_lapse(plan: &Plan, sensor: &Origin, key: &str, limits: &PointL
 }
 
 /// The series of a point.
-pub(super) fn series_of(mut sensor: Origin, field: &str) -> Origin {
+pub(crate) fn series_of(mut sensor: Origin, field: &str) -> Origin {
     sensor.tags.reserve_exact(1);
     sensor.tags.push((FIELD_TAG.into(), field.into()));
     sensor
@@ -82,6 +82,37 @@ fn set_series(series: &mut Origin, sensor: &Origin, field: &str) {
         set(&mut tag.0, name);
         set(&mut tag.1, value);
     }
+}
+
+/// A point with a no-data time whose caption names its topic, so that it is watched before it has reported.
+pub(super) struct ExpectedPoint {
+    pub origin: Origin,
+    pub limits: PointLimits,
+    field: String,
+    /// Those that the caption names.
+    tags: BTreeMap<String, String>,
+}
+
+pub(super) fn expected_points(plan: &Plan, topic: &str) -> Vec<ExpectedPoint> {
+    let mut points = Vec::new();
+    for written in plan.captions.exact_for(topic) {
+        let sensor = plan.tagging.series_with(topic, &written.tags);
+        let caption = plan.captions.of(&sensor);
+        for (field, limits) in caption.limits() {
+            // A member of a group may lack the group's field, and so may one of two collections. The survey adds
+            // those that have sent it.
+            let has_field = caption.has_own_limits(&field) || caption.main() == Some(&field);
+            if limits.no_data_ms.is_some()
+                && has_field
+                && plan.collections_storing(topic) == 1
+                && plan.tagging.stores(topic)
+            {
+                let origin = series_of(sensor.clone(), &field);
+                points.push(ExpectedPoint { origin, limits, field, tags: written.tags.clone() });
+            }
+        }
+    }
+    points
 }
 
 /// The comparisons that raise the alarm of a point.
@@ -249,38 +280,28 @@ impl Alarms {
     /// Starts "no data" for the points on a topic that have no row, since a sensor may be dead when it gets its limit.
     pub(super) fn expect_points(&mut self, step: &mut Step<'_>, topic: &str) {
         let plan = step.plan;
-        for written in plan.captions.exact_for(topic) {
-            let sensor = plan.tagging.series_with(topic, &written.tags);
-            let caption = plan.captions.of(&sensor);
-            for (field, limits) in caption.limits() {
-                let collections = plan.collections_storing(topic);
-                if collections == 0 {
-                    step.counters
-                        .note_fault(format!("the limits of {topic:.80} cannot apply: add a route for it"));
-                }
-
-                // A member of a group may lack the group's field, and so may one of two collections. The survey adds
-                // those that have sent it.
-                let has_field = caption.has_own_limits(&field) || caption.main() == Some(&field);
-                let is_due = limits.no_data_ms.is_some()
-                    && has_field
-                    && collections == 1
-                    && plan.tagging.stores(topic);
-                let origin = series_of(sensor.clone(), &field);
-                if is_due
-                    && self.table.find(&origin).is_none()
-                    && !self.has_point(plan, topic, &written.tags, &field)
-                {
-                    self.expect(step, &origin);
-                }
+        let has_limits = |tags| !plan.captions.of(&plan.tagging.series_with(topic, tags)).limits().is_empty();
+        if plan.collections_storing(topic) == 0
+            && plan.captions.exact_for(topic).any(|written| has_limits(&written.tags))
+        {
+            step.counters.note_fault(format!("the limits of {topic:.80} cannot apply: add a route for it"));
+        }
+        for point in expected_points(plan, topic) {
+            if !self.has_row(plan, &point) && !self.survey.is_forgotten(&point) {
+                self.expect(step, &point.origin);
             }
         }
     }
 
-    fn has_point(&self, plan: &Plan, topic: &str, tags: &BTreeMap<String, String>, field: &str) -> bool {
-        let rows = self.points_on(plan, topic).into_iter().filter_map(|index| self.table.get(index));
+    /// Whether the point has a row, perhaps with more tags than its caption names.
+    pub(super) fn has_row(&self, plan: &Plan, point: &ExpectedPoint) -> bool {
+        if self.table.find(&point.origin).is_some() {
+            return true;
+        }
+        let rows =
+            self.points_on(plan, &point.origin.topic).into_iter().filter_map(|index| self.table.get(index));
         rows.map(|(origin, _)| sensor_and_field(origin))
-            .any(|(sensor, key)| key == field && has_tags(&sensor, tags))
+            .any(|(sensor, key)| key == point.field && has_tags(&sensor, &point.tags))
     }
 
     /// The row that expects a point, which has turned out to have more tags than its caption names.

@@ -2,11 +2,11 @@
 
 use gatewayd_config::rules::ERRORS_FIELD;
 use gatewayd_documents::json::Object;
-use gatewayd_series::captions::comparable_number;
-use gatewayd_series::condition::{Expression, evaluate};
+use gatewayd_series::condition::{Expression, Unknown, evaluate, field_of_value};
 use gatewayd_series::{Field, FieldRef, Value};
 
 use super::input::{Absence, Selector};
+use crate::observation::READINGS_MIN;
 use crate::plan::Plan;
 
 /// One field of the output.
@@ -16,6 +16,16 @@ pub(super) struct Formula {
     expression: Expression,
     /// The position of the input for each of the expression's references.
     inputs: Vec<usize>,
+    types: Types,
+}
+
+/// What a formula has met since the rule got its settings.
+#[derive(Clone, Copy, Debug)]
+enum Types {
+    Untried,
+    /// Only wrong types: the last of them, and their number.
+    Wrong(Unknown, u64),
+    Fitting,
 }
 
 impl Formula {
@@ -25,7 +35,7 @@ impl Formula {
             let expression = expression?;
             let position = |used: &FieldRef| inputs.iter().position(|input| input.name == used.to_string());
             let inputs = expression.field_refs().iter().map(position).collect::<Option<_>>()?;
-            Some(Self { name: name.clone(), expression, inputs })
+            Some(Self { name: name.clone(), expression, inputs, types: Types::Untried })
         };
         let fields = &plan.settings.fields;
         if fields.is_empty() {
@@ -37,43 +47,54 @@ impl Formula {
         fields.iter().filter_map(|(name, written)| formula(name, written.value.1.clone().ok())).collect()
     }
 
+    /// A sentence about it, if it keeps meeting the wrong type.
+    pub fn complaint(&self) -> Option<String> {
+        let Types::Wrong(unknown, READINGS_MIN..) = self.types else { return None };
+        let why = unknown.describe(self.expression.field_refs());
+        Some(format!(
+            "`fields.{}` meets the wrong type: {why}; it can be copied without arithmetic",
+            self.name
+        ))
+    }
+
     /// Its value as JSON, or why it has none.
-    fn json(&self, inputs: &[Selector], values: &[Result<Value, Absence>]) -> Result<String, String> {
+    fn json(&mut self, inputs: &[Selector], values: &[Result<Value, Absence>]) -> Result<String, String> {
         let complaint = |at: usize, absence: Absence| format!("{} {absence}", inputs[at].name);
         let mut operands = Vec::with_capacity(self.inputs.len());
         for &at in &self.inputs {
             operands.push(values[at].as_ref().map_err(|absence| complaint(at, *absence))?);
         }
 
-        let field_of = |at: usize| match operands[at] {
-            Value::Truth(truth) => Some(Field::Truth(*truth)),
-            Value::Text(text) => Some(Field::Text((&**text).into())),
-            other => other.number().map(Field::Number),
+        let field_of = |at: usize| Some(field_of_value(operands[at]));
+        let result = evaluate(&self.expression, &field_of);
+        self.types = match (self.types, &result) {
+            (Types::Fitting, _) | (_, Ok(_) | Err(Unknown::NotFinite)) => Types::Fitting,
+            (Types::Untried, Err(unknown)) => Types::Wrong(*unknown, 1),
+            (Types::Wrong(_, count), Err(unknown)) => Types::Wrong(*unknown, count + 1),
         };
-        // A boolean that is only copied stays one. In arithmetic it is 0 or 1.
-        let number_of = |at: usize| comparable_number(operands[at]).map(Field::Number);
-        let result = evaluate(&self.expression, &field_of).or_else(|| evaluate(&self.expression, &number_of));
         match (result, operands.as_slice()) {
             // A number that is only copied keeps the digits that no double holds.
-            (result, [large @ Value::Large(_)]) if result == field_of(0) => Ok(large.json()),
+            (Ok(result), [large @ Value::Large(_)]) if result == field_of_value(large) => Ok(large.json()),
             // Adding zero turns -0 into 0.
-            (Some(Field::Number(number)), _) => Ok(Value::of(number + 0.0).json()),
-            (Some(Field::Text(text)), _) => Ok(Value::Text(text.into()).json()),
-            (Some(Field::Truth(truth)), _) => Ok(truth.to_string()),
-            _ => Err(operands.iter().position(|value| comparable_number(value).is_none()).map_or_else(
-                || "division by zero, or overflow".to_owned(),
-                |at| complaint(self.inputs[at], Absence::NoNumber),
-            )),
+            (Ok(Field::Number(number)), _) => Ok(Value::of(number + 0.0).json()),
+            (Ok(Field::Text(text)), _) => Ok(Value::Text(text.into()).json()),
+            (Ok(Field::Truth(truth)), _) => Ok(truth.to_string()),
+            (Ok(Field::Null | Field::Whole), _) => Err(self
+                .inputs
+                .first()
+                .map_or_else(|| "it is null".to_owned(), |at| complaint(*at, Absence::NoNumber))),
+            (Err(Unknown::Type { place, .. }), _) => Err(complaint(self.inputs[place], Absence::NoNumber)),
+            (Err(unknown), _) => Err(unknown.describe(self.expression.field_refs())),
         }
     }
 }
 
-/// The output; `None` if no field that depends on an input has a value.
+/// The output. If no field that depends on an input has a value, the reason of the first.
 pub(super) fn payload(
-    formulas: &[Formula],
+    formulas: &mut [Formula],
     inputs: &[Selector],
     values: &[Result<Value, Absence>],
-) -> Option<String> {
+) -> Result<String, Option<String>> {
     let mut object = Object::default();
     let mut errors = Vec::new();
     let mut has_value = false;
@@ -93,5 +114,5 @@ pub(super) fn payload(
         }
         listed.end();
     }
-    has_value.then(|| object.into_string())
+    if has_value { Ok(object.into_string()) } else { Err(errors.into_iter().next().map(|(_, why)| why)) }
 }

@@ -370,7 +370,7 @@ impl Computed {
         self.table.touch(index);
     }
 
-    fn output(&self, step: &mut Step<'_>, index: u32, now: Moment) -> Option<Output> {
+    fn output(&mut self, step: &mut Step<'_>, index: u32, now: Moment) -> Option<Output> {
         let (origin, Entry::Group(group)) = self.table.get(index)? else { return None };
         let Source { time_ms, is_estimated, key, .. } = *self.newest(group, now)?;
         let slots = || group.parts.iter().map(|part| &self.slots[part.slot]);
@@ -385,7 +385,14 @@ impl Computed {
         }
 
         let values: Vec<_> = slots().map(|slot| self.value_of(slot, now, Some(time_ms))).collect();
-        let payload = formulas::payload(&self.formulas, &self.inputs, &values)?.into();
+        let payload = match formulas::payload(&mut self.formulas, &self.inputs, &values) {
+            Ok(payload) => payload.into(),
+            Err(why) => {
+                step.counters.uncomputed.note_failure(step.plan, origin, || why);
+                return None;
+            }
+        };
+        step.counters.uncomputed.note_success(step.plan, origin);
         let topic = step.topic_for(origin)?;
         Some(Output {
             topic,

@@ -5,6 +5,7 @@ use gatewayd_config::rules::INPUT_AGE_MAX;
 use gatewayd_documents::RuleInput;
 
 use super::Computed;
+use super::formulas::Formula;
 use super::input::Absence;
 use super::slots::Slot;
 use crate::plan::millis;
@@ -49,8 +50,8 @@ impl Computed {
         }
     }
 
-    /// The rest of a sentence about the rule, if an input lacks series or has too many. It names no group, since its
-    /// reader may not see the topics.
+    /// The rest of a sentence about the rule, if an input lacks series, has too many, or is of the wrong type. It
+    /// names no group, since its reader may not see the topics.
     pub fn complaint(&self, now: Moment) -> Option<String> {
         let mut complaints = Vec::new();
         for (at, input) in self.inputs.iter().enumerate() {
@@ -76,6 +77,7 @@ impl Computed {
             };
             complaints.push(format!("the input {} {first}{extent}", input.name));
         }
+        complaints.extend(self.formulas.iter().find_map(Formula::complaint));
         (!complaints.is_empty()).then(|| complaints.join("; "))
     }
 }

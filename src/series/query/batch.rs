@@ -8,7 +8,7 @@ use crate::encoding::slots::Slots;
 use crate::encoding::stamps::Stamps;
 use crate::query::Query;
 use crate::query::bound::Bound;
-use crate::query::condition::{Condition, FieldRef};
+use crate::query::condition::{Condition, FieldRef, TypeCheck};
 use crate::query::point::{PointReader, View};
 use crate::terms::digests;
 use crate::terms::origin::Origin;
@@ -42,6 +42,35 @@ impl<'q> Projection<'q> {
 
     fn bind(&self, named: &'q [FieldRef], origin: Option<&Origin>, chunk: &'q Chunk) -> Vec<Bound<'q>> {
         named.iter().map(|named| Bound::new(self.stored(named, origin), chunk)).collect()
+    }
+
+    /// Shows readings to the check of the query's condition, until that is done.
+    pub fn check_types(
+        &self,
+        check: &mut TypeCheck,
+        origin: Option<&Origin>,
+        chunk: &'q Chunk,
+        rows: &[usize],
+    ) {
+        let Some(condition) = self.query.condition.as_ref().filter(|_| !check.is_done()) else { return };
+        // Only the fields of this projection's condition are decoded.
+        let bind = |field: &FieldRef| {
+            let named = condition.field_refs().iter().find(|named| *named == field)?;
+            Some(Bound::new(self.stored(named, origin), chunk))
+        };
+        let Some(fields) = check.fields().iter().map(bind).collect::<Option<Vec<_>>>() else { return };
+        let has_fixed_types =
+            origin.is_some() && fields.iter().all(|field| field.is_constant() || field.numbers().is_some());
+
+        for &row in rows {
+            let own = chunk.identity(row).and_then(Origin::read).filter(|own| self.query.takes(own));
+            let Some(origin) = origin.or(own.as_ref()) else { continue };
+            let values: Vec<_> = fields.iter().map(|field| field.field(row, origin)).collect();
+            check.observe_values(&values, true);
+            if has_fixed_types || check.is_done() {
+                break;
+            }
+        }
     }
 
     /// The slots of a skeleton that its fields, groups and condition look at.

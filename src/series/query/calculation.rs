@@ -9,11 +9,11 @@ use gatewayd_base::text::excerpt;
 
 use crate::query::aggregate::{Aggregate, Argument, Function};
 use crate::query::aggregate_syntax::call_bytes;
-use crate::query::condition::{Expression, Field, evaluate};
+use crate::query::condition::{Expression, Field, Unknown, ValueType, evaluate, field_of_value};
 use crate::query::gaps::Gaps;
-use crate::query::held::number_or_truth;
 use crate::query::notices::Notice;
 use crate::query::{Bucket, Query, Sink};
+use crate::terms::captions::comparable_number;
 use crate::terms::path::Path;
 use crate::terms::reading::Item;
 use crate::terms::time::ExactTime;
@@ -100,14 +100,14 @@ impl Aggregate {
             let is_null = matches!(values[0], Value::Missing | Value::Null);
             return if is_null { Err(NoValue::NoReadings(self)) } else { Ok(values[0].clone()) };
         };
-        for (term, value) in calculation.terms.iter().zip(values) {
-            if number_or_truth(value).is_none() {
-                return Err(if value.is_scalar() { NoValue::Text(term) } else { NoValue::NoReadings(term) });
-            }
-        }
-        match evaluate(&calculation.expression, &|at| number_or_truth(&values[at]).map(Field::Number)) {
-            Some(Field::Number(number)) => Ok(Value::of(number)),
-            _ => Err(NoValue::NotFinite(self)),
+        let (terms, expression) = (&calculation.terms, &calculation.expression);
+        match evaluate(expression, &|at| values[at].is_scalar().then(|| field_of_value(&values[at]))) {
+            Ok(Field::Number(number)) => Ok(Value::of(number)),
+            // A single term in brackets is a number too.
+            Ok(_) => comparable_number(&values[0]).map(Value::of).ok_or(NoValue::Text(&terms[0])),
+            Err(Unknown::Missing(place)) => Err(NoValue::NoReadings(&terms[place])),
+            Err(Unknown::Type { place, found: ValueType::Text, .. }) => Err(NoValue::Text(&terms[place])),
+            Err(_) => Err(NoValue::NotFinite(self)),
         }
     }
 }

@@ -20,6 +20,7 @@ use crate::query::order::Order;
 use crate::query::snapshot::Member;
 use crate::query::states::{State, StateTotal};
 use crate::query::walk::Context;
+use crate::terms::captions::comparable_number;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 use crate::terms::value::Value;
@@ -61,7 +62,7 @@ impl HeldField {
     fn said(&self, since: ExactTime, value: &Value) -> Said {
         let after = |gap_ms: i64| ExactTime { ms: since.ms.saturating_add(gap_ms), ..since };
         let until = self.gap_max_ms.map_or(ExactTime::MAX, after);
-        Said { since, until, number: number_or_truth(value), state: self.state_of(value) }
+        Said { since, until, number: comparable_number(value), state: self.state_of(value) }
     }
 
     fn count(&mut self, cell: &mut Cell, said: &Said, duration_ms: f64) {
@@ -79,14 +80,6 @@ impl HeldField {
         }
         let is_named = self.states.as_ref().is_some_and(|named| named.contains(state));
         cell.states().add(state, duration_ms, f64::from(u8::from(is_start)), is_named);
-    }
-}
-
-/// The number of a value, where `true` is 1 and `false` is 0.
-pub(super) fn number_or_truth(value: &Value) -> Option<f64> {
-    match value {
-        Value::Truth(truth) => Some(f64::from(u8::from(*truth))),
-        other => other.number(),
     }
 }
 

@@ -299,6 +299,7 @@ impl<'m> Turn<'_, 'm> {
             cursor.batch_bytes.min(share_bytes.max(self.used_bytes))
         };
         let (batch, seen) = Batch::of(projection, origin, chunk, rows, bytes_max, keeps_rejected);
+        projection.check_types(&mut context.types, origin, chunk, &rows[..seen]);
         cursor.walk.advance(seen);
         context.report.readings += seen as u64;
         self.used_bytes = self.used_bytes.saturating_add(batch.bytes);

@@ -336,6 +336,9 @@ pub fn run(query: &Query, source: &mut dyn Source, sink: &mut dyn Sink) -> Resul
     let members: Vec<&Member> = snapshot.members.iter().collect();
     let mut scan = Scan::new(&snapshot, source);
     let members = relevance::relevant_members(&mut scan, &members, query, &[])?;
+    if let Some(condition) = &query.condition {
+        scan.0.types.add_selection("where", condition);
+    }
     let mut left = query.limit.unwrap_or(u64::MAX);
     let mut wants_more = || {
         left -= 1;
@@ -349,6 +352,10 @@ pub fn run(query: &Query, source: &mut dyn Source, sink: &mut dyn Sink) -> Resul
         scan.exact_buckets(&members, query, query.span(), &mut |bucket, _| {
             sink.bucket(bucket) && wants_more()
         })?;
+    }
+    if let Some(condition::Mismatch { reason, advice }) = scan.0.types.mismatch(1) {
+        let span = query.since.unwrap_or(i64::MIN)..query.until.unwrap_or(i64::MAX);
+        notices::Notice::other_type(format!("{reason}; {advice}"), &span).tell(&snapshot.file.watchers);
     }
     Ok(scan.0.report)
 }

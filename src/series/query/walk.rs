@@ -15,6 +15,7 @@ use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, Row};
 use crate::encoding::slots::{Needed, Slots};
+use crate::query::condition::TypeCheck;
 use crate::query::gaps::{GapBounds, SeriesGap};
 use crate::query::order::{END, Key, OFFSET_MAX, Order, successor};
 use crate::query::snapshot::{FileState, Member};
@@ -40,6 +41,8 @@ pub(crate) struct Context<'c> {
     pub source: &'c mut dyn Source,
     pub report: Report,
     pub counters: CounterReport,
+    /// Watches the query's condition, if its answer is to have a notice of wrong types.
+    pub types: TypeCheck,
     /// The gaps that the report has counted.
     damaged: BTreeSet<(SeriesId, (i64, i64))>,
     /// Set while readings outside the query's span are read only to judge those within it.
@@ -55,6 +58,7 @@ impl<'c> Context<'c> {
             source,
             report: Report::default(),
             counters: CounterReport::default(),
+            types: TypeCheck::default(),
             damaged: BTreeSet::new(),
             ignores_gaps: false,
             first_gap: None,

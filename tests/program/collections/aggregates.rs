@@ -313,6 +313,8 @@ fn a_value_of_another_type_has_a_notice_and_a_duration_is_no_value() {
         assert!(notes(aggregate).contains("but the field has only booleans"), "{aggregate}");
     }
     assert_eq!(notes("time_in(running, false)"), "");
+    let (_, note) = first_hour(&daemon, &["--agg", "count", "--where", "running = 1"]);
+    assert!(note.contains("a form that works is `running = true`"), "{note}");
 
     let (code, _, err) = run(&daemon, &["query", "readings", "--agg", "time_in(running, 30m)"]);
     assert!(code != Some(0) && err.contains("needs a value before its longest gap"), "{err}");

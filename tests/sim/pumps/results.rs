@@ -6,12 +6,12 @@ use serde_json::json;
 use super::site::{Behaviour, PROTOCOLS, Plan, Protocol, Site};
 
 /// A site whose controller reports only when it is written, so that the test sends the levels.
-fn quiet_site(protocol: Protocol, keys: &str) -> Site {
+pub fn quiet_site(protocol: Protocol, keys: &str) -> Site {
     let plan = Plan { every_s: 3600, ..Plan::of(protocol) };
     Site::new(plan, &(plan.config() + keys))
 }
 
-fn send_level(site: &mut Site, level: u8) {
+pub fn send_level(site: &mut Site, level: u8) {
     site.publish("sensors/tank/1", &json!({ "level": level }));
     site.pass(1);
 }
@@ -108,15 +108,22 @@ fn the_problem_of_a_forgetful_device_stands_while_the_rule_tries_again() {
 }
 
 #[test]
-fn a_joined_command_runs_when_verify_ends_if_the_value_has_gone() {
+fn a_joined_command_needs_no_write_if_the_value_stays() {
     for protocol in PROTOCOLS {
-        for (behaviour, keys, second, writes) in [
-            (Behaviour::Obeys, "expire = '2s'", "unchanged", 1),
-            (Behaviour::Forgets, "", "verified", 2),
-            (Behaviour::Forgets, "expire = '2s'", "expired", 1),
-        ] {
+        let mut site = quiet_site(protocol, "expire = '2s'");
+        send_level(&mut site, 10);
+        send_level(&mut site, 11);
+        site.pass(4);
+        assert_eq!((site.outcomes(), site.tanks[0].writes.len()), (vec!["verified", "unchanged"], 1));
+    }
+}
+
+#[test]
+fn a_joined_command_runs_when_verify_ends_if_only_the_last_read_shows_the_loss() {
+    for protocol in [Protocol::Modbus, Protocol::Driver] {
+        for (keys, second, writes) in [("", "verified", 2), ("expire = '2s'", "expired", 1)] {
             let mut site = quiet_site(protocol, keys);
-            site.tanks[0].behaviour = behaviour;
+            site.tanks[0].behaviour = Behaviour::Forgets;
             send_level(&mut site, 10);
             send_level(&mut site, 11);
             site.pass(2);
@@ -128,22 +135,33 @@ fn a_joined_command_runs_when_verify_ends_if_the_value_has_gone() {
 }
 
 #[test]
-fn with_the_times_of_the_guide_a_joined_correction_does_not_expire() {
-    let guide = include_str!("../../../docs/guides/run-a-pumping-station.md");
-    let times = guide.lines().filter(|line| line.starts_with("verify =") || line.starts_with("expire ="));
-    let keys = times.collect::<Vec<_>>().join("\n");
-    for failure in [Behaviour::Forgets, Behaviour::Rejects] {
-        let mut site = quiet_site(Protocol::Mqtt, &keys);
-        site.tanks[0].run = 1;
-        site.tanks[0].behaviour = failure;
-        send_level(&mut site, 90);
-        site.tanks[0].behaviour = Behaviour::Obeys;
-        send_level(&mut site, 91);
-        assert_eq!(site.tanks[0].run, 1);
-
-        site.pass(65);
-        assert_eq!((&*site.tanks[0].writes, &*site.problems()), (&[0, 0][..], ""), "{failure:?}");
+fn the_first_repeat_after_a_loss_leaves_at_once_and_the_next_before_it_expires() {
+    for protocol in PROTOCOLS {
+        let plan = Plan { every_s: 1, ..Plan::of(protocol) };
+        let mut site = Site::new(plan, &(plan.config() + "verify = '30s'"));
+        for writes in [1, 2, 2] {
+            site.tanks[0].run = 1;
+            site.pass(2);
+            send_level(&mut site, 90);
+            assert_eq!(site.tanks[0].writes.len(), writes, "{protocol:?}");
+        }
+        site.pass(8);
+        assert_eq!((site.outcomes(), site.tanks[0].run), (vec!["verified"; 3], 0), "{protocol:?}");
     }
+}
+
+#[test]
+fn a_repeat_does_not_cut_short_the_time_to_show_a_value() {
+    let mut site = quiet_site(Protocol::Mqtt, "verify = '30s'\nexpire = '40s'");
+    site.tanks[0].run = 1;
+    site.tanks[0].behaviour = Behaviour::Rejects;
+    send_level(&mut site, 90);
+    site.tanks[0].behaviour = Behaviour::Obeys;
+    send_level(&mut site, 91);
+    assert_eq!(site.tanks[0].run, 1);
+
+    site.pass(65);
+    assert_eq!((&*site.tanks[0].writes, &*site.problems()), (&[0, 0][..], ""));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use gatewayd_documents::{Setpoint, SetpointDevice, SetpointResult};
 use gatewayd_ingest::binary::Scalar;
 
 use super::command::{Command, CommandSender, SetpointRequest, json_of};
+use super::conflict::Conflict;
 use super::replies::{CommandRejection, ReplyAddress, SetpointOutput};
 use super::table_of;
 use crate::{Gateway, Ticket};
@@ -91,16 +92,25 @@ impl SetpointCalls for Gateway {
 
     fn setpoint_list(&self, now: Now, sender: &CommandSender, may_read: MayRead<'_>) -> Vec<Setpoint> {
         let state = &self.services.setpoints;
-        let names: BTreeSet<&String> =
-            state.reports.last.keys().chain(state.devices.by_name.keys()).collect_tree();
+        let names: BTreeSet<&String> = state
+            .reports
+            .last
+            .keys()
+            .chain(state.devices.by_name.keys())
+            .chain(state.devices_in_conflict())
+            .collect_tree();
         let mut by_table: BTreeMap<&str, Vec<SetpointDevice>> = BTreeMap::new();
         for name in names.into_iter().filter(|name| self.may_read_device(name, may_read)) {
             let stored = state.devices.by_name.get(name);
+            let conflict = || state.queues.get(name)?.conflict.reason();
             by_table.entry(table_of(name)).or_default().push(SetpointDevice {
                 name: name.clone(),
                 reported: json_of(state.reports.last.get(name)),
                 writes: stored.map_or(0, |device| device.writes(now.mono, &self.broker)),
-                problem: stored.and_then(|device| device.problem.clone()).map(|(_, reason)| reason),
+                problem: stored
+                    .and_then(|device| device.problem.clone())
+                    .map(|(_, reason)| reason)
+                    .or_else(conflict),
             });
         }
 
@@ -139,14 +149,18 @@ impl SetpointCalls for Gateway {
             self.services.setpoints.devices.by_name.iter().filter(|(_, device)| device.problem.is_some());
         let is_meant =
             |own: &String| (own == name || table_of(own) == name) && self.may_read_device(own, may_read);
-        let names: Vec<String> = troubled.map(|(own, _)| own.clone()).filter(is_meant).collect();
+        let troubled = troubled.map(|(own, _)| own).chain(self.services.setpoints.devices_in_conflict());
+        let names: BTreeSet<String> = troubled.filter(|own| is_meant(own)).cloned().collect_tree();
         for name in &names {
+            if let Some(queue) = self.services.setpoints.queues.get_mut(name) {
+                queue.conflict = Conflict::default();
+            }
             self.services
                 .setpoints
                 .devices
                 .change(now, &mut self.broker, name, |device, _| device.problem = None);
         }
-        names
+        names.into_iter().collect()
     }
 
     fn setpoint_counts(&self) -> &BTreeMap<String, BTreeMap<String, u64>> {

@@ -24,7 +24,7 @@ pub(super) struct Pending {
     pub stage: Stage,
     /// It is next, and waits only for this time.
     pub begins_at: Option<Mono>,
-    /// It has joined a command whose failure is a problem, so it raises none unless it begins itself.
+    /// The command that it has joined, or the conflict that defers it, has the problem. It raises none unless it begins.
     pub is_covered: bool,
 }
 
@@ -40,6 +40,13 @@ impl Pending {
         }
     }
 
+    /// The end of a wait that has begun at `since`, such that the writer has a quarter of `expire` left. It lasts
+    /// at least half of `expire`, or readings that arrive nearly expired would never wait, and could form a loop.
+    pub fn latest_begin(&self, since: Mono) -> Mono {
+        let expire = self.order.setpoint.expire;
+        (self.order.terms.expires_at - expire / 4).max(since + expire / 2)
+    }
+
     fn deadline(&self) -> Option<Mono> {
         earliest(&[self.expires_at(), self.begins_at])
     }
@@ -52,6 +59,8 @@ impl Pending {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Stage {
+    /// It is a rule's, and waits outside its device's queue, because rules are in conflict and its value is not safe.
+    Deferred,
     /// It is a rule's, and is written only if the equal command before it fails or its value goes.
     Joined,
     /// An earlier command for its device is under way.
@@ -69,6 +78,7 @@ impl Stage {
     /// The end of a command that expires at this stage.
     pub fn expiry(self) -> WriteEnd<Scalar> {
         let reason = match self {
+            Self::Deferred => "rules keep reversing each other, and this is not the safe_value",
             Self::Joined | Self::Waiting => "an earlier command for the device was still under way",
             Self::Recording => "the flash did not record it in time",
             _ => "the device was not reached in time",

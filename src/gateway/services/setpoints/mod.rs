@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `payload`, `command`, `arrivals` | what a command asks for; who has sent it, and when; how a rule's reading came |
 //! | `admission`, `queue`, `execution` | the checks on its arrival; its turn at the device; its way to a result |
+//! | `conflict` | rules that reverse each other |
 //! | `writer`, `mqtt_writer`, `reports` | the ways to write; what devices report |
 //! | `verifier`, `verification`, `problems` | whether a write has taken effect; what follows from that; who is told |
 //! | `history`, `devices` | what is on flash about commands, and about devices |
@@ -14,6 +15,7 @@ mod admission;
 mod arrivals;
 pub(crate) mod calls;
 pub(crate) mod command;
+mod conflict;
 mod devices;
 mod execution;
 mod history;
@@ -42,6 +44,7 @@ use gatewayd_config::setpoints::{COMMAND_PREFIX, Setpoint};
 use gatewayd_documents::Problem;
 use gatewayd_drivers::Drivers;
 use gatewayd_modbus::Buses;
+use gatewayd_rules::{UncomputedCommand, next_uncomputed_command};
 use gatewayd_uplink::{UplinkControl, Uplinks};
 
 use super::buses::publish_readings;
@@ -49,6 +52,7 @@ use super::{Service, ServiceContext, Services, Setup};
 use crate::{SiteSettings, UplinkMode};
 use arrivals::{Arrivals, has_match};
 use command::Command;
+use conflict::Conflict;
 use devices::Devices;
 use execution::{Pending, is_recorded};
 use history::{History, Record};
@@ -140,7 +144,20 @@ impl Service for Setpoints {
             let (kind, reason) = device.problem.as_ref()?;
             Some(problems::describe(name, *kind, reason))
         });
-        problems.collect()
+        let conflicts = self.queues.iter().filter_map(|(name, queue)| {
+            Some(problems::describe_conflict(
+                name,
+                &queue.conflict.reason()?,
+                self.tables.get(table_of(name))?,
+            ))
+        });
+        problems.chain(conflicts.take(problems::PROBLEMS_MAX)).collect()
+    }
+}
+
+impl Setpoints {
+    fn devices_in_conflict(&self) -> impl Iterator<Item = &String> {
+        self.queues.iter().filter(|(_, queue)| queue.conflict.is_open()).map(|(name, _)| name)
     }
 }
 
@@ -182,6 +199,8 @@ impl<'c> Run<'_, 'c> {
             .reports
             .configure(&tables, &|name| tables.get(table_of(name)) == state.tables.get(table_of(name)));
         state.arrivals.configure(config);
+        // The rules may have been corrected.
+        state.queues.values_mut().for_each(|queue| queue.conflict = Conflict::default());
         state.mqtt.bridges = self.uplinks.bridge_spools();
         state.counts.retain(|name, _| tables.contains_key(name));
         for name in tables.keys() {
@@ -276,6 +295,20 @@ impl Services {
         message: &ServiceMessage,
     ) {
         self.with_setpoints(context, |run| run.handle_message(message));
+    }
+
+    /// Follows each turn of the rules.
+    #[inline]
+    pub(super) fn report_uncomputed_commands(&mut self, context: &mut ServiceContext<'_>) {
+        while !self.setpoints.tables.is_empty()
+            && let Some(UncomputedCommand { sender, device, text }) =
+                next_uncomputed_command(&mut self.rules.rules)
+        {
+            self.with_setpoints(context, |run| {
+                let id = run.state.history.next_id();
+                run.add_failure(&device, id, &sender, text);
+            });
+        }
     }
 
     /// Follows each timeout, and each event of a bus or a driver.

@@ -3,6 +3,7 @@
 use gatewayd_base::text::{replace_controls, shell_word};
 use gatewayd_base::write::{WriteEnd, WriteId, WriteResult};
 use gatewayd_broker::{MemoOwner, MemoSpace};
+use gatewayd_config::setpoints::Setpoint;
 use gatewayd_documents::Problem;
 use gatewayd_ingest::binary::Scalar;
 
@@ -10,12 +11,14 @@ use super::execution::Pending;
 use super::verifier::VALUE_GONE;
 use super::writer::WriterKind;
 use super::{Run, table_of};
-use crate::ProblemKind::{self, SetpointDiffers, SetpointFailed, SetpointLimit, SetpointUnknown};
+use crate::ProblemKind::{
+    self, SetpointConflict, SetpointDiffers, SetpointFailed, SetpointLimit, SetpointUnknown,
+};
 use crate::problem::with_remedies;
 
 /// Rules raise the problems of so many devices, within this part of the set-points' stored state. Any publisher can
 /// make up devices, and their problems must leave room for commands.
-const PROBLEMS_MAX: usize = 256;
+pub(super) const PROBLEMS_MAX: usize = 256;
 const SHARE_PERCENT: u64 = 75;
 /// Stands between the text of a problem and a rule's failure that has followed it.
 const SINCE_THEN: &str = "; since then, ";
@@ -27,6 +30,9 @@ pub(super) fn describe(name: &str, kind: ProblemKind, reason: &str) -> Problem {
         SetpointFailed if reason.contains("between two steps") || reason.contains("too many digits") => {
             "give the set-point a round_to, such as the register's scale"
         }
+        SetpointFailed if reason.contains("could not compute") => {
+            "check the rule's formula, and the sensor that it reads"
+        }
         SetpointFailed => "check the device, since the rule has not set it",
         _ => "check which value the device has",
     };
@@ -37,6 +43,21 @@ pub(super) fn describe(name: &str, kind: ProblemKind, reason: &str) -> Problem {
     );
     let what = format!("set-point {shown}: {}", replace_controls(reason, ' '));
     with_remedies(kind.about(name, what, &advice), &["acknowledge_setpoint"])
+}
+
+pub(super) fn describe_conflict(name: &str, reason: &str, setpoint: &Setpoint) -> Problem {
+    let meanwhile = if setpoint.safe_value.is_some() {
+        "commands other than safe_value are delayed".to_owned()
+    } else {
+        format!("set setpoint.{}.safe_value to slow the switching", table_of(name))
+    };
+    let shown = replace_controls(name, ' ');
+    let advice = format!(
+        "make the rules' conditions exclude each other; until then, {meanwhile}; a reload or `gatewayd setpoint ack {}` clears this warning",
+        shell_word(&shown)
+    );
+    let problem = SetpointConflict.about(name, format!("set-point {shown}: {reason}"), &advice);
+    with_remedies(problem, &["acknowledge_setpoint"])
 }
 
 impl Run<'_, '_> {
@@ -86,7 +107,7 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Reports a rule's command that has changed nothing. The problem of an earlier write still holds then.
+    /// Reports a rule's command that has changed nothing.
     pub(super) fn raise_failure(
         &mut self,
         name: &str,
@@ -96,10 +117,16 @@ impl Run<'_, '_> {
         reason: &str,
     ) {
         let outcome = if result == WriteResult::Expired { "has expired" } else { "was refused" };
-        let failure = format!("a command of {rule} {outcome}: {reason}");
+        let problem = self.state.devices.by_name.get(name).and_then(|device| device.problem.as_ref());
+        if !matches!(problem, Some((SetpointLimit, text)) if text == reason) {
+            self.add_failure(name, id, rule, format!("a command of {rule} {outcome}: {reason}"));
+        }
+    }
+
+    /// Reports that a rule has not set a device. The problem of an earlier write still holds then.
+    pub(super) fn add_failure(&mut self, name: &str, id: WriteId, rule: &str, failure: String) {
         let (kind, text) =
             match self.state.devices.by_name.get(name).and_then(|device| device.problem.as_ref()) {
-                Some((SetpointLimit, text)) if text == reason => return,
                 None | Some((SetpointFailed, _)) => (SetpointFailed, failure),
                 Some((kind, text)) => {
                     let earlier = text.split(SINCE_THEN).next().unwrap_or_default();

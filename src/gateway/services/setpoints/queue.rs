@@ -11,7 +11,9 @@ use gatewayd_ingest::binary::Scalar;
 use super::Run;
 use super::admission::COMMANDS_PER_SECOND_MAX;
 use super::arrivals::Arrival;
+use super::conflict::Conflict;
 use super::execution::{Pending, Stage};
+use super::verifier::Verifier;
 use super::writer::Order;
 
 /// Rules may keep so many devices busy at once.
@@ -23,6 +25,9 @@ const OVERRULED_VERIFY_MAX: Duration = Duration::from_secs(1);
 pub(super) struct DeviceQueue {
     /// Those without a result. At most one is under way, then one waits, and then one has joined.
     commands: Vec<WriteId>,
+    /// The newest command, while it is [`Stage::Deferred`].
+    deferred: Option<WriteId>,
+    pub conflict: Conflict,
     /// The write that has a verifier.
     pub verifying: Option<WriteId>,
     /// When the newest command was sent.
@@ -32,8 +37,11 @@ pub(super) struct DeviceQueue {
     pub active_at: Mono,
     /// Until when that value was watched, if it has stayed.
     pub held_until: Mono,
-    /// When `verify` ends for that write.
+    /// When that write has left, and when its `verify` ends.
+    released_at: Mono,
     retry_at: Mono,
+    /// From then on, a rule may again restore a lost value at once.
+    restores_at: Mono,
     /// It outlasts commands that expire or are replaced, so that the device keeps its place on a busy link.
     waiting_since: Option<Mono>,
     /// When the present second ends, and the commands of rules that have begun in it.
@@ -47,6 +55,7 @@ impl DeviceQueue {
     pub fn note_release(&mut self, now: Mono, order: &Order) {
         self.written = Some(order.value.clone());
         self.held_until = Mono::ZERO;
+        self.released_at = now;
         self.retry_at = now + order.terms.verify;
     }
 
@@ -54,7 +63,11 @@ impl DeviceQueue {
     fn begins_at(&self, pending: &Pending) -> Mono {
         let is_paced = pending.order.rule.is_some() && self.begun >= COMMANDS_PER_SECOND_MAX;
         let at = if is_paced { self.second_ends_at } else { Mono::ZERO };
-        if pending.stage == Stage::Joined { at.max(self.retry_at) } else { at }
+        if pending.stage == Stage::Joined {
+            at.max(self.retry_at.min(pending.latest_begin(self.released_at)))
+        } else {
+            at
+        }
     }
 
     fn note_begin(&mut self, now: Mono, order: &mut Order) {
@@ -66,6 +79,10 @@ impl DeviceQueue {
     }
 }
 
+fn replaced() -> WriteEnd<Scalar> {
+    WriteEnd::because(WriteResult::Replaced, "a newer command has taken its place")
+}
+
 impl Run<'_, '_> {
     /// Forgets the idle devices if a new one needs their room. Returns whether it has room.
     pub(super) fn make_room_for_device(&mut self, name: &str) -> bool {
@@ -73,15 +90,17 @@ impl Run<'_, '_> {
         if queues.len() < DEVICES_MAX || queues.contains_key(name) {
             return true;
         }
-        queues.retain(|_, queue| !queue.commands.is_empty() || queue.verifying.is_some());
+        queues.retain(|_, queue| {
+            !queue.commands.is_empty() || queue.verifying.is_some() || queue.deferred.is_some()
+        });
         queues.len() < DEVICES_MAX
     }
 
     /// Queues an admitted command.
     pub(super) fn enqueue(&mut self, mut pending: Pending, sent: &Range<Mono>, arrival: Arrival) {
         let id = self.state.history.next_id();
-        let order = &pending.order;
-        let name = order.name.clone();
+        let now = self.context.now.mono;
+        let name = pending.order.name.clone();
         let queue = self.state.queues.entry(name.clone()).or_default();
         if sent.end < queue.newest_sent {
             let end =
@@ -90,12 +109,32 @@ impl Run<'_, '_> {
         }
         queue.newest_sent = queue.newest_sent.max(sent.start);
 
+        let waits_until = queue.conflict.note(now, sent.start, &pending.order);
+        if let Some(older) = queue.deferred {
+            self.withdraw(older, replaced());
+        }
+        let queue = self.state.queues.entry(name.clone()).or_default();
+        if let Some(until) = waits_until {
+            pending.stage = Stage::Deferred;
+            pending.is_covered = true;
+            pending.begins_at = Some(until.min(pending.latest_begin(now)));
+            queue.deferred = Some(id);
+            self.state.pending.insert(id, pending);
+            return self.wake_for(id);
+        }
+
+        let order = &pending.order;
         let last = queue.commands.last().and_then(|id| self.state.pending.get(id));
         let watched = queue.verifying.and_then(|id| self.state.verifiers.get(&id));
         let newest = last.map(|last| &last.order).or_else(|| watched.map(|watched| &watched.order));
         let is_equal = newest.is_some_and(|newest| newest.value.means(&order.value));
         let may_join = order.rule.is_some() && !order.terms.always && !order.terms.verify.is_zero();
-        if may_join && is_equal {
+        let is_lost =
+            watched.is_some_and(Verifier::is_gone) && last.is_none_or(|last| last.stage == Stage::Joined);
+        if may_join && is_equal && is_lost && queue.restores_at <= now {
+            // It does not join. Once in each `verify` forms no loop with a device that keeps losing the value.
+            queue.restores_at = now + order.terms.verify;
+        } else if may_join && is_equal {
             pending.stage = Stage::Joined;
             pending.is_covered = match last {
                 Some(last) if last.stage == Stage::Joined => last.is_covered,
@@ -141,10 +180,7 @@ impl Run<'_, '_> {
                 continue;
             };
             if stage <= newer || newer == Stage::Waiting && self.writer(kind).0.is_queued(id) {
-                self.withdraw(
-                    id,
-                    WriteEnd::because(WriteResult::Replaced, "a newer command has taken its place"),
-                );
+                self.withdraw(id, replaced());
             }
         }
     }
@@ -159,6 +195,7 @@ impl Run<'_, '_> {
     pub(super) fn dequeue(&mut self, id: WriteId, ended: &Pending, result: WriteResult) {
         let Some(queue) = self.state.queues.get_mut(&ended.order.name) else { return };
         queue.commands.retain(|other| *other != id);
+        queue.deferred.take_if(|other| *other == id);
         queue.was_excused &= !result.is_success();
         let was_served = !matches!(result, WriteResult::Expired | WriteResult::Replaced);
         if was_served {
@@ -177,10 +214,40 @@ impl Run<'_, '_> {
 
     /// Hands the oldest command for a device to its writer, or has it end soon if a newer one overrules it.
     pub(super) fn begin_next(&mut self, name: &str) {
+        self.end_deferral(name);
         self.begin_oldest(name);
         for (id, _) in self.commands_of(name) {
             self.wake_for(id);
         }
+    }
+
+    /// Queues the deferred command, if its timer has fired.
+    fn end_deferral(&mut self, name: &str) {
+        let Some(queue) = self.state.queues.get_mut(name) else { return };
+        let Some(id) = queue.deferred else { return };
+        let Some(pending) = self.state.pending.get_mut(&id).filter(|pending| pending.begins_at.is_none())
+        else {
+            return;
+        };
+        pending.stage = Stage::Waiting;
+        queue.deferred = None;
+        queue.conflict.end_wait();
+        self.replace_older(name, Stage::Waiting);
+        self.state.queues.entry(name.to_owned()).or_default().commands.push(id);
+    }
+
+    /// Whether a joined command cannot wait for the end of the watch, because the value has gone and it would expire.
+    /// Sets its timer if that time is still to come.
+    fn must_interrupt(&mut self, name: &str, id: WriteId, watched: WriteId) -> bool {
+        let now = self.context.now.mono;
+        let Some((queue, pending)) = self.state.queues.get(name).zip(self.state.pending.get_mut(&id)) else {
+            return false;
+        };
+        if !self.state.verifiers.get(&watched).is_some_and(Verifier::is_gone) {
+            return false;
+        }
+        pending.begins_at = Some(pending.latest_begin(queue.released_at)).filter(|at| now < *at);
+        pending.begins_at.is_none() && now < pending.order.terms.expires_at
     }
 
     fn begin_oldest(&mut self, name: &str) {
@@ -190,7 +257,7 @@ impl Run<'_, '_> {
             return self.hurry_if_overruled(name, id);
         }
         if let Some(watched) = self.state.queues.get(name).and_then(|queue| queue.verifying) {
-            if stage == Stage::Joined {
+            if stage == Stage::Joined && !self.must_interrupt(name, id, watched) {
                 return;
             }
             self.end_watch(watched);

@@ -51,6 +51,7 @@ impl Run<'_, '_> {
             let (order, reason) = (verifier.order.clone(), verifier.why_differs());
             self.raise(&order.name, id, order.rule.as_deref(), ProblemKind::SetpointDiffers, reason);
             self.writer(order.writer()).0.publish_soon(id);
+            self.begin_next(&order.name);
         }
         self.review(id);
     }

@@ -33,6 +33,7 @@ use gatewayd_broker::Broker;
 use gatewayd_series::Origin;
 
 use super::Alarms;
+use super::points::{ExpectedPoint, expected_points};
 use super::watch::{Phase, Watch};
 use crate::memo::Group;
 use crate::plan::Plan;
@@ -129,6 +130,10 @@ impl Survey {
         }
     }
 
+    pub(super) fn is_forgotten(&self, point: &ExpectedPoint) -> bool {
+        self.record.has(Skip::of_expected(point))
+    }
+
     /// The job for the next page, if one is wanted and none is under way.
     fn start_job(&mut self, plan: &Arc<Plan>, ticket: u64, now: Moment) -> Option<SurveyJob> {
         if !matches!(self.stage, Stage::Idle) {
@@ -205,6 +210,34 @@ impl Survey {
 }
 
 impl Alarms {
+    /// Forgets a series on request. A point is then not expected again until it reports, or gets other limits.
+    pub fn forget_until_heard(&mut self, step: &mut Step<'_>, index: u32) {
+        let plan = step.plan;
+        let row = self.table.get(index).filter(|_| plan.is_limits());
+        let mut points = row.map(|(origin, _)| expected_points(plan, &origin.topic)).unwrap_or_default();
+        points.retain(|point| self.has_row(plan, point));
+        self.forget(step, index);
+
+        points.retain(|point| !self.has_row(plan, point));
+        for point in &points {
+            self.survey.record.add(Skip::of_expected(point), SkipReason::Forgotten, self.survey.pass_number);
+        }
+    }
+
+    /// Ends that for the points on a topic that have reported, and renews it for the others.
+    pub(super) fn review_forgotten(&mut self, plan: &Plan, topic: &str) {
+        if !self.survey.record.has_skips_on(topic) {
+            return;
+        }
+        for point in expected_points(plan, topic) {
+            if self.has_row(plan, &point) {
+                self.survey.record.remove(Skip::of_expected(&point));
+            } else {
+                self.survey.record.meet(Skip::of_expected(&point), self.survey.pass_number);
+            }
+        }
+    }
+
     /// The next job of the survey. It waits for the review, which tells the points whose limits are new.
     pub fn start_survey(&mut self, plan: &Arc<Plan>, ticket: u64, now: Moment) -> Option<SurveyJob> {
         if self.review.is_some() { None } else { self.survey.start_job(plan, ticket, now) }
@@ -222,7 +255,13 @@ impl Alarms {
                 Some(finding) => self.take_finding(step, finding),
                 None => {
                     let next = next.take();
-                    survey.end_page(step.plan, next, step.moment);
+                    // A pass meets only points that have stored readings, and its end drops the skips of all others.
+                    if next.is_none() && survey.record.has_skips() {
+                        for caption in step.plan.captions.exact() {
+                            self.review_forgotten(step.plan, &caption.topic);
+                        }
+                    }
+                    self.survey.end_page(step.plan, next, step.moment);
                 }
             },
             // A page that was read under other settings is dropped.

@@ -11,6 +11,7 @@ use gatewayd_documents::PointLimits;
 use gatewayd_series::Origin;
 
 use super::job::Scope;
+use crate::alarm::points::ExpectedPoint;
 use crate::alarm::terms::checksum_of;
 use crate::memo::{Group, put_option, put_origin, put_signed};
 use crate::plan::Plan;
@@ -34,6 +35,13 @@ impl Skip {
         put_option(&mut bytes, limits.no_data_ms, put_signed);
         put_origin(&mut bytes, origin);
         Self { topic_checksum: topic_checksum(&origin.topic), checksum: crc32fast::hash(&bytes) }
+    }
+
+    /// Keeps a point from being expected. It differs from the skip of its stored value, which a changed route
+    /// causes too: a dead sensor must still be noticed after that.
+    pub fn of_expected(point: &ExpectedPoint) -> Self {
+        let stored = Self::of(&point.origin, &point.limits);
+        Self { checksum: !stored.checksum, ..stored }
     }
 }
 
@@ -107,6 +115,19 @@ impl Record {
 
     pub fn has_skips(&self) -> bool {
         !self.skips.is_empty()
+    }
+
+    pub fn has_skips_on(&self, topic: &str) -> bool {
+        let first = Skip { topic_checksum: topic_checksum(topic), checksum: 0 };
+        self.skips.range(first..=Skip { checksum: u32::MAX, ..first }).next().is_some()
+    }
+
+    pub fn has(&self, skip: Skip) -> bool {
+        self.skips.contains_key(&skip)
+    }
+
+    pub fn remove(&mut self, skip: Skip) {
+        self.is_saved &= self.skips.remove(&skip).is_none();
     }
 
     /// Being forgotten takes the place of any other reason.

@@ -1,7 +1,7 @@
 //! Conditions and value expressions applied to one reading, for those who must tell "false" from "the reading
 //! does not say".
 
-use super::{Condition, Field, FieldRef, Node, Operand, Operator, Texts};
+use super::{Condition, Field, FieldRef, Mode, Node, Operand, Operator, Unknown};
 use crate::terms::reading::Item;
 use crate::terms::value::Value;
 
@@ -21,7 +21,7 @@ impl Expression {
         if let Operand::Place(at) = self.root {
             return self.field_refs[at].value(item);
         }
-        let field = evaluate(self, &|at| self.field_refs[at].field(item));
+        let field = self.root.value(Mode::AsWritten, &|at| self.field_refs[at].field(item));
         field.map_or(Value::Missing, |field| Value::of_field(field, || None))
     }
 
@@ -33,12 +33,60 @@ impl Expression {
 }
 
 /// The value of an expression whose fields are in no reading. `value` returns each by its position in
-/// [`Expression::field_refs`]. It is no method, because the frozen library offers that type.
+/// [`Expression::field_refs`]. A boolean that is only copied stays one, and in arithmetic it is 0 or 1. It is no
+/// method, because the frozen library offers that type.
+///
+/// # Errors
+/// Why it has no value.
 pub fn evaluate<'f>(
     expression: &'f Expression,
     value: &dyn Fn(usize) -> Option<Field<'f>>,
-) -> Option<Field<'f>> {
-    expression.root.value(Texts::AsWritten, value)
+) -> Result<Field<'f>, Unknown> {
+    expression.root.value(Mode::BooleansAsNumbers, value)
+}
+
+/// Why [`Expression::value`] is missing for a reading, as part of a sentence.
+#[must_use]
+pub fn why_no_value(expression: &Expression, item: &Item<'_>) -> Option<String> {
+    let Expression { root, field_refs } = expression;
+    let unknown = root.value(Mode::AsWritten, &|at| field_refs[at].field(item)).err()?;
+    Some(unknown.describe(field_refs))
+}
+
+/// A value in the form that conditions and expressions take.
+#[must_use]
+pub fn field_of_value(value: &Value) -> Field<'_> {
+    match value {
+        Value::Text(text) => Field::Text((&**text).into()),
+        Value::Truth(truth) => Field::Truth(*truth),
+        Value::Null => Field::Null,
+        other => other.number().map_or(Field::Whole, Field::Number),
+    }
+}
+
+impl Node {
+    /// True for `x = null` and `x != null`.
+    pub(super) fn asks_for_null(&self) -> bool {
+        let Self::Compare(left, Operator::Equal | Operator::Unequal, right) = self else { return false };
+        [left, right].contains(&&Operand::Null) || right.keyword() == Some(Field::Null)
+    }
+
+    /// As [`Node::test`] for a leaf, but `null` is of the wrong type unless the leaf asks for it.
+    pub(super) fn judge<'f>(
+        &'f self,
+        mode: Mode,
+        value: &dyn Fn(usize) -> Option<Field<'f>>,
+    ) -> Result<bool, Unknown> {
+        if let Self::Compare(left, operator, right) = self
+            && !self.asks_for_null()
+        {
+            let (one, other) = (left.value(mode, value)?, right.value(mode, value)?);
+            if matches!(one, Field::Null) || matches!(other, Field::Null) {
+                return Err(Unknown::of_comparison([left, right], [&one, &other], *operator, value));
+            }
+        }
+        self.test(mode, value)
+    }
 }
 
 impl Condition {
@@ -63,18 +111,9 @@ impl Condition {
         let found: [std::cell::OnceCell<_>; 4] = Default::default();
         let value =
             |at: usize| found.get(at).map_or_else(|| find(at), |cell| cell.get_or_init(|| find(at)).clone());
-        self.root.three_valued(&|leaf| {
-            let is_unknown = match leaf {
-                Node::Exists(at) => return Some(self.field_refs[*at].field(item).is_some()),
-                Node::Compare(left, operator, right) => {
-                    let asks_for_null = matches!(operator, Operator::Equal | Operator::Unequal)
-                        && ([left, right].contains(&&Operand::Null) || right.keyword() == Some(Field::Null));
-                    let mut sides = [left, right].into_iter().map(|side| side.value(self.texts, &value));
-                    !asks_for_null && sides.any(|side| side == Some(Field::Null))
-                }
-                _ => false,
-            };
-            if is_unknown { None } else { leaf.test(self.texts, &value) }
+        self.root.three_valued(&|leaf| match leaf {
+            Node::Exists(at) => Some(self.field_refs[*at].field(item).is_some()),
+            _ => leaf.judge(self.mode, &value).ok(),
         })
     }
 }

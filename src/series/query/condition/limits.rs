@@ -36,7 +36,7 @@ impl Condition {
     ) -> Option<(&FieldRef, &'static str, f64)> {
         let Operand::Place(at) = field else { return None };
         let field = Some(&self.field_refs[*at]).filter(|field| !field.paths().is_empty())?;
-        let Field::Number(number) = number.value(self.texts, &|_| None)? else { return None };
+        let Field::Number(number) = number.value(self.mode, &|_| None).ok()? else { return None };
         let is_above = matches!(operator, Operator::Greater | Operator::GreaterOrEqual);
         let includes_limit = matches!(operator, Operator::GreaterOrEqual | Operator::LessOrEqual);
         let sign = match (is_above ^ is_negated ^ is_mirrored, includes_limit ^ is_negated) {

@@ -15,6 +15,8 @@ mod pruning;
 mod required;
 mod tag_filter;
 pub mod tokenizer;
+mod type_check;
+mod unknown;
 
 use std::cmp::Ordering;
 
@@ -22,33 +24,37 @@ use crate::terms::origin::Origin;
 pub use crate::terms::value::Field;
 use crate::terms::value::number_in;
 pub(crate) use decimal::decimal_near;
-pub use expression::{Expression, evaluate};
+pub use expression::{Expression, evaluate, field_of_value, why_no_value};
 pub use field_ref::FieldRef;
 pub use parser::ConditionError;
 pub use pattern::{Pattern, PatternBudget};
 pub use pruning::without_fields;
 pub use required::required_fields;
 pub(crate) use tag_filter::TagFilter;
+pub use type_check::{Mismatch, TypeCheck};
+pub use unknown::{Unknown, ValueType};
 
 /// A condition on a reading.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Condition {
     root: Node,
     field_refs: Vec<FieldRef>,
-    texts: Texts,
+    mode: Mode,
     /// See [`Condition::with_examples`].
     pub(crate) wants_examples: bool,
 }
 
-/// What a text such as `"840"` is where a number is needed.
+/// What else counts as a number where one is needed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Texts {
-    /// It is of the wrong type, as AMQP's filters demand.
-    AreNoNumbers,
-    /// It is its number, as for aggregates.
-    MayBeNumbers,
+enum Mode {
+    /// Nothing does, as AMQP's filters demand.
+    Strict,
+    /// A text such as `"840"` does, as for aggregates.
+    NumbersInTexts,
     /// The same, and arithmetic gives what it gives on paper.
     AsWritten,
+    /// The same, and in arithmetic a field that is a boolean is 0 or 1.
+    BooleansAsNumbers,
 }
 
 /// A part of a condition. Numbers are positions in [`Condition::field_refs`].
@@ -113,13 +119,13 @@ impl Condition {
     /// A condition that another parser has read.
     #[must_use]
     pub const fn of(root: Node, field_refs: Vec<FieldRef>) -> Self {
-        Self { root, field_refs, texts: Texts::AreNoNumbers, wants_examples: false }
+        Self { root, field_refs, mode: Mode::Strict, wants_examples: false }
     }
 
     /// The same condition, but a text that holds a number counts as that number, as it does for aggregates.
     #[must_use]
     pub const fn with_numbers_in_texts(mut self) -> Self {
-        self.texts = Texts::MayBeNumbers;
+        self.mode = Mode::NumbersInTexts;
         self
     }
 
@@ -146,7 +152,7 @@ impl Condition {
     pub fn decide(&self, origin: &Origin) -> Option<bool> {
         self.root.three_valued(&|leaf| {
             let is_known = std::cell::Cell::new(true);
-            let holds = leaf.holds(self.texts, &|at| {
+            let holds = leaf.holds(self.mode, &|at| {
                 let text = self.field_refs[at].of_origin(origin);
                 is_known.set(is_known.get() && text.is_some());
                 text.map(|text| Field::Text(text.into()))
@@ -160,7 +166,7 @@ impl Condition {
         let tag = |at: usize| self.field_refs[at].of_tags(origin).map(|text| Field::Text(text.into()));
         let holds = self.root.three_valued(&|leaf| match leaf {
             Node::Exists(at) => tag(*at).map(|_| true),
-            _ => leaf.test(self.texts, &tag),
+            _ => leaf.test(self.mode, &tag).ok(),
         });
         holds.or_else(|| self.decide(origin)) == Some(true)
     }
@@ -174,7 +180,7 @@ impl Condition {
     /// Whether it holds for a reading. `value` returns the reading's value for a position in
     /// [`Condition::field_refs`].
     pub fn holds<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
-        self.root.holds(self.texts, value)
+        self.root.holds(self.mode, value)
     }
 
     /// Whether a reading fails it whatever its value of `field` is.
@@ -197,7 +203,7 @@ impl Condition {
     ) -> bool {
         let holds = self.root.three_valued(&|leaf| {
             let is_known = std::cell::Cell::new(true);
-            let holds = leaf.holds(self.texts, &|at| {
+            let holds = leaf.holds(self.mode, &|at| {
                 if is_unknown(at) {
                     is_known.set(false);
                 }
@@ -229,42 +235,46 @@ impl Node {
         }
     }
 
-    fn holds<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
-        self.test(texts, value) == Some(true)
+    fn holds<'f>(&'f self, mode: Mode, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
+        matches!(self.test(mode, value), Ok(true))
     }
 
-    /// `None` for a leaf whose field is missing or of the wrong type. To the nodes above it that is false.
-    fn test<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<bool> {
+    /// Only a leaf can be unknown. To the nodes above it that is false.
+    fn test<'f>(&'f self, mode: Mode, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Result<bool, Unknown> {
         match self {
-            Self::Any(nodes) => Some(nodes.iter().any(|node| node.holds(texts, value))),
-            Self::All(nodes) => Some(nodes.iter().all(|node| node.holds(texts, value))),
-            Self::Not(node) => Some(!node.holds(texts, value)),
-            Self::Exists(field_ref) => Some(value(*field_ref).is_some()),
-            Self::True(operand) => match operand.value(texts, value)? {
-                Field::Truth(truth) => Some(truth),
-                _ => None,
+            Self::Any(nodes) => Ok(nodes.iter().any(|node| node.holds(mode, value))),
+            Self::All(nodes) => Ok(nodes.iter().all(|node| node.holds(mode, value))),
+            Self::Not(node) => Ok(!node.holds(mode, value)),
+            Self::Exists(field_ref) => Ok(value(*field_ref).is_some()),
+            Self::True(operand) => match operand.value(mode, value)? {
+                Field::Truth(truth) => Ok(truth),
+                other => Err(Unknown::of_operand(operand, &other, ValueType::Boolean)),
             },
-            Self::Matches(operand, pattern) => match operand.value(texts, value)? {
-                Field::Text(text) => Some(pattern.is_match(&text)),
-                _ => None,
+            Self::Matches(operand, pattern) => match operand.value(mode, value)? {
+                Field::Text(text) => Ok(pattern.is_match(&text)),
+                other => Err(Unknown::of_operand(operand, &other, ValueType::Text)),
             },
             Self::Compare(left, operator, right) => {
+                let sides = [left, right];
                 // Between two texts only an order is one of numbers, and only if neither stands in quotes.
                 let is_literal = |side: &Operand| matches!(side, Operand::Text(_));
                 let orders_fields = operator.orders() && !is_literal(left) && !is_literal(right);
-                let has_code = texts == Texts::AsWritten && (left.is_code() || right.is_code());
-                let left = left.value(texts, value)?;
-                let right = right.value_beside(&left, texts, value)?;
+                let has_code = mode == Mode::AsWritten && (left.is_code() || right.is_code());
+                let left = left.value(mode, value)?;
+                let right = right.value_beside(&left, mode, value)?;
                 let has_number = matches!(left, Field::Number(_)) || matches!(right, Field::Number(_));
                 if has_number && has_code && matches!(operator, Operator::Equal | Operator::Unequal) {
-                    return Some(*operator == Operator::Unequal);
+                    return Ok(*operator == Operator::Unequal);
                 }
+                let mismatch = || Unknown::of_comparison(sides, [&left, &right], *operator, value);
                 if (has_number || orders_fields)
-                    && let Some((left, right)) = texts.number(&left).zip(texts.number(&right))
+                    && let Some((left, right)) = mode.number(&left).zip(mode.number(&right))
                 {
-                    return operator.accepts(left.partial_cmp(&right)?);
+                    return operator
+                        .accepts(left.partial_cmp(&right).ok_or(Unknown::NotFinite)?)
+                        .ok_or_else(mismatch);
                 }
-                compare(&left, *operator, &right)
+                compare(&left, *operator, &right).ok_or_else(mismatch)
             }
         }
     }
@@ -283,15 +293,15 @@ impl Operand {
     fn value_beside<'f>(
         &'f self,
         other: &Field<'_>,
-        texts: Texts,
+        mode: Mode,
         value: &dyn Fn(usize) -> Option<Field<'f>>,
-    ) -> Option<Field<'f>> {
+    ) -> Result<Field<'f>, Unknown> {
         match (self, other) {
-            (_, Field::Text(_)) => self.value(texts, value),
+            (_, Field::Text(_)) => self.value(mode, value),
             (Self::Word(at, _), _) => {
-                value(*at).or_else(|| self.keyword()).or_else(|| self.value(texts, value))
+                value(*at).or_else(|| self.keyword()).map_or_else(|| self.value(mode, value), Ok)
             }
-            _ => self.value(texts, value),
+            _ => self.value(mode, value),
         }
     }
 
@@ -302,32 +312,49 @@ impl Operand {
         keywords.into_iter().find(|(name, _)| word.eq_ignore_ascii_case(name)).map(|(_, field)| field)
     }
 
-    fn value<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<Field<'f>> {
+    fn value<'f>(
+        &'f self,
+        mode: Mode,
+        value: &dyn Fn(usize) -> Option<Field<'f>>,
+    ) -> Result<Field<'f>, Unknown> {
         match self {
-            Self::Place(field_ref) => value(*field_ref),
+            Self::Place(field_ref) => value(*field_ref).ok_or(Unknown::Missing(*field_ref)),
             Self::Word(field_ref, text) => {
-                value(*field_ref).or_else(|| Some(Field::Text(text.as_str().into())))
+                Ok(value(*field_ref).unwrap_or_else(|| Field::Text(text.as_str().into())))
             }
             Self::Arithmetic(left, operation, right) => {
-                let number = |side: &'f Self| texts.number(&side.value(texts, value)?);
-                let apply =
-                    if texts == Texts::AsWritten { Arithmetic::apply_in_decimal } else { Arithmetic::apply };
+                let number = |side: &'f Self| match (side.value(mode, value)?, side) {
+                    (Field::Truth(truth), Self::Place(_)) if mode == Mode::BooleansAsNumbers => {
+                        Ok(f64::from(truth))
+                    }
+                    (field, _) => mode
+                        .number(&field)
+                        .ok_or_else(|| Unknown::of_operand(side, &field, ValueType::Number)),
+                };
+                let apply = match mode {
+                    Mode::AsWritten | Mode::BooleansAsNumbers => Arithmetic::apply_in_decimal,
+                    Mode::Strict | Mode::NumbersInTexts => Arithmetic::apply,
+                };
                 let result = apply(*operation, number(left)?, number(right)?);
-                (result.is_finite() || texts == Texts::AreNoNumbers).then_some(Field::Number(result))
+                if result.is_finite() || mode == Mode::Strict {
+                    Ok(Field::Number(result))
+                } else {
+                    Err(Unknown::NotFinite)
+                }
             }
-            Self::Number(number) => Some(Field::Number(*number)),
-            Self::Text(text) => Some(Field::Text(text.as_str().into())),
-            Self::Truth(truth) => Some(Field::Truth(*truth)),
-            Self::Null => Some(Field::Null),
+            Self::Number(number) => Ok(Field::Number(*number)),
+            Self::Text(text) => Ok(Field::Text(text.as_str().into())),
+            Self::Truth(truth) => Ok(Field::Truth(*truth)),
+            Self::Null => Ok(Field::Null),
         }
     }
 }
 
-impl Texts {
+impl Mode {
     fn number(self, field: &Field<'_>) -> Option<f64> {
         match field {
             Field::Number(number) => Some(*number),
-            Field::Text(text) if self != Self::AreNoNumbers => number_in(text),
+            Field::Text(text) if self != Self::Strict => number_in(text),
             _ => None,
         }
     }

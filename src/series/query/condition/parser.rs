@@ -17,7 +17,7 @@
 use std::fmt;
 
 use super::tokenizer::{self, Language, Unclosed, begins_number, begins_path, unquoted};
-use super::{Arithmetic, Condition, Expression, FieldRef, Node, Operand, Operator, Texts};
+use super::{Arithmetic, Condition, Expression, FieldRef, Mode, Node, Operand, Operator};
 use crate::terms::path::Path;
 
 /// Bytes of a condition.
@@ -49,7 +49,7 @@ impl Condition {
         let mut parser = Parser::new(text)?;
         let term = parser.any()?;
         let root = parser.test(term)?;
-        Ok(Self { texts: Texts::AsWritten, ..Self::of(root, parser.finish()?) })
+        Ok(Self { mode: Mode::AsWritten, ..Self::of(root, parser.finish()?) })
     }
 }
 

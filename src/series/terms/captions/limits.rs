@@ -31,7 +31,7 @@ const fn is_active(limits: &PointLimits) -> bool {
     has_range(limits) || has_valid_range(limits) || limits.no_data_ms.is_some()
 }
 
-/// The number with which limits compare a value. `true` is 1.
+/// The number that a value is to limits and to aggregates over time. `true` is 1.
 #[must_use]
 pub fn comparable_number(value: &Value) -> Option<f64> {
     if let Value::Truth(truth) = value { Some(f64::from(*truth)) } else { value.number() }

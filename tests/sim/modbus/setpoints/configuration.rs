@@ -16,6 +16,7 @@ fn a_set_point_that_could_write_something_else_is_refused() {
         (register("field = 'target'\nmin = 2\nmax = 1"), "above max"),
         (register("field = 'target'\nvalues = [1.5]"), "between two steps"),
         (register("field = 'target'\nmin = 0\nmax = 9\nround_to = 0"), "above 0"),
+        (register("field = 'target'\nmin = 0\nmax = 9\nsafe_value = 10"), "is not permitted"),
         (register("field = 'target'\nmin = 0\nmax = 9\nround_to = 2"), "multiples of it"),
         (register("field = 'volts'"), "is an input"),
         (register("field = 'flag'"), "has bit"),

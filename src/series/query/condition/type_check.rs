@@ -1,0 +1,284 @@
+//! Finds the comparisons and formulas that meet only values of the wrong type.
+//!
+//! Each is evaluated by itself, also where `and` would skip it, until it has had one answer. So a sound condition
+//! costs nothing after its first reading.
+
+use gatewayd_base::text::excerpt;
+
+use super::{Condition, Expression, Field, FieldRef, Mode, Node, Operand, Unknown, ValueType};
+use crate::terms::reading::Item;
+
+/// The parts of one rule or query that have had no answer yet.
+#[derive(Debug, Default)]
+pub struct TypeCheck {
+    parts: Vec<Part>,
+    fields: Vec<FieldRef>,
+    /// One for each of `fields`.
+    uses: Vec<FieldUse>,
+    /// For each condition and expression, the positions in `fields` of its references.
+    positions: Vec<Vec<usize>>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct FieldUse {
+    /// Some part has had an answer for it. The others are then meant for other types, as in `x = 1 or x = true`.
+    is_evaluated: bool,
+    /// Some part compares it with `null`.
+    may_be_null: bool,
+}
+
+#[derive(Debug)]
+struct Part {
+    key: String,
+    test: Test,
+    /// Its entry in [`TypeCheck::positions`].
+    source: usize,
+    failures: Option<Failures>,
+}
+
+#[derive(Debug)]
+enum Test {
+    /// A leaf of `where`, for which `null` is a value that equals no other.
+    Selection(Node, Mode),
+    Judgement(Node, Mode),
+    Formula(Operand),
+}
+
+#[derive(Debug)]
+struct Failures {
+    /// `None` if no field is at fault.
+    field: Option<usize>,
+    wanted: ValueType,
+    /// Sorted, and never empty.
+    found: Vec<ValueType>,
+    readings: u64,
+}
+
+/// A part that has met only wrong types.
+#[derive(Debug)]
+pub struct Mismatch {
+    /// Names the key, the field and both types, as part of a sentence.
+    pub reason: String,
+    /// Names a form that works.
+    pub advice: String,
+}
+
+impl TypeCheck {
+    /// Adds the condition that selects readings.
+    pub fn add_selection(&mut self, key: &str, condition: &Condition) {
+        let source = self.add_fields(&condition.field_refs);
+        self.add_leaves(key, source, &condition.root, &|leaf| Test::Selection(leaf, condition.mode));
+    }
+
+    /// Adds a condition that [judges](Condition::judge) the selected readings.
+    pub fn add_judgement(&mut self, key: &str, condition: &Condition) {
+        let source = self.add_fields(&condition.field_refs);
+        self.add_leaves(key, source, &condition.root, &|leaf| Test::Judgement(leaf, condition.mode));
+    }
+
+    /// Adds a formula for the selected readings. A mere copy takes any type, and so says nothing.
+    pub fn add_formula(&mut self, key: String, expression: &Expression) {
+        if matches!(expression.root, Operand::Arithmetic(..)) {
+            let source = self.add_fields(&expression.field_refs);
+            self.parts.push(Part {
+                key,
+                test: Test::Formula(expression.root.clone()),
+                source,
+                failures: None,
+            });
+        }
+    }
+
+    fn add_fields(&mut self, fields: &[FieldRef]) -> usize {
+        let mut positions = Vec::new();
+        for field in fields {
+            let known = self.fields.iter().position(|known| known == field);
+            positions.push(known.unwrap_or(self.fields.len()));
+            if known.is_none() {
+                self.fields.push(field.clone());
+                self.uses.push(FieldUse::default());
+            }
+        }
+        self.positions.push(positions);
+        self.positions.len() - 1
+    }
+
+    fn add_leaves(&mut self, key: &str, source: usize, node: &Node, test: &dyn Fn(Node) -> Test) {
+        match node {
+            Node::Any(nodes) | Node::All(nodes) => {
+                nodes.iter().for_each(|node| self.add_leaves(key, source, node, test))
+            }
+            Node::Not(node) => self.add_leaves(key, source, node, test),
+            // These two answer for any type, which must not excuse `exists(running) and running = 1`.
+            Node::Exists(_) => {}
+            Node::Compare(Operand::Place(at), _, _) | Node::Compare(_, _, Operand::Place(at))
+                if node.asks_for_null() =>
+            {
+                self.uses[self.positions[source][*at]].may_be_null = true;
+            }
+            leaf => self.parts.push(Part {
+                key: key.to_owned(),
+                test: test(leaf.clone()),
+                source,
+                failures: None,
+            }),
+        }
+    }
+
+    /// True when no further reading can show a mismatch.
+    #[must_use]
+    pub const fn is_done(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// True while some part has met a wrong type, and no right one.
+    #[must_use]
+    pub fn has_failures(&self) -> bool {
+        self.parts.iter().any(|part| part.failures.is_some())
+    }
+
+    pub(crate) fn fields(&self) -> &[FieldRef] {
+        &self.fields
+    }
+
+    /// Takes a reading, which may have failed the selection.
+    pub fn observe(&mut self, item: &Item<'_>, is_selected: bool) {
+        let values: Vec<_> = self.fields.iter().map(|field| field.field(item)).collect();
+        self.observe_values(&values, is_selected);
+    }
+
+    /// The same, with the reading's value for each of [`TypeCheck::fields`].
+    pub(crate) fn observe_values(&mut self, values: &[Option<Field<'_>>], is_selected: bool) {
+        let Self { parts, uses, positions, .. } = self;
+        parts.retain_mut(|part| {
+            let applies = is_selected || matches!(part.test, Test::Selection(..));
+            !(applies && part.observe(&positions[part.source], values, uses))
+        });
+        parts.retain(|part| part.failing_field().is_none_or(|field| !uses[field].is_evaluated));
+    }
+
+    /// The first part that has met only wrong types, in at least so many readings.
+    #[must_use]
+    pub fn mismatch(&self, readings_min: u64) -> Option<Mismatch> {
+        self.parts.iter().find_map(|Part { key, test, failures, .. }| {
+            let failures = failures.as_ref().filter(|failures| failures.readings >= readings_min)?;
+            let wanted = failures.wanted.name();
+            let found = failures.found.iter().map(|found| found.name()).collect::<Vec<_>>().join(" or ");
+            let Some(field) = failures.field else {
+                let reason = format!("`{key}` has {found} where it needs {wanted}");
+                return Some(Mismatch { reason, advice: format!("write {wanted} there") });
+            };
+            let name = excerpt(&self.fields[field].to_string());
+            Some(Mismatch {
+                reason: format!("`{key}` needs {wanted} in `{name}`, but finds only {found}"),
+                advice: test.advice(&name, failures.found[0]),
+            })
+        })
+    }
+}
+
+impl Part {
+    fn failing_field(&self) -> Option<usize> {
+        self.failures.as_ref()?.field
+    }
+
+    /// Returns whether the types have fitted.
+    fn observe(&mut self, positions: &[usize], values: &[Option<Field<'_>>], uses: &mut [FieldUse]) -> bool {
+        match self.test.unknown(&|at| values[positions[at]].clone()) {
+            None | Some(Unknown::NotFinite) => {
+                self.test.each_place(&mut |at| {
+                    uses[positions[at]].is_evaluated |= values[positions[at]].is_some()
+                });
+                return true;
+            }
+            Some(Unknown::Type { place, found, wanted }) => {
+                let allows_null = uses[positions[place]].may_be_null
+                    || self.test.compares_null(&|at| values[positions[at]].clone());
+                if found != ValueType::Null || !allows_null {
+                    self.count_failure(Some(positions[place]), found, wanted);
+                }
+            }
+            Some(Unknown::Written { found, wanted }) => self.count_failure(None, found, wanted),
+            // `a - b` never has an answer if its fields come in separate readings. Occasional errors must not add up.
+            Some(Unknown::Missing(_)) => {
+                let value = self.failing_field().and_then(|field| values[field].as_ref());
+                if value.is_some_and(|value| Mode::AsWritten.number(value).is_some()) {
+                    self.failures = None;
+                }
+            }
+        }
+        false
+    }
+
+    fn count_failure(&mut self, field: Option<usize>, found: ValueType, wanted: ValueType) {
+        self.failures.take_if(|failures| failures.field != field);
+        let failures =
+            self.failures.get_or_insert(Failures { field, wanted, found: Vec::new(), readings: 0 });
+        failures.readings += 1;
+        if let Err(at) = failures.found.binary_search(&found) {
+            failures.found.insert(at, found);
+        }
+    }
+}
+
+impl Test {
+    fn unknown<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<Unknown> {
+        match self {
+            Self::Selection(leaf, mode) | Self::Judgement(leaf, mode) => leaf.judge(*mode, value).err(),
+            Self::Formula(operand) => operand.value(Mode::AsWritten, value).err(),
+        }
+    }
+
+    /// Whether it has an answer in spite of a `null`. That says nothing about the field's other values.
+    fn compares_null<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
+        matches!(self, Self::Selection(leaf, mode) if leaf.test(*mode, value).is_ok())
+    }
+
+    fn each_place(&self, each: &mut dyn FnMut(usize)) {
+        match self {
+            Self::Formula(operand) => each_place(operand, each),
+            Self::Selection(leaf, _) | Self::Judgement(leaf, _) => match leaf {
+                Node::True(operand) | Node::Matches(operand, _) => each_place(operand, each),
+                Node::Compare(left, _, right) => {
+                    each_place(left, each);
+                    each_place(right, each);
+                }
+                Node::Any(_) | Node::All(_) | Node::Not(_) | Node::Exists(_) => {}
+            },
+        }
+    }
+
+    fn advice(&self, name: &str, found: ValueType) -> String {
+        match (found, self) {
+            (ValueType::Container, _) => {
+                format!("name one of its members, as in `{name}.value` or `{name}[0]`")
+            }
+            (ValueType::Null, Self::Formula(_)) => {
+                format!("check the device, or add `{name} != null` to `where`")
+            }
+            (ValueType::Null, _) => {
+                format!("check the device, or write `{name} != null and` before the comparison")
+            }
+            (ValueType::Boolean, Self::Formula(_)) => {
+                format!("read `{name}` through `inputs`, where true counts as 1")
+            }
+            (_, Self::Formula(_)) => {
+                format!("have the device send a number, or copy `{name}` without arithmetic")
+            }
+            (ValueType::Boolean, _) => format!("a form that works is `{name} = true`"),
+            (ValueType::Number, _) => format!("a form that works is `{name} = 1`"),
+            (ValueType::Text, _) => format!("a form that works is `{name} = 'text'`"),
+        }
+    }
+}
+
+fn each_place(operand: &Operand, each: &mut dyn FnMut(usize)) {
+    match operand {
+        Operand::Place(at) | Operand::Word(at, _) => each(*at),
+        Operand::Arithmetic(left, _, right) => {
+            each_place(left, each);
+            each_place(right, each);
+        }
+        Operand::Number(_) | Operand::Text(_) | Operand::Truth(_) | Operand::Null => {}
+    }
+}

@@ -1,0 +1,38 @@
+//! Rules that cannot compute the value of their command.
+
+use serde_json::{Value, json};
+
+use super::site::{Plan, Protocol, Site};
+
+fn send(site: &mut Site, count: usize, reading: &Value) {
+    for _ in 0..count {
+        site.publish("sensors/outside", reading);
+        site.pass(1);
+    }
+}
+
+#[test]
+fn twenty_readings_in_a_row_without_a_value_are_a_problem_until_a_success() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let config =
+        plan.config().replace("values = [0, 1]", "min = 0\nmax = 99").replace("'rule.stop'", "'rule.curve'");
+    for source in [
+        "topics = ['sensors/outside']",
+        "topics = ['sensors/outside']\ndeadband.value = 1",
+        "inputs.t = { topic = 'sensors/outside', field = 't' }",
+    ] {
+        let rule = format!("[rule.curve]\n{source}\nfields.value = '50 - t'\npublish = 'cmd/set/pump/1'");
+        let mut site = Site::new(plan, &format!("{config}{rule}"));
+        for (count, reading) in [(1, json!({ "battery": 90 })), (19, json!({ "t": null }))] {
+            send(&mut site, 1, &json!({ "t": 5 }));
+            send(&mut site, count, &reading);
+            assert_eq!(site.problems(), "", "{source}");
+        }
+        send(&mut site, 1, &json!({ "t": null }));
+        let expected = "setpoint_failed: set-point pump/1: rule.curve could not compute its command for 20 readings in a row: t ";
+        assert!(site.problems().starts_with(expected), "{source}: {}", site.problems());
+
+        send(&mut site, 1, &json!({ "t": 10 }));
+        assert_eq!((site.tanks[0].run, &*site.problems()), (40, ""), "{source}");
+    }
+}
