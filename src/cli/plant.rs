@@ -185,13 +185,19 @@ pub(super) fn tiles_text(answer: &[u8], is_for_terminal: bool, if_empty: &str) -
             (false, true) => "incomplete",
             (false, false) => "",
         };
+        let state = tile.alarm.as_ref().map_or(state, |alarm| &alarm.state);
+        let state = match tile.withheld.as_deref().filter(|_| is_for_terminal) {
+            Some(withheld) if state.is_empty() => withheld.to_owned(),
+            Some(withheld) => format!("{state}, {withheld}"),
+            None => state.to_owned(),
+        };
         json!({
             "group": tile.group,
             "name": tile.name,
             "field": tile.main.as_ref().map(|main| &main.name),
             "value": tile.main.as_ref().map(value_text),
             "age_ms": now_ms.saturating_sub(time_ms).max(0),
-            "state": tile.alarm.as_ref().map_or(state, |alarm| &alarm.state),
+            "state": state,
             "topic": tile.named.then_some(&tile.topic),
             "id": tile.id,
             "watched": is_for_terminal.then(|| watched_text(tile)),
@@ -313,4 +319,17 @@ fn key_text(answer: &[u8]) -> serde_json::Result<String> {
 fn revoked_text(answer: &[u8]) -> serde_json::Result<String> {
     let Display { name, .. } = serde_json::from_slice(answer)?;
     Ok(format!("the key of {} is revoked\n", printable(&name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_terminal_shows_what_withholds_an_alarm() {
+        let tile = Tile { stale: true, withheld: Some("muted".to_owned()), ..Tile::default() };
+        let answer = serde_json::to_vec(&Tiles { tiles: vec![tile], ..Tiles::default() }).unwrap();
+        assert!(tiles_text(&answer, true, "").unwrap().contains("stale, muted"));
+        assert!(!tiles_text(&answer, false, "").unwrap().contains("muted"));
+    }
 }

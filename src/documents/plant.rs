@@ -261,6 +261,9 @@ documents! {
         pub incomplete: bool,
         /// The limits and the alarm rules that watch it.
         pub watched_by: Vec<TileWatcher>,
+        /// Why it would notify nobody now: `muted`, or `pending` while an alarm waits for its delay or its hours. Left out if unset.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub withheld: Option<String>,
         /// Why limits that are meant for it do not watch it. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub unwatched: Option<TileUnwatched>,

@@ -12,7 +12,7 @@ import { counted, duration, hasConsumption, isPlainField, NONE, now, numberOf, q
  * @typedef {{
  *   startMs: number, stepMs: number, stateLine?: Api.StateLine | null,
  *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, gapMax: number, stale: boolean,
- *   alarm: string | null, note: string, isOutdated?: boolean, showsField?: boolean, incomplete?: boolean, watch?: Child,
+ *   alarm: string | null, note: string, isOutdated?: boolean, showsField?: boolean, incomplete?: boolean, watch?: Child, withheld?: string | null,
  * }} Face
  */
 
@@ -103,10 +103,14 @@ function usageText({ main, line, stateLine, startMs, stepMs, isOutdated }) {
 }
 
 /** The classes of a tile, and the words that say the same. @param {Face} face */
-function condition({ alarm, note, stale, isOutdated, incomplete }) {
+function condition({ alarm, note, stale, isOutdated, incomplete, withheld }) {
   if (isOutdated) return { classes: "warn stale", text: alarm ? "Was in alarm" : "Last known" };
   if (alarm === "raised") return { classes: stale ? "bad stale" : "bad", text: `${stale ? "Alarm, stale" : "Alarm"}${note}` };
   if (alarm) return { classes: "warn stale", text: `No data${note}` };
+  if (withheld) {
+    const words = [withheld === "muted" ? "Muted" : "Alarm pending", stale && "stale", incomplete && "incomplete"];
+    return { classes: stale ? "warn stale" : "warn", text: words.filter(Boolean).join(", ") };
+  }
   if (incomplete) return { classes: stale ? "warn stale" : "warn", text: stale ? "Stale, incomplete" : "Incomplete" };
   return stale ? { classes: "warn stale", text: "Stale" } : { classes: "", text: "" };
 }

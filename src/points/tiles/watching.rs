@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{Tile, TileUnwatched, TileWatcher};
-use gatewayd_rules::{Rules, Watcher, unwatched_tiles, watchers};
+use gatewayd_rules::{Rules, Watcher, unwatched_tiles, watchers, withheld};
 use gatewayd_series::captions::{Unwatched, UnwatchedCause, can_compare, has_range};
 
 use super::index::{Entry, Index};
@@ -72,5 +72,10 @@ pub fn with_watchers(tile: Tile, rules: &Rules, entry: &Entry, recent: &Recent) 
         candidate: why.candidate.clone(),
         text: why.reason(),
     });
-    Tile { watched_by, unwatched, exempt: entry.caption.is_exempt(entry.point.as_deref()), ..tile }
+
+    let limited = own_fields(&has_limits);
+    let names: Vec<_> = watched_by.iter().filter_map(|watcher| watcher.rule.as_deref()).collect();
+    let reasons = entry.places().filter_map(|place| withheld(rules, place, &limited, &names));
+    let withheld = reasons.max().map(|reason| reason.name().to_owned());
+    Tile { watched_by, withheld, unwatched, exempt: entry.caption.is_exempt(entry.point.as_deref()), ..tile }
 }
