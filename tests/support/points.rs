@@ -105,7 +105,12 @@ pub fn shown_tiles(
     let shown = index.entries.iter().filter(|entry| !entry.is_hidden);
     let wanted: Vec<_> = shown.map(|entry| tiles::Wanted::new(Arc::clone(entry), true, None)).collect();
     tiles::refresh(store, &wanted, cache, world.now).expect("the readings can be read");
-    wanted.iter().map(|one| tiles::tile(one, &cache[&one.entry.id], None, None, terms.now_ms)).collect()
+    let document = |one: &tiles::Wanted| {
+        let recent = &cache[&one.entry.id];
+        let tile = tiles::tile(one, recent, None, None, terms.now_ms);
+        tiles::with_watchers(tile, world.gateway.rules(), &one.entry, recent)
+    };
+    wanted.iter().map(document).collect()
 }
 
 /// What the index has found out about a tile.

@@ -10,6 +10,7 @@ mod costs;
 mod cuts;
 mod deadbands;
 mod expectation;
+mod forgotten;
 mod freshness;
 mod histories;
 mod kept_values;
@@ -26,6 +27,8 @@ mod tiles;
 mod times;
 mod timestamps;
 mod unwatched;
+mod withheld;
+mod wrong_types;
 
 use std::time::Duration;
 
