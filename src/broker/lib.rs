@@ -82,6 +82,7 @@ pub use calls::collections::{is_write_due, next_reading, reading_keys, take_reco
 pub use calls::consumers::{BacklogWaits, may_receive};
 pub use calls::diversion::SpoolDiversion;
 pub use calls::faults::FlashFaults;
+pub use calls::footprint::Footprint;
 pub use calls::group_commit::SharedSyncs;
 pub use calls::late_delivery::LateDelivery;
 pub use calls::memos::MemoSpace;
@@ -101,7 +102,6 @@ pub use context::loss_spans::{LossSpan, LossSpans, SpanCause};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
 pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;
-pub use insight::footprint::Footprint;
 pub use insight::inventory::{BindingView, ExchangeView, SessionView, TopicView};
 pub use insight::status::{BrokerStatus, QueueStatus};
 pub use insight::taps::Seen;

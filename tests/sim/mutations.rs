@@ -31,7 +31,7 @@ pub(crate) fn seed_that_fails<T>(check: &str, likely: u64, run: impl Fn(u64) -> 
                 // The harness would hide an `eprintln!` of a test that passes.
                 let test = thread::current().name().unwrap_or_default().to_owned();
                 writeln!(io::stderr(), "{test}: seed {likely} no longer finds the mistake; write {seed}")
-                    .unwrap();
+                    .expect("standard error is open");
             }
             return seed;
         }

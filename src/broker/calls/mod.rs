@@ -9,6 +9,7 @@ pub(crate) mod collections;
 pub(crate) mod consumers;
 pub(crate) mod diversion;
 pub(crate) mod faults;
+pub(crate) mod footprint;
 pub(crate) mod group_commit;
 mod insight;
 mod inventory;

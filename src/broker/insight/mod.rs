@@ -1,7 +1,6 @@
 //! Ways to observe the broker: status, lists, figures, traces, and taps on passing messages.
 
 pub(crate) mod figures;
-pub(crate) mod footprint;
 pub(crate) mod inventory;
 pub(crate) mod status;
 pub(crate) mod taps;
