@@ -16,8 +16,8 @@ const DEVICES_MAX: usize = 1024;
 pub(crate) struct UncomputedCommands {
     /// By the name of the device, such as `supply/3`.
     counts: BTreeMap<String, u64>,
-    /// The sentences that the set-points have yet to get, by the same names.
-    reports: BTreeMap<String, String>,
+    /// What the set-points have yet to get, by the same names. See [`UncomputedCommand::reason`].
+    reports: BTreeMap<String, Option<String>>,
 }
 
 impl UncomputedCommands {
@@ -37,11 +37,7 @@ impl UncomputedCommands {
         if count.is_multiple_of(READINGS_MIN)
             && let Some(why) = why()
         {
-            let text = format!(
-                "rule.{} could not compute its command for {READINGS_MIN} readings in a row: {why}",
-                plan.name
-            );
-            self.reports.insert(device, text);
+            self.reports.insert(device, Some(format!("for {READINGS_MIN} readings in a row: {why}")));
         }
     }
 
@@ -49,9 +45,10 @@ impl UncomputedCommands {
     pub fn note_success(&mut self, plan: &Plan, origin: &Origin) {
         if !self.is_empty()
             && let Some(device) = device_of(plan, origin)
+            && self.counts.remove(&device).is_some_and(|count| count >= READINGS_MIN)
         {
-            self.counts.remove(&device);
-            self.reports.remove(&device);
+            // Within a deadband, no command follows that would end the problem.
+            self.reports.insert(device, None);
         }
     }
 }
@@ -61,19 +58,20 @@ fn device_of(plan: &Plan, origin: &Origin) -> Option<String> {
     topic.strip_prefix(COMMAND_PREFIX).filter(|name| name.len() <= NAME_BYTES_MAX).map(str::to_owned)
 }
 
-/// A rule keeps failing to compute the command for a device.
+/// A rule keeps failing to compute the command for a device, or has recovered.
 #[derive(Debug)]
 pub struct UncomputedCommand {
     /// `rule.NAME`.
     pub sender: String,
     pub device: String,
-    pub text: String,
+    /// The end of a sentence about the failure; `None` once the rule has a value again.
+    pub reason: Option<String>,
 }
 
-/// Takes the next failure that is to be reported.
+/// Takes the next failure or recovery that is to be reported.
 pub fn next_uncomputed_command(rules: &mut Rules) -> Option<UncomputedCommand> {
     rules.readers.iter_mut().flat_map(|reader| &mut reader.rules).find_map(|rule| {
-        let (device, text) = rule.counters.uncomputed.reports.pop_first()?;
-        Some(UncomputedCommand { sender: format!("rule.{}", rule.plan.name), device, text })
+        let (device, reason) = rule.counters.uncomputed.reports.pop_first()?;
+        Some(UncomputedCommand { sender: format!("rule.{}", rule.plan.name), device, reason })
     })
 }

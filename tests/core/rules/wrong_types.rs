@@ -145,7 +145,7 @@ fn the_problem_comes_before_the_first_hot_reading_and_changes_no_result() {
         assert_eq!(
             problems(&site),
             ["rule hot meets the wrong type: `raise` needs a number in `x`, but finds only a boolean; \
-              a form that works is `x = true`"]
+              a form that works is `x = true` or `x = false`"]
         );
         send(&mut site, 1, r#"{"temp":95,"x":true}"#);
         assert!(site.open_alarms().is_empty());
@@ -192,4 +192,20 @@ fn a_rule_with_inputs_calculates_with_a_boolean_and_reports_a_text() {
         assert_eq!(problems(&site).concat().contains("x is a text, not a number"), is_reported);
         assert_eq!(site.published().is_empty(), is_reported);
     }
+}
+
+#[test]
+fn two_fields_that_come_in_separate_readings_can_be_equal() {
+    let mut site = Site::new(&rule("stuck", "raise = 'wanted != actual'"));
+    send(&mut site, 25, r#"{"wanted":1}"#);
+    send(&mut site, 1, r#"{"actual":1}"#);
+    send(&mut site, 25, r#"{"wanted":0}"#);
+    assert_eq!((site.open_alarms().len(), problems(&site)), (1, vec![]));
+}
+
+#[test]
+fn the_advice_for_a_text_offers_both_fixes() {
+    let mut site = Site::new(&rule("hot", "raise = 'x > 80'"));
+    send(&mut site, 20, &reading("\"21 C\""));
+    assert!(problems(&site)[0].ends_with("the device sends, as in `x = 'ON'`, or have it send a number"));
 }

@@ -1,5 +1,7 @@
 //! Rules that disagree, and tanks that only look so. The oracle knows the writes that a pump gets, and the problems.
 
+use std::time::Duration;
+
 use gatewayd_base::random::Random;
 use gatewayd_gateway::SetpointCalls;
 use gatewayd_test_support::effort;
@@ -114,4 +116,21 @@ fn repeats_do_not_prolong_the_wait_and_a_person_never_waits() {
     site.set("1");
     site.pass(1);
     assert_eq!((site.tanks[0].run, site.results.len()), (1, site.commands + 1));
+}
+
+#[test]
+fn a_conflict_ends_when_the_rules_fall_silent_but_outlasts_rare_readings() {
+    for (pause_min, lasts_min) in [(0, 15), (60, 120)] {
+        let mut site = quiet_site(Protocol::Mqtt, "");
+        for _ in 0..4 {
+            site.world.pass(Duration::from_mins(pause_min));
+            cycle(&mut site, 1, 0);
+        }
+        site.world.pass(Duration::from_mins(lasts_min - 1));
+        assert_eq!(site.problems(), CONFLICT);
+        site.world.pass(Duration::from_mins(2));
+        assert_eq!(site.problems(), "");
+        cycle(&mut site, 1, 0);
+        assert_eq!(site.problems(), "");
+    }
 }

@@ -36,3 +36,22 @@ fn twenty_readings_in_a_row_without_a_value_are_a_problem_until_a_success() {
         assert_eq!((site.tanks[0].run, &*site.problems()), (40, ""), "{source}");
     }
 }
+
+#[test]
+fn a_value_within_the_deadband_ends_the_problem_but_not_a_refusal() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let config = plan.config().replace("'rule.stop'", "'rule.curve'")
+        + "[rule.curve]\ntopics = ['sensors/outside']\ndeadband.value = 1\n\
+           fields.value = '50 - t'\npublish = 'cmd/set/pump/1'";
+    for (t, is_refused) in [(49, false), (5, true)] {
+        let mut site = Site::new(plan, &config);
+        send(&mut site, 1, &json!({ "t": t }));
+        let before = site.problems();
+        assert_eq!(before.contains("was refused"), is_refused);
+
+        send(&mut site, 20, &json!({ "t": null }));
+        assert_eq!(site.troubled_devices(), ["pump/1"]);
+        send(&mut site, 1, &json!({ "t": t }));
+        assert_eq!((site.problems(), site.results.len()), (before, 1));
+    }
+}

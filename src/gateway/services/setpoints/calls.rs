@@ -97,12 +97,12 @@ impl SetpointCalls for Gateway {
             .last
             .keys()
             .chain(state.devices.by_name.keys())
-            .chain(state.devices_in_conflict())
+            .chain(state.devices_in_conflict(now.mono))
             .collect_tree();
         let mut by_table: BTreeMap<&str, Vec<SetpointDevice>> = BTreeMap::new();
         for name in names.into_iter().filter(|name| self.may_read_device(name, may_read)) {
             let stored = state.devices.by_name.get(name);
-            let conflict = || state.queues.get(name)?.conflict.reason();
+            let conflict = || state.queues.get(name)?.conflict.reason(now.mono);
             by_table.entry(table_of(name)).or_default().push(SetpointDevice {
                 name: name.clone(),
                 reported: json_of(state.reports.last.get(name)),
@@ -149,7 +149,8 @@ impl SetpointCalls for Gateway {
             self.services.setpoints.devices.by_name.iter().filter(|(_, device)| device.problem.is_some());
         let is_meant =
             |own: &String| (own == name || table_of(own) == name) && self.may_read_device(own, may_read);
-        let troubled = troubled.map(|(own, _)| own).chain(self.services.setpoints.devices_in_conflict());
+        let troubled =
+            troubled.map(|(own, _)| own).chain(self.services.setpoints.devices_in_conflict(now.mono));
         let names: BTreeSet<String> = troubled.filter(|own| is_meant(own)).cloned().collect_tree();
         for name in &names {
             if let Some(queue) = self.services.setpoints.queues.get_mut(name) {

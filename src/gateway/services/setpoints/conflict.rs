@@ -10,7 +10,7 @@ use super::writer::Order;
 
 /// So many reversals are a conflict. A start that is stopped and tried once more is none.
 const REVERSALS_MIN: u32 = 4;
-/// A conflict is over if rules repeat a value that has stood for so long. It is well above the longest `verify`.
+/// A conflict is over when a value has stood for so long. It is well above the longest `verify`.
 const AGREEMENT: Duration = Duration::from_mins(15);
 
 /// The value that rules want now.
@@ -28,6 +28,9 @@ struct Demand {
 pub(super) struct Conflict {
     demand: Option<Demand>,
     reversals: u32,
+    reversed_at: Mono,
+    /// When it is over without a further reversal. Rules that agree again may send nothing for days.
+    ends_at: Mono,
     /// Those of the last reversal, sorted.
     rules: [String; 2],
     /// The end of the present wait. Newer commands do not prolong it, or a stream of them would never write.
@@ -36,17 +39,21 @@ pub(super) struct Conflict {
 
 impl Conflict {
     /// The rules that are in conflict, as a sentence.
-    pub fn reason(&self) -> Option<String> {
+    pub fn reason(&self, now: Mono) -> Option<String> {
         let [one, other] = &self.rules;
-        self.is_open().then(|| format!("{one} and {other} keep reversing each other's commands"))
+        self.is_open(now).then(|| format!("{one} and {other} keep reversing each other's commands"))
     }
 
-    pub const fn is_open(&self) -> bool {
-        self.reversals >= REVERSALS_MIN
+    pub fn is_open(&self, now: Mono) -> bool {
+        self.reversals >= REVERSALS_MIN && now < self.ends_at
     }
 
     /// Takes a command, and returns until when it has to wait.
     pub fn note(&mut self, now: Mono, sent: Mono, order: &Order) -> Option<Mono> {
+        if self.reversals >= REVERSALS_MIN && self.ends_at <= now {
+            self.reversals = 0;
+        }
+
         // Rules form the same loop with a device that is not verified.
         let window = order.setpoint.verify.max(SECOND);
         let is_change = self.note_demand(order.rule.as_deref()?, &order.value, sent, window);
@@ -54,7 +61,7 @@ impl Conflict {
         let is_unsafe = order.setpoint.safe_value.as_ref().is_some_and(|safe| !safe.means(&order.value));
         let running = self.waits_until.filter(|until| now < *until);
         self.waits_until =
-            running.or_else(|| is_change.then(|| now + window)).filter(|_| is_unsafe && self.is_open());
+            running.or_else(|| is_change.then(|| now + window)).filter(|_| is_unsafe && self.is_open(now));
         self.waits_until
     }
 
@@ -77,6 +84,9 @@ impl Conflict {
             is_reversal = last.rule != rule && stood < window;
             if is_reversal {
                 self.reversals = self.reversals.saturating_add(1);
+                // A disagreement about hourly readings must outlast the pause between them.
+                self.ends_at = sent + AGREEMENT.max(2 * sent.since(self.reversed_at));
+                self.reversed_at = sent;
                 self.rules = [rule.min(last.rule.as_str()), rule.max(last.rule.as_str())].map(str::to_owned);
             } else if !last.is_reversal {
                 // One slow change proves nothing: rules that disagree about each reading are quiet until the next.

@@ -139,7 +139,7 @@ impl Service for Setpoints {
         if can_release { Some(Mono::ZERO) } else { self.wake_at }
     }
 
-    fn problems(&self, _: Now, _: &Broker) -> Vec<Problem> {
+    fn problems(&self, now: Now, _: &Broker) -> Vec<Problem> {
         let problems = self.devices.by_name.iter().filter_map(|(name, device)| {
             let (kind, reason) = device.problem.as_ref()?;
             Some(problems::describe(name, *kind, reason))
@@ -147,7 +147,7 @@ impl Service for Setpoints {
         let conflicts = self.queues.iter().filter_map(|(name, queue)| {
             Some(problems::describe_conflict(
                 name,
-                &queue.conflict.reason()?,
+                &queue.conflict.reason(now.mono)?,
                 self.tables.get(table_of(name))?,
             ))
         });
@@ -156,8 +156,8 @@ impl Service for Setpoints {
 }
 
 impl Setpoints {
-    fn devices_in_conflict(&self) -> impl Iterator<Item = &String> {
-        self.queues.iter().filter(|(_, queue)| queue.conflict.is_open()).map(|(name, _)| name)
+    fn devices_in_conflict(&self, now: Mono) -> impl Iterator<Item = &String> {
+        self.queues.iter().filter(move |(_, queue)| queue.conflict.is_open(now)).map(|(name, _)| name)
     }
 }
 
@@ -301,13 +301,10 @@ impl Services {
     #[inline]
     pub(super) fn report_uncomputed_commands(&mut self, context: &mut ServiceContext<'_>) {
         while !self.setpoints.tables.is_empty()
-            && let Some(UncomputedCommand { sender, device, text }) =
+            && let Some(UncomputedCommand { sender, device, reason }) =
                 next_uncomputed_command(&mut self.rules.rules)
         {
-            self.with_setpoints(context, |run| {
-                let id = run.state.history.next_id();
-                run.add_failure(&device, id, &sender, text);
-            });
+            self.with_setpoints(context, |run| run.update_uncomputed(&device, &sender, reason));
         }
     }
 

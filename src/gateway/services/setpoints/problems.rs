@@ -22,6 +22,7 @@ pub(super) const PROBLEMS_MAX: usize = 256;
 const SHARE_PERCENT: u64 = 75;
 /// Stands between the text of a problem and a rule's failure that has followed it.
 const SINCE_THEN: &str = "; since then, ";
+const UNCOMPUTED: &str = "could not compute its command";
 
 pub(super) fn describe(name: &str, kind: ProblemKind, reason: &str) -> Problem {
     let fix = match kind {
@@ -30,7 +31,7 @@ pub(super) fn describe(name: &str, kind: ProblemKind, reason: &str) -> Problem {
         SetpointFailed if reason.contains("between two steps") || reason.contains("too many digits") => {
             "give the set-point a round_to, such as the register's scale"
         }
-        SetpointFailed if reason.contains("could not compute") => {
+        SetpointFailed if reason.contains(UNCOMPUTED) => {
             "check the rule's formula, and the sensor that it reads"
         }
         SetpointFailed => "check the device, since the rule has not set it",
@@ -123,8 +124,22 @@ impl Run<'_, '_> {
         }
     }
 
+    /// Reports that a rule cannot compute its command. Without a `reason`, it ends that problem and no other.
+    pub(super) fn update_uncomputed(&mut self, name: &str, rule: &str, reason: Option<String>) {
+        let id = self.state.history.next_id();
+        let opening = format!("{rule} {UNCOMPUTED}");
+        let problem = self.state.devices.by_name.get(name).and_then(|device| device.problem.as_ref());
+        match (problem, reason) {
+            // A refusal is not overwritten, since the recovery would then hide it.
+            (Some((SetpointFailed, text)), _) if !text.starts_with(&opening) => {}
+            (_, Some(reason)) => self.add_failure(name, id, rule, format!("{opening} {reason}")),
+            (Some((SetpointFailed, _)), None) => self.clear(name, id),
+            (_, None) => {}
+        }
+    }
+
     /// Reports that a rule has not set a device. The problem of an earlier write still holds then.
-    pub(super) fn add_failure(&mut self, name: &str, id: WriteId, rule: &str, failure: String) {
+    fn add_failure(&mut self, name: &str, id: WriteId, rule: &str, failure: String) {
         let (kind, text) =
             match self.state.devices.by_name.get(name).and_then(|device| device.problem.as_ref()) {
                 None | Some((SetpointFailed, _)) => (SetpointFailed, failure),

@@ -171,7 +171,7 @@ impl TypeCheck {
             let name = excerpt(&self.fields[field].to_string());
             Some(Mismatch {
                 reason: format!("`{key}` needs {wanted} in `{name}`, but finds only {found}"),
-                advice: test.advice(&name, failures.found[0]),
+                advice: test.advice(&name, failures.found[0], wanted),
             })
         })
     }
@@ -184,6 +184,15 @@ impl Part {
 
     /// Returns whether the types have fitted.
     fn observe(&mut self, positions: &[usize], values: &[Option<Field<'_>>], uses: &mut [FieldUse]) -> bool {
+        // In `wanted != actual`, the word has turned out to be a field. An alarm recalls it where a reading lacks it.
+        if let Test::Judgement(Node::Compare(_, _, right), _) = &mut self.test
+            && let Operand::Word(at, _) = *right
+            && values[positions[at]].is_some()
+        {
+            *right = Operand::Place(at);
+            self.failures = None;
+        }
+
         match self.test.unknown(&|at| values[positions[at]].clone()) {
             None | Some(Unknown::NotFinite) => {
                 self.test.each_place(&mut |at| {
@@ -248,7 +257,7 @@ impl Test {
         }
     }
 
-    fn advice(&self, name: &str, found: ValueType) -> String {
+    fn advice(&self, name: &str, found: ValueType, wanted: &str) -> String {
         match (found, self) {
             (ValueType::Container, _) => {
                 format!("name one of its members, as in `{name}.value` or `{name}[0]`")
@@ -265,9 +274,12 @@ impl Test {
             (_, Self::Formula(_)) => {
                 format!("have the device send a number, or copy `{name}` without arithmetic")
             }
-            (ValueType::Boolean, _) => format!("a form that works is `{name} = true`"),
-            (ValueType::Number, _) => format!("a form that works is `{name} = 1`"),
-            (ValueType::Text, _) => format!("a form that works is `{name} = 'text'`"),
+            // One value alone would invert `running = 0` for somebody who copies it.
+            (ValueType::Boolean, _) => format!("a form that works is `{name} = true` or `{name} = false`"),
+            (ValueType::Number, _) => format!("a form that works is `{name} = 1` or `{name} = 0`"),
+            (ValueType::Text, _) => format!(
+                "quote the text that the device sends, as in `{name} = 'ON'`, or have it send {wanted}"
+            ),
         }
     }
 }
