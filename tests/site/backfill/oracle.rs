@@ -102,6 +102,8 @@ impl Oracle {
         // An MQTT subscriber does not see AMQP's message-id. A reading has one in the spool, and another in replays.
         let id =
             header(packet, "message-id").map_or_else(|| format!("{number} {is_replayed}"), str::to_owned);
+        // A replay sends the time that the collection has, and the collection corrects an estimate once.
+        let id = if is_replayed && packet.contains("x-time-estimated") { id + " estimated" } else { id };
         let first_ms = *self.times_by_id.entry(id).or_insert(time_ms);
         assert_eq!(time_ms, first_ms, "a repeat has another time: {packet:.400}");
         // A replayed reading may have its device's time.
