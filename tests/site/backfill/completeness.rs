@@ -182,7 +182,7 @@ impl Story {
 
         let (count, pause_ms) = (self.pick(&[0, 3, 20, 45]), self.pick(&[0, 30, 700]));
         if count > 0 && self.site.near.now.wall_trusted {
-            self.trusted_since_ms.get_or_insert(self.site.true_ms());
+            self.trusted_since_ms.get_or_insert_with(|| self.site.true_ms());
         }
         self.site.sense(count, pause_ms, pick(&mut self.random, &[true, false]));
         if self.pick(&[true, false, false]) {
@@ -257,7 +257,7 @@ impl Story {
     /// With a good line and a trusted clock, the promise must reach the present.
     fn catch_up(&mut self) {
         self.site.synchronise_clock();
-        let latest_ms = *self.trusted_since_ms.get_or_insert(self.site.true_ms());
+        let latest_ms = *self.trusted_since_ms.get_or_insert_with(|| self.site.true_ms());
         let site = &mut self.site;
         site.set_line(true);
         let has_caught_up = (0..200).any(|_| {
