@@ -1,7 +1,8 @@
 //! The key `clock_wait`. A line and its time server return together, so a short wait after connecting lets a whole
 //! backlog leave with corrected times.
 
-use gatewayd_base::time::Mono;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_config::UplinkSettings;
 
 use super::UplinkContext;
 
@@ -31,8 +32,8 @@ impl ClockWait {
     }
 
     /// The end of the wait, while it lasts.
-    pub fn ends_at(&self, context: &UplinkContext<'_>) -> Option<Mono> {
-        let ends_at = self.began.filter(|_| !context.now.wall_trusted)? + context.config.options.clock_wait;
-        (context.now.mono < ends_at).then_some(ends_at)
+    pub fn ends_at(&self, now: Now, config: &UplinkSettings) -> Option<Mono> {
+        let ends_at = self.began.filter(|_| !now.wall_trusted)? + config.options.clock_wait;
+        (now.mono < ends_at).then_some(ends_at)
     }
 }

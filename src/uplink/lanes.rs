@@ -39,7 +39,7 @@ impl Lanes {
         let set_aside = context.broker.set_aside_segment(context.spool);
         let is_closed = set_aside.is_some() && !objections.admits_set_aside(context);
         let closed = if is_closed { set_aside } else { None };
-        let awaits_clock = self.clock_wait.ends_at(context).is_some();
+        let awaits_clock = self.clock_wait.ends_at(context.now, context.config).is_some();
         let UplinkContext { now, spool, config, .. } = *context;
         let broker = &mut *context.broker;
         let queues = broker.spool_queues(spool);

@@ -129,7 +129,7 @@ impl Machine {
         self.poll_loss_spans(context);
         let is_down = self.connector.failure.is_some() && !self.can_send();
         self.sender.lanes.clock_wait.poll(context, is_down);
-        self.wake(self.sender.lanes.clock_wait.ends_at(context));
+        self.wake(self.sender.lanes.clock_wait.ends_at(context.now, context.config));
         self.save_estimates(context, is_down);
         context.broker.set_bypass_open(context.spool, self.can_send());
         self.watch_lag(context);

@@ -370,6 +370,13 @@ impl Machine {
                 format!("mail waits for {}", self.sender.objections.postponed.reason.as_ref()?),
                 "it is tried again every few minutes; if this lasts, check that mailbox".to_owned(),
             ),
+            _ if self.sender.lanes.clock_wait.ends_at(now, config).is_some() => (
+                "readings wait until the clock is trusted".to_owned(),
+                format!(
+                    "clock_wait ends in {}; they then leave with estimated times",
+                    span(millis(self.sender.lanes.clock_wait.ends_at(now, config)?.since(now.mono)))
+                ),
+            ),
             _ if parked > 0 || self.sender.objections.deferred() > 0 => (
                 self.sender
                     .tally

@@ -203,6 +203,8 @@ fn clock_wait_holds_readings_for_a_bounded_time_but_no_alarm() {
         board.set_line(true);
         board.steps(100, 200);
         assert_eq!((board.received.len(), board.alarms.len()), (0, 1));
+        let line = board.near.gateway.view().uplink_status(board.near.now).remove(0).line;
+        assert!(line.contains("readings wait until the clock is trusted"), "{line}");
 
         if is_clock_set {
             board.set_clock();

@@ -18,6 +18,8 @@ use crate::terms::counters::LossReason;
 const ROUNDING_MS: u64 = 2;
 /// While messages pass, the last trusted time goes to flash so often.
 const TRUSTED_SAVED_EVERY_MS: u64 = 3_600_000;
+/// A clock that is set forward by less has only drifted.
+const DRIFT_MS_MAX: u64 = 60_000;
 
 /// The messages that one receipt has counted, and the times that they bear.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -143,6 +145,8 @@ pub(crate) struct Account {
     pub since: Option<Wall>,
     /// What becomes `since` once the clock is trusted.
     pub opened: Mono,
+    /// `since` was worked out from `opened` in this run.
+    is_dated_in_run: bool,
     /// A recent time of the trusted clock.
     trusted_at: Wall,
     pub untrusted: Option<UntrustedPeriod>,
@@ -186,7 +190,7 @@ impl Account {
         self.parked_messages = 0;
     }
 
-    /// Notes whether the clock is trusted. True if that has changed the account.
+    /// Notes whether the clock is trusted, or was set again. True if that has changed the account.
     pub fn follow_clock(&mut self, now: Now) -> bool {
         if !now.wall_trusted {
             let begins = !self.awaits_clock();
@@ -194,11 +198,20 @@ impl Account {
             self.untrusted.get_or_insert(new).last = None;
             return begins;
         }
+
+        // A trusted clock may have been wrong. A `since` in the future would allow no promise until then, and one that
+        // is too early would vouch for the time before the account.
+        let time_of = |then: Mono| now.wall.0.saturating_sub(now.mono.0.saturating_sub(then.0) / 1000);
+        let is_too_early =
+            |since: Wall| self.is_dated_in_run && time_of(self.opened).saturating_sub(since.0) > DRIFT_MS_MAX;
+        if self.since.is_some_and(|since| since > now.wall || is_too_early(since)) {
+            (self.since, self.opened) = (None, now.mono);
+        }
         if self.since.is_some() && !self.awaits_clock() {
             return false;
         }
 
-        let time_of = |then: Mono| now.wall.0.saturating_sub(now.mono.0.saturating_sub(then.0) / 1000);
+        self.is_dated_in_run |= self.since.is_none();
         self.since.get_or_insert_with(|| Wall(time_of(self.opened)));
         self.trusted_at = now.wall;
         if let Some(period) = self.untrusted.as_mut().filter(|period| period.last.is_none()) {
@@ -272,6 +285,7 @@ impl Account {
             unreported: Shares::read(reader)?,
             doubts: Doubts::read(reader, now)?,
             opened: now.mono,
+            is_dated_in_run: false,
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gatewayd_broker::Settlement;
+use gatewayd_broker::{Settlement, SpoolLosses};
 use gatewayd_config::uplink::Uplink;
 
 use super::line_window::LineWindow;
@@ -99,6 +99,9 @@ impl Sender {
     pub fn discarded(&mut self, context: &mut UplinkContext<'_>, token: Token) {
         let Some(parcel) = self.position_of(token).map(|position| &self.sent[position]) else { return };
         let config = context.config;
+        if parcel.first().is_replayed() {
+            context.broker.edit_loss_spans(context.now, context.spool).doubt_backfill();
+        }
         // Mosquitto answers so for a message that it has retained, too. Loss reports need no subscriber.
         let is_retained = config.retain && is_single(parcel, config) && parcel.first().held.message.retain;
         if !is_retained && !parcel.first().is_receipt() {

@@ -12,7 +12,7 @@ use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
 use super::reports::{centre, deliver, list, reports};
-use super::site::{AMQP, Site};
+use super::site::{AMQP, MQTT5, Site};
 
 const SMALL: &str = "source = ['sensors/#', 'other/#']\nmessages_max = 10\nbackfill = true\nreport = '5s'\n";
 const ROUTE: &str = "[ingest.readings]\ntopics = ['sensors/#']\n";
@@ -318,4 +318,37 @@ fn an_unset_clock_gives_no_time_and_its_losses_get_true_ones() {
     let last = recover(&mut site);
     assert_eq!(spans(&last), [(boot_ms - 2, set_ms + 3)]);
     assert!(is_current(&site, &last));
+}
+
+#[test]
+fn an_account_that_began_under_a_wrong_date_begins_anew_when_that_is_corrected() {
+    const DAY_MS: i64 = 86_400_000;
+    for (step_ms, restarts, is_anew) in [
+        (-DAY_MS, false, true),
+        (-DAY_MS, true, true),
+        (DAY_MS, false, true),
+        (5000, false, false),
+        (-5000, false, false),
+    ] {
+        let mut site = small("", "");
+        let before = recover(&mut site);
+        if restarts {
+            site.restart(World::stop);
+        }
+        site.world.now.wall.0 = site.world.now.wall.0.saturating_add_signed(step_ms);
+        let since_ms = if is_anew { Some(site.world.now.wall.0) } else { before.since_ms };
+        let after = recover(&mut site);
+        assert!(after.since_ms == since_ms && is_current(&site, &after), "{step_ms}: {after:?}");
+    }
+}
+
+#[test]
+fn a_backfill_that_the_remote_broker_discards_leaves_the_loss() {
+    for (lacks_subscribers, expected) in [(false, (0, (20, 0))), (true, (1, (20, 20)))] {
+        let mut site =
+            Site::offline(&format!("{MQTT5}messages_max = 10\nbackfill = true\nreport = '5s'\n{ROUTE}"), "");
+        site.cloud.lacks_subscribers = lacks_subscribers;
+        sense(&mut site, 0..30);
+        assert_eq!((recover(&mut site).missing.len(), receipts(&site)), expected);
+    }
 }
