@@ -62,13 +62,21 @@ const HARMFUL: [Trouble; 11] = [
 
 #[test]
 fn reports_promise_only_what_has_arrived() {
-    Seeds::new(0..effort(2, 33)).run(|seed| {
-        let mut story = Story::new(seed, seed % 5 != 4);
-        let own = HARMFUL[usize::try_from(seed % HARMFUL.len() as u64).unwrap()];
-        let other = story.pick(&HARMFUL);
-        let troubles = [own, own, story.pick(&[own, other, Trouble::WrongClock]), story.pick(&HARMLESS)];
-        story.play(&troubles);
-    });
+    Seeds::new(0..effort(2, 33)).run(play_harmful);
+}
+
+#[test]
+fn stories_that_once_failed() {
+    // A reading was backfilled before and after its collection corrected its time.
+    Seeds::listed([102]).run(play_harmful);
+}
+
+fn play_harmful(seed: u64) {
+    let mut story = Story::new(seed, seed % 5 != 4);
+    let own = HARMFUL[usize::try_from(seed % HARMFUL.len() as u64).unwrap()];
+    let other = story.pick(&HARMFUL);
+    let troubles = [own, own, story.pick(&[own, other, Trouble::WrongClock]), story.pick(&HARMLESS)];
+    story.play(&troubles);
 }
 
 /// A gateway that listed all time as missing, or never ended its problem, would pass the test above.
