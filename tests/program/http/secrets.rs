@@ -51,7 +51,7 @@ const SHOWN_KEYS: &[(&str, &str)] = &[
          stands_for exempt_points",
     ),
     ("bus", "url line"),
-    ("setpoint", "values users send.payload send.payloads"),
+    ("setpoint", "values safe_value users send.payload send.payloads"),
 ];
 
 /// The keys that a table needs besides the one that is tried, in each way in which it is tried.
