@@ -49,9 +49,10 @@ fn every_family_of_metrics_is_served_and_no_other() {
     let made = Command::new("openssl").args(request).args(["-keyout", &key, "-out", &certificate]).output();
     assert!(made.expect("openssl is installed").status.success());
     daemon.configure(&format!(
-        "[rule.warm]\nraise = 'value > 1'\npublish = 'alarms/{{topic}}'\n[uplink.off]\nenabled = false\nurl = 'amqp://localhost'\n[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n\
+        "[rule.warm]\nraise = 'value > 1'\npublish = 'alarms/{{topic}}'\n[uplink.down]\nurl = 'amqp://{}'\n[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n\
          [sites]\nenabled = true\n[bus.plant]\nurl = 'tcp://{}'\n[poll.meter]\nbus = 'plant'\nunits = [1]\nfields.volts = {{ holding = 0 }}\n\
          [setpoint.volts]\ntopic = 'sensors/meter/1'\nfield = 'volts'\nvalues = [1]\nusers = []\n[driver.probe]\nsocket = '{}'\n",
+        free_address(),
         free_address(),
         free_address(),
         daemon.folder().join("d.sock").display()
@@ -62,7 +63,8 @@ fn every_family_of_metrics_is_served_and_no_other() {
     publish(
         &daemon,
         "topic=gateway/north/status",
-        r#"{"id":"north","run":"1","sequence":1,"interval_s":300}"#,
+        r#"{"id":"north","run":"1","sequence":1,"interval_s":300,"completeness":
+            {"uplink":"up","state_id":"1","since_ms":1,"until_ms":2,"missing":[],"owed_messages":0}}"#,
     );
     mosquitto::publish(&daemon, &["-t", "b", "-m", "x"]);
     let mut faulty = Client::new(&daemon);
