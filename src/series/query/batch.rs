@@ -67,7 +67,7 @@ impl<'q> Projection<'q> {
             let Some(origin) = origin.or(own.as_ref()) else { continue };
             let values: Vec<_> = fields.iter().map(|field| field.field(row, origin)).collect();
             check.observe_values(&values, true);
-            if has_fixed_types || check.is_done() {
+            if has_fixed_types && !check.awaits_guard() || check.is_done() {
                 break;
             }
         }

@@ -209,3 +209,48 @@ fn the_advice_for_a_text_offers_both_fixes() {
     send(&mut site, 20, &reading("\"21 C\""));
     assert!(problems(&site)[0].ends_with("the device sends, as in `x = 'ON'`, or have it send a number"));
 }
+
+#[test]
+fn a_guard_excuses_a_wrong_type_until_a_reading_passes_it() {
+    for (condition, excluding, passing) in [
+        ("g and x > 80", "false", "true"),
+        ("x > 80 and g = 1", "0", "1"),
+        ("not g or x > 80", "false", "true"),
+        ("not (g != 1 or x < 80)", "0", "1"),
+        ("temp > 80 and g and x = 1", "false", "true"),
+        ("temp > 80 or (g = 'a' or g = 'b') and x > 5", "\"c\"", "\"b\""),
+    ] {
+        for wrong in ["null", "\"error\"", "true"] {
+            for (last, is_reported) in [("1", false), (wrong, true)] {
+                let mut site = Site::new(&rule("hot", &format!("raise = {condition:?}")));
+                send(&mut site, 25, &format!(r#"{{"temp":40,"g":{excluding},"x":{wrong}}}"#));
+                assert_eq!(
+                    (problems(&site), notice(&site, condition)),
+                    (vec![], None),
+                    "{condition}: {wrong}"
+                );
+
+                send(&mut site, 1, &format!(r#"{{"temp":40,"g":{passing},"x":{last}}}"#));
+                assert_eq!(problems(&site).len(), usize::from(is_reported), "{condition}: {last}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_test_is_no_guard_if_it_decides_nothing_or_has_the_wrong_type_itself() {
+    for condition in ["kw = 6 or x = 1", "kw = true and x = 1", "(kw = 6 or temp > 80) and x = 1"] {
+        let mut site = Site::new(&rule("hot", &format!("raise = {condition:?}")));
+        send(&mut site, 20, &reading("true"));
+        assert!(problems(&site).concat().contains("wrong type"), "{condition}");
+    }
+}
+
+#[test]
+fn a_query_looks_past_the_numbers_that_a_guard_excludes() {
+    let mut site = Site::new("");
+    for x in ["0", "1", "0"] {
+        send(&mut site, 1, &reading(x));
+    }
+    assert!(notice(&site, "x = 1 and kw = true").is_some());
+}

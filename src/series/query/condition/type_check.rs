@@ -2,6 +2,10 @@
 //!
 //! Each is evaluated by itself, also where `and` would skip it, until it has had one answer. So a sound condition
 //! costs nothing after its first reading.
+//!
+//! A *guard* is any test but a threshold, such as `ok` or `kind = 'temp'`. It says which readings the parts beside it
+//! are meant for. Their failures count in all readings, but are reported only once one has passed the guards. So a
+//! guard that rarely holds delays the report only until it first does.
 
 use gatewayd_base::text::excerpt;
 
@@ -17,6 +21,8 @@ pub struct TypeCheck {
     uses: Vec<FieldUse>,
     /// For each condition and expression, the positions in `fields` of its references.
     positions: Vec<Vec<usize>>,
+    /// For each of them too, the tree if it is a condition.
+    roots: Vec<Option<Node>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,6 +39,8 @@ struct Part {
     test: Test,
     /// Its entry in [`TypeCheck::positions`].
     source: usize,
+    /// The branch that leads to it at each node, from the root of its condition.
+    path: Vec<usize>,
     failures: Option<Failures>,
 }
 
@@ -52,6 +60,8 @@ struct Failures {
     /// Sorted, and never empty.
     found: Vec<ValueType>,
     readings: u64,
+    /// Guards have excluded all of those readings.
+    is_guarded: bool,
 }
 
 /// A part that has met only wrong types.
@@ -66,30 +76,31 @@ pub struct Mismatch {
 impl TypeCheck {
     /// Adds the condition that selects readings.
     pub fn add_selection(&mut self, key: &str, condition: &Condition) {
-        let source = self.add_fields(&condition.field_refs);
-        self.add_leaves(key, source, &condition.root, &|leaf| Test::Selection(leaf, condition.mode));
+        let source = self.add_source(&condition.field_refs, Some(&condition.root));
+        self.add_leaves(key, source, &[], &condition.root, &|leaf| Test::Selection(leaf, condition.mode));
     }
 
     /// Adds a condition that [judges](Condition::judge) the selected readings.
     pub fn add_judgement(&mut self, key: &str, condition: &Condition) {
-        let source = self.add_fields(&condition.field_refs);
-        self.add_leaves(key, source, &condition.root, &|leaf| Test::Judgement(leaf, condition.mode));
+        let source = self.add_source(&condition.field_refs, Some(&condition.root));
+        self.add_leaves(key, source, &[], &condition.root, &|leaf| Test::Judgement(leaf, condition.mode));
     }
 
     /// Adds a formula for the selected readings. A mere copy takes any type, and so says nothing.
     pub fn add_formula(&mut self, key: String, expression: &Expression) {
         if matches!(expression.root, Operand::Arithmetic(..)) {
-            let source = self.add_fields(&expression.field_refs);
+            let source = self.add_source(&expression.field_refs, None);
             self.parts.push(Part {
                 key,
                 test: Test::Formula(expression.root.clone()),
+                path: Vec::new(),
                 source,
                 failures: None,
             });
         }
     }
 
-    fn add_fields(&mut self, fields: &[FieldRef]) -> usize {
+    fn add_source(&mut self, fields: &[FieldRef], root: Option<&Node>) -> usize {
         let mut positions = Vec::new();
         for field in fields {
             let known = self.fields.iter().position(|known| known == field);
@@ -100,15 +111,25 @@ impl TypeCheck {
             }
         }
         self.positions.push(positions);
+        self.roots.push(root.cloned());
         self.positions.len() - 1
     }
 
-    fn add_leaves(&mut self, key: &str, source: usize, node: &Node, test: &dyn Fn(Node) -> Test) {
+    fn add_leaves(
+        &mut self,
+        key: &str,
+        source: usize,
+        path: &[usize],
+        node: &Node,
+        test: &dyn Fn(Node) -> Test,
+    ) {
         match node {
             Node::Any(nodes) | Node::All(nodes) => {
-                nodes.iter().for_each(|node| self.add_leaves(key, source, node, test))
+                for (branch, node) in nodes.iter().enumerate() {
+                    self.add_leaves(key, source, &[path, &[branch]].concat(), node, test);
+                }
             }
-            Node::Not(node) => self.add_leaves(key, source, node, test),
+            Node::Not(node) => self.add_leaves(key, source, &[path, &[0]].concat(), node, test),
             // These two answer for any type, which must not excuse `exists(running) and running = 1`.
             Node::Exists(_) => {}
             Node::Compare(Operand::Place(at), _, _) | Node::Compare(_, _, Operand::Place(at))
@@ -119,6 +140,7 @@ impl TypeCheck {
             leaf => self.parts.push(Part {
                 key: key.to_owned(),
                 test: test(leaf.clone()),
+                path: path.to_vec(),
                 source,
                 failures: None,
             }),
@@ -137,6 +159,11 @@ impl TypeCheck {
         self.parts.iter().any(|part| part.failures.is_some())
     }
 
+    /// True while another value of the same type could pass a guard, and so show a mismatch.
+    pub(crate) fn awaits_guard(&self) -> bool {
+        self.parts.iter().filter_map(|part| part.failures.as_ref()).any(|failures| failures.is_guarded)
+    }
+
     pub(crate) fn fields(&self) -> &[FieldRef] {
         &self.fields
     }
@@ -149,10 +176,10 @@ impl TypeCheck {
 
     /// The same, with the reading's value for each of [`TypeCheck::fields`].
     pub(crate) fn observe_values(&mut self, values: &[Option<Field<'_>>], is_selected: bool) {
-        let Self { parts, uses, positions, .. } = self;
+        let Self { parts, uses, positions, roots, .. } = self;
         parts.retain_mut(|part| {
             let applies = is_selected || matches!(part.test, Test::Selection(..));
-            !(applies && part.observe(&positions[part.source], values, uses))
+            !(applies && part.observe(roots[part.source].as_ref(), &positions[part.source], values, uses))
         });
         parts.retain(|part| part.failing_field().is_none_or(|field| !uses[field].is_evaluated));
     }
@@ -161,7 +188,9 @@ impl TypeCheck {
     #[must_use]
     pub fn mismatch(&self, readings_min: u64) -> Option<Mismatch> {
         self.parts.iter().find_map(|Part { key, test, failures, .. }| {
-            let failures = failures.as_ref().filter(|failures| failures.readings >= readings_min)?;
+            let failures = failures
+                .as_ref()
+                .filter(|failures| !failures.is_guarded && failures.readings >= readings_min)?;
             let wanted = failures.wanted.name();
             let found = failures.found.iter().map(|found| found.name()).collect::<Vec<_>>().join(" or ");
             let Some(field) = failures.field else {
@@ -182,8 +211,32 @@ impl Part {
         self.failures.as_ref()?.field
     }
 
+    /// Whether guards alone decide an `and` or an `or` that contains it.
+    fn is_guarded<'f>(&self, mut node: &'f Node, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
+        let (Test::Selection(_, mode) | Test::Judgement(_, mode)) = self.test else { return false };
+        let guard = |leaf: &'f Node| match leaf {
+            Node::Compare(_, operator, _) if operator.orders() => None,
+            _ => leaf.judge(mode, value).ok(),
+        };
+        self.path.iter().any(|branch| {
+            let is_decided = node.three_valued(&guard).is_some();
+            node = match node {
+                Node::Any(nodes) | Node::All(nodes) => &nodes[*branch],
+                Node::Not(inner) => inner,
+                leaf => leaf,
+            };
+            is_decided
+        })
+    }
+
     /// Returns whether the types have fitted.
-    fn observe(&mut self, positions: &[usize], values: &[Option<Field<'_>>], uses: &mut [FieldUse]) -> bool {
+    fn observe(
+        &mut self,
+        root: Option<&Node>,
+        positions: &[usize],
+        values: &[Option<Field<'_>>],
+        uses: &mut [FieldUse],
+    ) -> bool {
         // In `wanted != actual`, the word has turned out to be a field. An alarm recalls it where a reading lacks it.
         if let Test::Judgement(Node::Compare(_, _, right), _) = &mut self.test
             && let Operand::Word(at, _) = *right
@@ -193,6 +246,8 @@ impl Part {
             self.failures = None;
         }
 
+        let is_guarded =
+            || root.is_some_and(|root| self.is_guarded(root, &|at| values[positions[at]].clone()));
         match self.test.unknown(&|at| values[positions[at]].clone()) {
             None | Some(Unknown::NotFinite) => {
                 self.test.each_place(&mut |at| {
@@ -204,10 +259,10 @@ impl Part {
                 let allows_null = uses[positions[place]].may_be_null
                     || self.test.compares_null(&|at| values[positions[at]].clone());
                 if found != ValueType::Null || !allows_null {
-                    self.count_failure(Some(positions[place]), found, wanted);
+                    self.count_failure(Some(positions[place]), found, wanted, is_guarded());
                 }
             }
-            Some(Unknown::Written { found, wanted }) => self.count_failure(None, found, wanted),
+            Some(Unknown::Written { found, wanted }) => self.count_failure(None, found, wanted, false),
             // `a - b` never has an answer if its fields come in separate readings. Occasional errors must not add up.
             Some(Unknown::Missing(_)) => {
                 let value = self.failing_field().and_then(|field| values[field].as_ref());
@@ -219,10 +274,16 @@ impl Part {
         false
     }
 
-    fn count_failure(&mut self, field: Option<usize>, found: ValueType, wanted: ValueType) {
+    fn count_failure(&mut self, field: Option<usize>, found: ValueType, wanted: ValueType, is_guarded: bool) {
         self.failures.take_if(|failures| failures.field != field);
-        let failures =
-            self.failures.get_or_insert(Failures { field, wanted, found: Vec::new(), readings: 0 });
+        let failures = self.failures.get_or_insert(Failures {
+            field,
+            wanted,
+            found: Vec::new(),
+            readings: 0,
+            is_guarded,
+        });
+        failures.is_guarded &= is_guarded;
         failures.readings += 1;
         if let Err(at) = failures.found.binary_search(&found) {
             failures.found.insert(at, found);
