@@ -98,7 +98,7 @@ pub use step::{Output, arrival_hash};
 pub use summary::SummaryProperties;
 pub use trial::{ReplayRefused, Trial, joins_series, run_trial};
 use turn::Turn;
-pub use uncomputed::{UncomputedCommand, next_uncomputed_command};
+pub use uncomputed::{UncomputedCommand, next_uncomputed_command, resume_uncomputed_command};
 pub use watchers::{UnwatchedTile, Watcher, Withheld, keep_policy, unwatched_tiles, watchers, withheld};
 
 /// Brings the readings of collections, a page at a time and in the order of their offsets.

@@ -75,3 +75,15 @@ pub fn next_uncomputed_command(rules: &mut Rules) -> Option<UncomputedCommand> {
         Some(UncomputedCommand { sender: format!("rule.{}", rule.plan.name), device, reason })
     })
 }
+
+/// Has a rule report its next value for a device as a recovery. False if no such rule sends commands.
+pub fn resume_uncomputed_command(rules: &mut Rules, sender: &str, device: &str) -> bool {
+    let name = sender.strip_prefix("rule.");
+    let mut all = rules.readers.iter_mut().flat_map(|reader| &mut reader.rules);
+    let Some(rule) = all.find(|rule| rule.plan.sends_commands && name == Some(&*rule.plan.name)) else {
+        return false;
+    };
+    let count = rule.counters.uncomputed.counts.entry(device.to_owned()).or_default();
+    *count = READINGS_MIN.max(*count);
+    true
+}

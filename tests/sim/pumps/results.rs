@@ -151,6 +151,48 @@ fn the_first_repeat_after_a_loss_leaves_at_once_and_the_next_before_it_expires()
 }
 
 #[test]
+fn with_the_times_of_the_guide_a_repeated_stop_does_not_expire() {
+    let guide = include_str!("../../../docs/guides/run-a-pumping-station.md");
+    let times = guide.lines().filter(|line| line.starts_with("verify =") || line.starts_with("expire ="));
+    let keys = times.collect::<Vec<_>>().join("\n");
+    for failure in [Behaviour::Forgets, Behaviour::Rejects] {
+        let mut site = quiet_site(Protocol::Mqtt, &keys);
+        site.tanks[0].run = 1;
+        site.tanks[0].behaviour = failure;
+        send_level(&mut site, 90);
+        assert_eq!(site.tanks[0].run, 1);
+        site.tanks[0].behaviour = Behaviour::Obeys;
+        send_level(&mut site, 91);
+
+        site.pass(9);
+        assert_eq!(site.tanks[0].run, 0, "{failure:?}");
+        site.pass(56);
+        assert_eq!((&*site.tanks[0].writes, &*site.problems()), (&[0, 0][..], ""), "{failure:?}");
+    }
+}
+
+#[test]
+fn repeats_of_a_value_that_never_shows_form_no_loop_and_the_problem_comes_when_verify_ends() {
+    for (protocol, behaviour) in
+        [(Protocol::Mqtt, Behaviour::Rejects), (Protocol::Driver, Behaviour::Ignores)]
+    {
+        let plan = Plan { every_s: 12, ..Plan::of(protocol) };
+        let mut site = Site::new(plan, &(plan.config() + "verify = '30s'"));
+        site.fill();
+        site.tanks[0].behaviour = behaviour;
+        send_level(&mut site, 90);
+        for second in 2..=90 {
+            site.pass(1);
+            if !(29..=31).contains(&second) {
+                assert_eq!(site.problems().is_empty(), second < 30, "{protocol:?} at {second} s");
+            }
+        }
+        assert!((5..=13).contains(&site.tanks[0].writes.len()), "{protocol:?}: {:?}", site.tanks);
+        assert!(!site.outcomes().contains(&"expired"), "{protocol:?}");
+    }
+}
+
+#[test]
 fn a_repeat_does_not_cut_short_the_time_to_show_a_value() {
     let mut site = quiet_site(Protocol::Mqtt, "verify = '30s'\nexpire = '40s'");
     site.tanks[0].run = 1;

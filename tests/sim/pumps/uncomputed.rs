@@ -1,8 +1,9 @@
 //! Rules that cannot compute the value of their command.
 
+use gatewayd_test_support::setup::parse_config;
 use serde_json::{Value, json};
 
-use super::site::{Plan, Protocol, Site};
+use super::site::{Behaviour, Plan, Protocol, Site};
 
 fn send(site: &mut Site, count: usize, reading: &Value) {
     for _ in 0..count {
@@ -53,5 +54,33 @@ fn a_value_within_the_deadband_ends_the_problem_but_not_a_refusal() {
         assert_eq!(site.troubled_devices(), ["pump/1"]);
         send(&mut site, 1, &json!({ "t": t }));
         assert_eq!((site.problems(), site.results.len()), (before, 1));
+    }
+}
+
+#[test]
+fn after_a_restart_the_problem_ends_with_a_value_or_with_its_rule() {
+    let plan = Plan { every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+    let config = plan.config().replace("'rule.stop'", "'rule.curve'")
+        + "[rule.curve]\ntopics = ['sensors/outside']\ndeadband.value = 1\n\
+           fields.value = '50 - t'\npublish = 'cmd/set/pump/1'";
+    for (behaviour, is_removed) in
+        [(Behaviour::Obeys, false), (Behaviour::Obeys, true), (Behaviour::Rejects, false)]
+    {
+        let mut site = Site::new(plan, &config);
+        site.tanks[0].behaviour = behaviour;
+        send(&mut site, 7, &json!({ "t": 49 }));
+        let before = site.problems();
+        send(&mut site, 20, &json!({ "t": null }));
+        site.world.stop();
+        site.cut_power();
+        site.pass(4);
+        assert!(site.problems().contains("could not compute"));
+
+        if is_removed {
+            site.world.reload(parse_config(&plan.config()).unwrap());
+        } else {
+            send(&mut site, 1, &json!({ "t": 49 }));
+        }
+        assert_eq!((site.problems(), site.tanks[0].writes.len()), (before, 1));
     }
 }

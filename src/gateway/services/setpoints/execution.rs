@@ -25,6 +25,7 @@ pub(super) struct Pending {
     /// It is next, and waits only for this time.
     pub begins_at: Option<Mono>,
     /// The command that it has joined, or the conflict that defers it, has the problem. It raises none unless it begins.
+    /// After its write, the same holds if a repeat takes over its verification.
     pub is_covered: bool,
 }
 

@@ -44,7 +44,7 @@ use gatewayd_config::setpoints::{COMMAND_PREFIX, Setpoint};
 use gatewayd_documents::Problem;
 use gatewayd_drivers::Drivers;
 use gatewayd_modbus::Buses;
-use gatewayd_rules::{UncomputedCommand, next_uncomputed_command};
+use gatewayd_rules::{UncomputedCommand, next_uncomputed_command, resume_uncomputed_command};
 use gatewayd_uplink::{UplinkControl, Uplinks};
 
 use super::buses::publish_readings;
@@ -286,6 +286,24 @@ impl Services {
     ) {
         if settings.uplinks == UplinkMode::Connect {
             self.with_setpoints(context, |run| run.configure(settings));
+            self.resume_uncomputed_commands(context);
+        }
+    }
+
+    /// A problem is on flash, but its rule counts in memory. A rule that starts anew has to learn of it, or would not
+    /// report its recovery. If the rule is gone, so is the cause.
+    fn resume_uncomputed_commands(&mut self, context: &mut ServiceContext<'_>) {
+        let mut ended = Vec::new();
+        for (name, device) in &self.setpoints.devices.by_name {
+            if let Some(sender) =
+                device.problem.as_ref().and_then(|(_, text)| problems::uncomputing_rule(text))
+                && !resume_uncomputed_command(&mut self.rules.rules, sender, name)
+            {
+                ended.push((name.clone(), sender.to_owned()));
+            }
+        }
+        for (name, sender) in ended {
+            self.with_setpoints(context, |run| run.update_uncomputed(&name, &sender, None));
         }
     }
 

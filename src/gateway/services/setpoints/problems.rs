@@ -61,6 +61,13 @@ pub(super) fn describe_conflict(name: &str, reason: &str, setpoint: &Setpoint) -
     with_remedies(problem, &["acknowledge_setpoint"])
 }
 
+/// The rule that cannot compute its command, if the text of a problem names one.
+pub(super) fn uncomputing_rule(text: &str) -> Option<&str> {
+    let failure = text.split_once(SINCE_THEN).map_or(text, |(_, failure)| failure);
+    let (rule, rest) = failure.split_once(' ')?;
+    rest.starts_with(UNCOMPUTED).then_some(rule)
+}
+
 impl Run<'_, '_> {
     pub(super) fn problem_of(&self, name: &str) -> Option<ProblemKind> {
         self.state.devices.by_name.get(name)?.problem.as_ref().map(|(kind, _)| *kind)
@@ -83,7 +90,8 @@ impl Run<'_, '_> {
                     self.raise_failure(name, id, rule, end.result, reason);
                 }
             }
-            WriteResult::Differs | WriteResult::Unknown if self.excuse_overruled(order) => {}
+            WriteResult::Differs | WriteResult::Unknown
+                if ended.is_covered || self.excuse_overruled(order) => {}
             WriteResult::Differs => self.raise(name, id, rule, SetpointDiffers, reason),
             WriteResult::Unknown => {
                 // A device that reports only changes has nothing to say to a rule that repeats itself.
@@ -134,6 +142,11 @@ impl Run<'_, '_> {
             (Some((SetpointFailed, text)), _) if !text.starts_with(&opening) => {}
             (_, Some(reason)) => self.add_failure(name, id, rule, format!("{opening} {reason}")),
             (Some((SetpointFailed, _)), None) => self.clear(name, id),
+            (Some((kind, text)), None) if uncomputing_rule(text) == Some(rule) => {
+                let earlier = (*kind, text.split(SINCE_THEN).next().unwrap_or_default().to_owned());
+                let (now, broker) = (self.context.now, &mut *self.context.broker);
+                self.state.devices.change(now, broker, name, |device, _| device.problem = Some(earlier));
+            }
             (_, None) => {}
         }
     }

@@ -236,29 +236,69 @@ impl Run<'_, '_> {
         self.state.queues.entry(name.to_owned()).or_default().commands.push(id);
     }
 
-    /// Whether a joined command cannot wait for the end of the watch, because the value has gone and it would expire.
+    /// Whether a joined command cannot wait for the end of `verify`, because the value is absent and it would expire.
     /// Sets its timer if that time is still to come.
     fn must_interrupt(&mut self, name: &str, id: WriteId, watched: WriteId) -> bool {
         let now = self.context.now.mono;
         let Some((queue, pending)) = self.state.queues.get(name).zip(self.state.pending.get_mut(&id)) else {
             return false;
         };
-        if !self.state.verifiers.get(&watched).is_some_and(Verifier::is_gone) {
+        let may_interrupt = self.state.verifiers.get(&watched).is_some_and(|verifier| {
+            if verifier.is_watching {
+                return verifier.shows_other();
+            }
+            // A person waits for the result, which must not be `differs` only because the device is slow.
+            verifier.order.rule.is_some() && now < queue.retry_at
+        });
+        if !may_interrupt {
             return false;
         }
         pending.begins_at = Some(pending.latest_begin(queue.released_at)).filter(|at| now < *at);
         pending.begins_at.is_none() && now < pending.order.terms.expires_at
     }
 
+    /// Ends the verification of a write for its repeat. If the value has yet to show, the repeat takes over the rest of
+    /// `verify`. So a slow device is no problem, and repeats do not put off the problem of one that never obeys.
+    fn interrupt(&mut self, name: &str, repeat: WriteId, written: WriteId) {
+        let now = self.context.now.mono;
+        let Some((queue, verifier)) = self.state.queues.get(name).zip(self.state.verifiers.get_mut(&written))
+        else {
+            return;
+        };
+        let rest = queue.retry_at.since(now);
+        let takes_over = !verifier.is_gone() && rest > OVERRULED_VERIFY_MAX;
+        if takes_over && let Some(repeat) = self.state.pending.get_mut(&repeat) {
+            repeat.order.terms.verify = rest;
+        }
+        if let Some(written) = self.state.pending.get_mut(&written) {
+            written.is_covered = takes_over;
+            verifier.limit(now, now.since(queue.released_at));
+        }
+        // A watch that has not reached its end raises no problem.
+        if !(takes_over && verifier.is_watching) {
+            verifier.end(now);
+        }
+    }
+
     fn begin_oldest(&mut self, name: &str) {
         let now = self.context.now.mono;
-        let Some(&(id, stage)) = self.commands_of(name).first() else { return };
+        let commands = self.commands_of(name);
+        let Some(&(id, stage)) = commands.first() else { return };
         if stage > Stage::Waiting {
+            if let [_, (repeat, Stage::Joined)] = commands[..]
+                && self.must_interrupt(name, repeat, id)
+            {
+                self.interrupt(name, repeat, id);
+                return self.review(id);
+            }
             return self.hurry_if_overruled(name, id);
         }
         if let Some(watched) = self.state.queues.get(name).and_then(|queue| queue.verifying) {
-            if stage == Stage::Joined && !self.must_interrupt(name, id, watched) {
-                return;
+            if stage == Stage::Joined {
+                if !self.must_interrupt(name, id, watched) {
+                    return;
+                }
+                self.interrupt(name, id, watched);
             }
             self.end_watch(watched);
         }
@@ -304,7 +344,9 @@ impl Run<'_, '_> {
     /// row, or a stream of changing values would hide a device that takes none.
     pub(super) fn excuse_overruled(&mut self, order: &Order) -> bool {
         let Some(queue) = self.state.queues.get_mut(&order.name) else { return false };
-        let was_overruled = order.terms.verify < order.setpoint.verify && !queue.commands.is_empty();
+        let verify = order.terms.verify;
+        let was_overruled =
+            verify <= OVERRULED_VERIFY_MAX && verify < order.setpoint.verify && !queue.commands.is_empty();
         order.rule.is_some() && was_overruled && !std::mem::replace(&mut queue.was_excused, true)
     }
 }

@@ -23,8 +23,11 @@ impl Run<'_, '_> {
         if shown.is_some() {
             verifier.observe(now, shown, None);
         }
+        let name = verifier.order.name.clone();
         self.state.verifiers.insert(id, verifier);
         self.review(id);
+        // A command that has joined meanwhile needs its timer.
+        self.begin_next(&name);
     }
 
     /// Takes a value from a message on a device's topic.
@@ -44,13 +47,15 @@ impl Run<'_, '_> {
 
     pub(super) fn observe(&mut self, id: WriteId, value: Option<Scalar>, is_equal: Option<bool>) {
         let Some(verifier) = self.state.verifiers.get_mut(&id) else { return };
-        let was_gone = verifier.is_gone();
+        let showed_other = verifier.shows_other();
         verifier.observe(self.context.now.mono, value, is_equal);
 
-        if verifier.is_gone() && !was_gone {
+        if verifier.shows_other() && !showed_other {
             let (order, reason) = (verifier.order.clone(), verifier.why_differs());
-            self.raise(&order.name, id, order.rule.as_deref(), ProblemKind::SetpointDiffers, reason);
-            self.writer(order.writer()).0.publish_soon(id);
+            if verifier.is_gone() {
+                self.raise(&order.name, id, order.rule.as_deref(), ProblemKind::SetpointDiffers, reason);
+                self.writer(order.writer()).0.publish_soon(id);
+            }
             self.begin_next(&order.name);
         }
         self.review(id);
@@ -98,7 +103,7 @@ impl Run<'_, '_> {
         }
     }
 
-    fn review(&mut self, id: WriteId) {
+    pub(super) fn review(&mut self, id: WriteId) {
         self.end_if_due(id);
         self.wake_for(id);
     }
