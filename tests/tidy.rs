@@ -104,6 +104,7 @@ const SERIES: Layers = Layers {
                 "Twins",
                 "Value",
                 "Writer",
+                "captions",
                 "gauges",
                 "run",
                 "wants",
@@ -133,7 +134,18 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
 
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.
 const PARTIAL_USES: [(&str, &str, &[&str]); 14] = [
-    ("src/host/", "gatewayd_gateway::", &["ProblemKind", "check_topology", "overridden_settings", "trial"]),
+    (
+        "src/host/",
+        "gatewayd_gateway::",
+        &[
+            "ProblemKind",
+            "RefusalKind",
+            "check_topology",
+            "is_certificate_ending",
+            "overridden_settings",
+            "trial",
+        ],
+    ),
     ("src/host/", "gatewayd_modbus::", &["warnings"]),
     ("src/cli/", "gatewayd_broker::", &["Recovered"]),
     (
