@@ -151,7 +151,14 @@ const PARTIAL_USES: [(&str, &str, &[&str]); 14] = [
     (
         "src/cli/",
         "gatewayd_gateway::",
-        &["LogState", "ProblemKind", "check_series_transaction", "check_topology", "trial"],
+        &[
+            "LogState",
+            "MINOR_LOSSES_HINT",
+            "ProblemKind",
+            "check_series_transaction",
+            "check_topology",
+            "trial",
+        ],
     ),
     ("src/broker/", "gatewayd_store::", &["batch", "chunk", "disk", "Salvaged", "stored_bytes"]),
     ("src/gateway/", "gatewayd_store::", STORE_PARTS_OF_GATEWAY),
