@@ -58,7 +58,7 @@ part_fresh-site() {
     SITE_EFFORT_MIN=3001 SITE_EFFORT_MAX=100000 fresh 5 simulate site fresh_stories_hold
     fresh 1 simulate site paging::disturbances paging::limits_page failing_card::alarms a_new_pager_hears \
         backfill::the_remote_broker origins::the_centre a_point_in_trouble a_limit_and_its_rule_agree \
-        reports_promise_only a_reading_leaves_with
+        reports_promise_only a_reading_leaves_with unvisited::a_year
 }
 
 part_schedules() { fresh 1 cargo_test --test program --test peers -- gets_every_reading; }

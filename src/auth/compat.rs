@@ -2,7 +2,7 @@
 
 use gatewayd_base::message::Message;
 
-use crate::{Acl, Denials, Denied, Identity, Rights, Shown};
+use crate::{Acl, Denial, Denials, Denied, Identity, Rights, Shown};
 
 impl Acl {
     /// Whether `client` may be given a message of `topic`.
@@ -42,6 +42,14 @@ impl Rights<'_> {
     #[must_use]
     pub fn receive_message(&self, message: &Message) -> bool {
         self.may_see(Shown::Consumed(message))
+    }
+}
+
+impl Denials {
+    /// The remembered denials, the newest last.
+    #[must_use]
+    pub fn remembered(&self) -> Vec<Denial> {
+        self.remembered.borrow().iter().map(|(denial, _)| denial.clone()).collect()
     }
 }
 

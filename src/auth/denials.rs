@@ -1,5 +1,5 @@
-//! Refused actions of clients. They are counted for metrics, and the newest are remembered for `trace` and
-//! `doctor`, because MQTT 3 cannot tell a publisher that its message was dropped.
+//! Refused actions of clients. They are counted for metrics, and the newest wait here for the gateway's list of
+//! refusals, which adds the address that a check of a right does not know.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -53,6 +53,23 @@ impl Denied {
     }
 }
 
+/// A limit of the gateway that all clients share, and at which it refuses further ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum SharedLimit {
+    Connections,
+    OpenFiles,
+    Sessions,
+    Queues,
+}
+
+impl SharedLimit {
+    /// Notes that the limit has refused the client whose input is being handled.
+    pub fn note_refusal(self, denials: &Denials) {
+        denials.limit.set(Some(self));
+        denials.has_unlisted.set(true);
+    }
+}
+
 /// The same thing denied to the same client, once or often.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Denial {
@@ -80,7 +97,10 @@ pub struct Report {
 #[derive(Debug, Default)]
 pub struct Denials {
     pub(crate) counts: [Cell<u64>; 4],
-    pub(crate) remembered: RefCell<VecDeque<Denial>>,
+    /// Each with the number of its repeats that are [`Unlisted`].
+    pub(crate) remembered: RefCell<VecDeque<(Denial, u64)>>,
+    pub(crate) limit: Cell<Option<SharedLimit>>,
+    pub(crate) has_unlisted: Cell<bool>,
     pub(crate) reports: RefCell<Vec<Report>>,
     /// Refusals since the reports were last taken, with those that found no room.
     pub(crate) reported: Cell<u64>,
@@ -99,31 +119,35 @@ impl Denials {
         }
         let what = shortened(what, NAME_CHARS_MAX);
         let mut remembered = self.remembered.borrow_mut();
-        let same = |old: &Denial| {
+        let same = |(old, _): &(Denial, u64)| {
             old.denied == denied
                 && *old.what == *what
                 && old.user_name.as_deref() == client.username.map(|name| shortened(name, NAME_CHARS_MAX))
                 && *old.client_identifier == *shortened(client.client_identifier, NAME_CHARS_MAX)
         };
-        let mut denial = match remembered.iter().position(same).and_then(|at| remembered.remove(at)) {
-            Some(denial) => denial,
-            None => {
-                if remembered.len() >= REMEMBERED_MAX {
-                    remembered.pop_front();
+        let (mut denial, unlisted) =
+            match remembered.iter().position(same).and_then(|at| remembered.remove(at)) {
+                Some(known) => known,
+                None => {
+                    if remembered.len() >= REMEMBERED_MAX {
+                        remembered.pop_front();
+                    }
+                    let denial = Denial {
+                        denied,
+                        user_name: client.username.map(|name| shortened(name, NAME_CHARS_MAX).into()),
+                        client_identifier: shortened(client.client_identifier, NAME_CHARS_MAX).into(),
+                        what: what.into(),
+                        count: 0,
+                        last_at: at,
+                    };
+                    (denial, 0)
                 }
-                Denial {
-                    denied,
-                    user_name: client.username.map(|name| shortened(name, NAME_CHARS_MAX).into()),
-                    client_identifier: shortened(client.client_identifier, NAME_CHARS_MAX).into(),
-                    what: what.into(),
-                    count: 0,
-                    last_at: at,
-                }
-            }
-        };
+            };
         denial.count += 1;
         denial.last_at = at;
-        remembered.push_back(denial);
+        // The gateway lists a refused login itself, with its reason.
+        remembered.push_back((denial, unlisted + u64::from(denied != Denied::Login)));
+        self.has_unlisted.set(true);
     }
 
     /// Hands a refused right to the audit log.
@@ -158,11 +182,37 @@ impl Denials {
     pub fn count(&self, denied: Denied) -> u64 {
         self.counts.get(denied.index()).map_or(0, Cell::get)
     }
+}
 
-    /// The remembered denials, the newest last.
+/// The refusals that the gateway has not put on its list yet.
+#[derive(Clone, Copy, Debug)]
+pub struct Unlisted<'a>(pub &'a Denials);
+
+impl Unlisted<'_> {
     #[must_use]
-    pub fn remembered(&self) -> Vec<Denial> {
-        self.remembered.borrow().iter().cloned().collect()
+    #[inline]
+    pub const fn is_empty(self) -> bool {
+        !self.0.has_unlisted.get()
+    }
+
+    /// Calls `visit` with each denial and the number of its new repeats, the oldest first.
+    pub fn for_each(self, mut visit: impl FnMut(&Denial, u64)) {
+        for (denial, count) in self.0.remembered.borrow().iter().filter(|(_, count)| *count > 0) {
+            visit(denial, *count);
+        }
+    }
+
+    #[must_use]
+    pub const fn limit(self) -> Option<SharedLimit> {
+        self.0.limit.get()
+    }
+
+    pub fn clear(self) {
+        for (_, count) in self.0.remembered.borrow_mut().iter_mut() {
+            *count = 0;
+        }
+        self.0.limit.set(None);
+        self.0.has_unlisted.set(false);
     }
 }
 

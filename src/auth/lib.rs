@@ -29,7 +29,7 @@ use std::fmt;
 pub use acl::{Acl, AclLine, Whose, may_read_everything};
 pub use address::{Network, address_of, is_local_peer};
 pub use bans::{BANS_MAX, Banned, Bans};
-pub use denials::{Denial, Denials, Denied, Report};
+pub use denials::{Denial, Denials, Denied, Report, SharedLimit, Unlisted};
 pub use history::{Lockout, Login, LoginHistory};
 pub use identity::Identity;
 pub use password_file::{PasswordFile, check_user_name, replace_private};

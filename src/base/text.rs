@@ -79,7 +79,19 @@ pub fn replace_controls(text: &str, replacement: char) -> Cow<'_, str> {
 #[must_use]
 pub fn shell_word(text: &str) -> String {
     let is_plain = !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/._-+:".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+    if is_plain { text.to_owned() } else { shell_quoted(text) }
+}
+
+/// As [`shell_word`], but with quotes even where a shell needs none.
+#[must_use]
+pub fn shell_quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// A command that a message suggests. Clients choose many names, so each word is quoted where a shell would need it.
+#[must_use]
+pub fn shell_command(words: &[&str]) -> String {
+    words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// Whether `c` shows as nothing, or as a space that it is not. Such characters come with text from web pages.
@@ -93,6 +105,12 @@ pub fn is_invisible(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_stays_one_word_of_a_command() {
+        let command = shell_command(&["rm", "--topic", "a/b", "Home Assistant", "baker's", "$(id);#", ""]);
+        assert_eq!(command, r"rm --topic a/b 'Home Assistant' 'baker'\''s' '$(id);#' ''");
+    }
 
     #[test]
     fn every_way_to_save_a_text_reads_the_same() {

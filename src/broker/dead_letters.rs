@@ -10,6 +10,7 @@ use gatewayd_base::time::Now;
 
 use super::Broker;
 use super::context::agenda::{Origin, PendingDeadLetter};
+use super::context::grades::DropCause;
 use super::context::receipt::LostRun;
 use super::insight::trace::TraceStep;
 use super::ledger::held::Held;
@@ -246,6 +247,7 @@ impl Broker {
             &from.queue,
             from.kind,
             LossReason::Unrouted,
+            DropCause::Other,
             LostRun::of(&held.message, from.key),
         );
     }

@@ -85,8 +85,10 @@ pub use calls::faults::FlashFaults;
 pub use calls::footprint::Footprint;
 pub use calls::group_commit::SharedSyncs;
 pub use calls::late_delivery::LateDelivery;
+pub use calls::loss_grades::LossGrades;
 pub use calls::memos::MemoSpace;
 pub use calls::moves::{MoveObstacle, MoveReport, MoveRules, MoveStep, QueueMove};
+pub use calls::progress::{QueueProgress, take_progress};
 pub use calls::reading_memory::bound_reading_memory;
 pub use calls::service_subscriptions::{
     ServiceMessage, ServiceSubscription, ServiceSubscriptions, SubscribingService, SubscriptionMode,
@@ -98,8 +100,9 @@ pub use calls::unreadable::{UnreadableQueue, unreadable_queues};
 pub use context::chunks::BacklogRequest;
 pub use context::doubts::BackfillCoverage;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
+pub use context::grades::LossGrade;
 pub use context::loss_spans::{LossSpan, LossSpans, SpanCause};
-pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
+pub use context::receipt::{GradedLoss, LossReceipt, RETAINED_RECEIPT};
 pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;
 pub use insight::inventory::{BindingView, ExchangeView, SessionView, TopicView};

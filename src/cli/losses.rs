@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::printer::Layout;
 use crate::table::render_table;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::Loss;
 
 pub(super) const RECEIPTS: Layout = Layout::MoreOnTerminal { piped: receipts, terminal: receipts_and_spans };
@@ -47,10 +48,33 @@ fn receipts_and_spans(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Res
         }
     }
 
-    let mut text = receipts(answer, zone)?;
+    let mut graded: Vec<Value> = serde_json::from_slice(answer)?;
+    graded.compact_sort_by_key(|row| {
+        (row["unacknowledged"] == 0, row["grade"] != "serious", row["grade"] != "minor")
+    });
+    let columns = [&LOSS_COLUMNS[..2], &["grade"], &LOSS_COLUMNS[2..]].concat();
+    let mut text = String::new();
+    render_table(&graded, &columns, usize::MAX, zone, &mut text);
     if !rows.is_empty() {
         text.push_str("\nSTILL MISSING AT THE REMOTE SERVER\n");
         render_table(&rows, SPAN_COLUMNS, usize::MAX, zone, &mut text);
     }
     Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_terminal_shows_serious_losses_first_and_a_pipe_keeps_its_order_and_columns() {
+        let answer = br#"[{"queue":"laptop","grade":"minor","unacknowledged":9},
+            {"queue":"jobs","grade":"serious","unacknowledged":1}]"#;
+        let [terminal, piped] = [receipts_and_spans, receipts].map(|show| show(answer, None).unwrap());
+        assert!(
+            terminal.find("jobs") < terminal.find("laptop") && terminal.contains("serious"),
+            "{terminal}"
+        );
+        assert!(piped.find("laptop") < piped.find("jobs") && !piped.contains("serious"), "{piped}");
+    }
 }

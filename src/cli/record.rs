@@ -22,6 +22,9 @@ const DECIMALS_DEFAULT: u8 = 2;
 pub(super) const GAP_ADVICE: &str =
     "if a device reports only changes, choose a --gap longer than its silences, such as --gap 25h";
 
+pub(super) const TWO_MEANS: &str = "the time mean leaves out the gaps, and the time avg holds each value through them; \
+    a no-data limit above an hour decides for how long a value holds in both (gatewayd point set --no-data)";
+
 pub(super) const RECORD: Verb = routed("record", Operation::MonthlyRecord, record)
     .with(&[
         word("TILE", "Name or id of the tile"),
@@ -60,7 +63,9 @@ fn record_text(answer: &[u8], is_terminal: bool) -> serde_json::Result<String> {
     let total = Some(&record.total).filter(|_| PointKind::of_name(&record.kind) != PointKind::Gauge);
     text += &text_table(record.days.iter().chain(total).map(|day| day_row(&record, day)));
     text.extend(record.notes.iter().map(|note| format!("\nnote: {}\n", printable(note))));
-    if is_terminal && mean_omits_gaps(&record.total) {
+    if record.days.iter().chain([&record.total]).any(|period| means_differ(period, record.decimals)) {
+        text.extend(["\nnote: ", TWO_MEANS, "\n"]);
+    } else if is_terminal && mean_omits_gaps(&record.total) {
         let covered = cell("covered_ms", &covered_ms(&record.total), None);
         text.extend([
             "\nnote: the time mean leaves out the gaps, and covers ",
@@ -92,6 +97,7 @@ fn day_row(record: &MonthlyRecord, day: &RecordDay) -> Vec<(String, String)> {
     match PointKind::of_name(&record.kind) {
         PointKind::Gauge => {
             members.extend([("time_mean", time_mean(day, record.decimals)), ("covered_ms", covered_ms(day))]);
+            members.push(("time_avg", time_avg(day, record.decimals)));
         }
         PointKind::Counter => members.push(("consumption", number(day.consumption))),
         PointKind::Amount => members.push(("sum", number(day.consumption))),
@@ -113,10 +119,23 @@ pub(super) const fn mean_omits_gaps(period: &RecordDay) -> bool {
     period.time_mean.is_some() && period.missing_ms > 0
 }
 
-/// The mean over time, with `~` before an estimate.
+/// Whether the two means over time differ as they are shown.
+pub(super) fn means_differ(period: &RecordDay, decimals: Option<u8>) -> bool {
+    period.time_avg.is_some() && fixed(period.time_avg, decimals) != fixed(period.time_mean, decimals)
+}
+
 pub(super) fn time_mean(period: &RecordDay, decimals: Option<u8>) -> Value {
-    let mark = if period.time_mean_approximate { "~" } else { "" };
-    json!(fixed(period.time_mean, decimals).map(|mean| format!("{mark}{mean}")))
+    marked_mean(period.time_mean, period.time_mean_approximate, decimals)
+}
+
+pub(super) fn time_avg(period: &RecordDay, decimals: Option<u8>) -> Value {
+    marked_mean(period.time_avg, period.time_avg_approximate, decimals)
+}
+
+/// A mean over time, with `~` before an estimate.
+fn marked_mean(mean: Option<f64>, is_estimate: bool, decimals: Option<u8>) -> Value {
+    let mark = if is_estimate { "~" } else { "" };
+    json!(fixed(mean, decimals).map(|mean| format!("{mark}{mean}")))
 }
 
 /// The time that the mean over time covers, if there is one.
@@ -182,6 +201,24 @@ mod tests {
 
     use super::*;
     use crate::report::report_text;
+
+    #[test]
+    fn two_means_that_differ_as_shown_get_the_advice_to_set_a_limit() {
+        for (time_avg, shown, has_note) in [(13.889, "13.89", true), (2000.001, "2000.00", false)] {
+            let day =
+                || RecordDay { time_mean: Some(2000.0), time_avg: Some(time_avg), ..RecordDay::default() };
+            let record = MonthlyRecord { days: vec![day()], ..MonthlyRecord::default() };
+            let points = vec![ReportPoint { total: day(), ..ReportPoint::default() }];
+            let report = MonthlyReport { points, ..MonthlyReport::default() };
+            for text in [
+                record_text(record.to_json().as_bytes(), false).unwrap(),
+                report_text(report.to_json().as_bytes(), false).unwrap(),
+            ] {
+                assert!(text.lines().any(|line| line.ends_with(shown)), "{text}");
+                assert_eq!(text.contains("--no-data"), has_note, "{text}");
+            }
+        }
+    }
 
     #[test]
     fn only_a_terminal_gets_the_note_on_a_mean_with_gaps() {

@@ -6,7 +6,8 @@ use crate::argument::{Kind, option};
 use crate::command::Command;
 use crate::printer::Layout;
 use crate::record::{
-    GAP_ADVICE, ask_in_format, cells, covered_ms, fixed, hours, mean_omits_gaps, time_and_starts, time_mean,
+    GAP_ADVICE, TWO_MEANS, ask_in_format, cells, covered_ms, fixed, hours, mean_omits_gaps, means_differ,
+    time_and_starts, time_avg, time_mean,
 };
 use crate::table::text_table;
 use crate::verb::{Given, Verb, routed};
@@ -56,7 +57,9 @@ pub(super) fn report_text(answer: &[u8], is_terminal: bool) -> serde_json::Resul
     if has_guess {
         notes.push(format!("guessed counter: {}", MonthlyRecord::GUESSED));
     }
-    if is_terminal && report.points.iter().any(|point| mean_omits_gaps(&point.total)) {
+    if report.points.iter().any(|point| means_differ(&point.total, point.decimals)) {
+        notes.push(TWO_MEANS.to_owned());
+    } else if is_terminal && report.points.iter().any(|point| mean_omits_gaps(&point.total)) {
         notes
             .push(format!("a time mean leaves out the gaps, and is of the covered time alone; {GAP_ADVICE}"));
     }
@@ -87,6 +90,7 @@ fn point_row(point: &ReportPoint, is_grouped: bool, has_guess: bool) -> Vec<(Str
     if has_guess {
         members.push(("kind", json!(if point.guessed { "guessed counter" } else { &point.kind })));
     }
+    members.push(("time_avg", time_avg(total, point.decimals)));
     cells(&members[usize::from(!is_grouped)..])
 }
 

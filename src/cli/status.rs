@@ -7,8 +7,10 @@ use jiff::tz::TimeZone;
 use crate::local_time;
 use crate::table::render_table;
 use gatewayd_documents::{
-    Certificate, Connections, Document, Incident, Listener, Recovery, Sessions, Status, Traffic, TrialStatus,
+    Certificate, Connections, Document, Incident, Listener, Problem, Recovery, Sessions, Status, Traffic,
+    TrialStatus,
 };
+use gatewayd_gateway::MINOR_LOSSES_HINT;
 use gatewayd_host::display::{about_bytes, about_time, printable};
 use gatewayd_host::doctor::Grouping;
 
@@ -57,6 +59,7 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
         ("certificates", certificates(&status.certificates)),
         ("connections", connections(status)),
         ("denied", counted(&status.denied)),
+        ("turned away", turned_away(&status.turned_away)),
         ("sessions", sessions(&status.sessions)),
         ("messages", messages(status)),
         ("alarms", alarms(status)),
@@ -95,9 +98,10 @@ fn push_problems(out: &mut String, status: &Status, grouping: Grouping, zone: Op
         let uplink = problem.and_then(|problem| problem.incident.as_ref());
         let incident = status.incidents.iter().find(|incident| Some(&incident.uplink) == uplink);
         let Some(incident) = incident.filter(|_| grouping == Grouping::Incidents) else {
-            push_line(out, &format!("! {warning}"));
+            let grade = grade_label(problem.filter(|_| grouping == Grouping::Incidents).into_iter());
+            push_line(out, &format!("! {warning}{grade}"));
             if let Some(problem) = problem {
-                push_line(out, &format!("  {}", problem.advice));
+                push_advice(out, &problem.advice, grouping);
             }
             continue;
         };
@@ -105,15 +109,32 @@ fn push_problems(out: &mut String, status: &Status, grouping: Grouping, zone: Op
         // An incident takes the place of its most severe problem.
         if !shown_uplinks.contains(&uplink) {
             shown_uplinks.push(uplink);
-            push_incident(out, incident, status.clock.now_ms, zone);
+            let grade =
+                grade_label(status.problems.iter().filter(|problem| problem.incident.as_ref() == uplink));
+            push_incident(out, incident, &grade, status.clock.now_ms, zone);
         }
     }
 }
 
-fn push_incident(out: &mut String, incident: &Incident, now_ms: u64, zone: Option<&TimeZone>) {
+/// On a terminal the hint gets a line of its own. A pipe keeps its two lines for each problem.
+fn push_advice(out: &mut String, advice: &str, grouping: Grouping) {
+    let steps = advice.strip_suffix(MINOR_LOSSES_HINT).and_then(|steps| steps.strip_suffix("; "));
+    push_line(out, &format!("  {}", steps.unwrap_or(advice)));
+    if steps.is_some() && grouping == Grouping::Incidents {
+        push_line(out, &format!("  {MINOR_LOSSES_HINT}"));
+    }
+}
+
+/// The grade of the first loss among these problems, which is the worst.
+fn grade_label<'a>(mut problems: impl Iterator<Item = &'a Problem>) -> String {
+    let grade = problems.find_map(|problem| problem.grade.as_ref());
+    grade.map(|grade| format!(" [{}]", grade.replace('_', " "))).unwrap_or_default()
+}
+
+fn push_incident(out: &mut String, incident: &Incident, grade: &str, now_ms: u64, zone: Option<&TimeZone>) {
     let since = local_time::show((incident.since_ms / 1000 * 1000).cast_signed(), zone);
     let age = about_time(now_ms.saturating_sub(incident.since_ms));
-    push_line(out, &format!("! {}", incident.what));
+    push_line(out, &format!("! {}{grade}", incident.what));
     push_line(out, &format!("  since {since}, {age} ago"));
     if !incident.spool.is_empty() {
         push_line(out, &format!("  {}", incident.spool));
@@ -210,6 +231,13 @@ fn flash(Status { flash, traffic, .. }: &Status) -> String {
 }
 
 /// `2 login, 1 publish`: the counts that are not zero.
+fn turned_away(counts: &BTreeMap<String, u64>) -> String {
+    if counts.is_empty() {
+        return String::new();
+    }
+    format!("{}; gatewayd client errors says who and why", counted(counts))
+}
+
 fn counted(counts: &BTreeMap<String, u64>) -> String {
     let counts = counts.iter().filter(|(_, count)| **count > 0);
     let shown: Vec<_> = counts.map(|(name, count)| format!("{count} {}", name.replace('_', " "))).collect();

@@ -6,7 +6,7 @@ use gatewayd_base::units::{DAY, MINUTE};
 
 use super::SiteConfig;
 use super::findings::Findings;
-use super::form::{OrEmpty, Time};
+use super::form::{OrEmpty, Time, Words};
 use super::rules::{TOPIC, Template, unknown_placeholder};
 use super::table::table;
 
@@ -20,6 +20,9 @@ table! {
         raise_after: Duration = MINUTE, Time(Duration::ZERO, DAY);
         /// How long the uplink, bus, poll or driver must work again before its alarm clears.
         clear_after: Duration = 5 * MINUTE, Time(Duration::ZERO, DAY);
+        /// With `"warning"`, only serious losses are critical and need `losses ack`. A minor one is a warning that ends
+        /// by itself, and one that a client asked for has only its receipt.
+        tolerates_minor_losses as "minor_losses": bool = false, Words(&[("critical", false), ("warning", true)]);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Takes an accepted socket to its protocol. On the way come the bans, the TLS handshake, the user name in a
 //! certificate, and the limit of connections.
 
+use std::io::ErrorKind;
 use std::rc::Rc;
 
 use super::core::Core;
@@ -19,9 +20,12 @@ use super::socket::stream::Stream;
 use super::socket::tls::{Tls, TlsStream};
 use super::socket::{reader, refusal};
 use crate::spawn::spawn_local;
+use gatewayd_auth::SharedLimit;
 use gatewayd_codec::websocket::Rules;
 use gatewayd_config::{Bind, ListenerProtocol};
-use gatewayd_gateway::{Accept, DepartedPublishers, ListenerTerms, Refusal};
+use gatewayd_gateway::{
+    Accept, DepartedPublishers, ListenerTerms, Refusal, RefusalKind, RefusalList, RefusedClient,
+};
 
 /// Makes the handler to which the listeners pass their connections.
 pub(super) fn handler(rounds: Rc<Rounds>, sockets: Rc<ClientSockets>, http: Rc<HttpState>) -> AcceptHandler {
@@ -69,6 +73,12 @@ impl NewConnection {
             Some(Ok((stream, tls))) => {
                 slot.renew_grace_of_address();
                 self.hand_to_protocol(stream, Some(tls)).await;
+            }
+            // Health checks open the port and leave without a hello. Nobody was turned away.
+            Some(Err(error))
+                if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) =>
+            {
+                self.log(Event::HandshakeFailed, None, &error.to_string());
             }
             Some(Err(error)) => self.record(Event::HandshakeFailed, None, &error.to_string()),
             None => self.record(Event::HandshakeFailed, None, "it stalled while others waited"),
@@ -154,7 +164,14 @@ impl NewConnection {
             core.request_round();
         }
         let refusal = self.exceeded_limit()?;
-        core.gateway_mut().count_turned_away();
+        let limit =
+            if refusal == Refusal::Descriptors { SharedLimit::OpenFiles } else { SharedLimit::Connections };
+        core.gateway_mut().refuse_connection(
+            core.now(),
+            limit,
+            self.listener.config.protocol.name(),
+            &self.peer,
+        );
         // The log counts repeats of this line instead of writing each.
         tracing::warn!("new connections are refused: {}", refusal.text());
         Some(refusal)
@@ -186,7 +203,16 @@ impl NewConnection {
         self.core().gateway().bans().keep_out(self.core().now().mono, &self.peer, user)
     }
 
+    /// Puts a failed handshake or a refused login on the list of refusals, and in the log.
     fn record(&self, event: Event, user: Option<&str>, reason: &str) {
+        let kind = if event == Event::HandshakeFailed { RefusalKind::Handshake } else { RefusalKind::LOGIN };
+        let protocol = self.listener.config.protocol.name();
+        let client = RefusedClient { protocol, peer: &self.peer, user, ..RefusedClient::default() };
+        self.core().gateway_mut().list_refusal(self.core().now(), kind, client, reason);
+        self.log(event, user, reason);
+    }
+
+    fn log(&self, event: Event, user: Option<&str>, reason: &str) {
         self.core().guard().audit.record(event, Actor::at(Some(&self.listener), &self.peer, user), &reason);
     }
 }

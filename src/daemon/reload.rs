@@ -402,7 +402,9 @@ impl Reloader {
             let validity = certificates.validity;
             let left = days(validity.not_after.0) - days(now.wall.0);
             let ended = now.wall >= validity.not_after;
-            let level = if ended { Some(EXPIRED) } else { expiry_level(left) };
+            let is_ending =
+                gatewayd_gateway::is_certificate_ending(validity.not_before, validity.not_after, now.wall);
+            let level = if ended { Some(EXPIRED) } else { expiry_level(left).filter(|_| is_ending) };
             let known = warned.get(name).copied();
             match level {
                 Some(level) if known.is_none_or(|known| level < known) => {

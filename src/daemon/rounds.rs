@@ -37,7 +37,7 @@ use super::uplink::Dialer;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::{Mono, Now, earliest};
 use gatewayd_broker::{BacklogRequest, SharedSyncs};
-use gatewayd_gateway::{GatewayOutput, Maintenance, MaintenanceRequest, Outputs};
+use gatewayd_gateway::{GatewayOutput, Maintenance, MaintenanceRequest, Outputs, RefusalList};
 
 /// The deadline by which the gateway says that it has work to do at once.
 const AT_ONCE: Mono = Mono::ZERO;
@@ -183,6 +183,7 @@ impl Rounds {
         }
         self.loss_log.check(core);
         self.followers.forward(core);
+        core.gateway_mut().list_denials(now, None);
         events::record_denials(core, None);
         loop {
             while let Some(id) = self.next_dirty() {

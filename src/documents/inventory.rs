@@ -63,20 +63,22 @@ documents! {
         pub why: String,
     }
 
-    /// An error that a client has made, once or often.
+    /// An error or a refusal of a client, once or often.
     pub struct ClientError {
         /// MQTT client identifier, or AMQP connection name, of the client that has made it last.
         pub client_identifier: String,
-        /// User that it was logged in as.
+        /// User that it was logged in as, or has tried to be.
         pub user_name: Option<String>,
         /// Protocol and version that it spoke.
         pub protocol: String,
         /// Its address, without the port.
         pub address: String,
         /// What the gateway did: `connection_closed`, `channel_closed`, `not_declared`, `session_ended`,
-        /// `link_detached`, `message_rejected` or `request_refused`.
+        /// `link_detached`, `message_rejected`, `request_refused`, `handshake_failed`, `login_refused`,
+        /// `connection_refused`, `limit_reached`, `publish_denied`, `subscribe_denied`, `deliver_denied` or
+        /// `identifier_shared`.
         pub kind: String,
-        /// The code and the text that the client was sent.
+        /// The code and the text that the client was sent, or why it was turned away.
         pub reason: String,
         /// How often it has happened.
         pub count: u64,

@@ -151,8 +151,10 @@ documents! {
         pub first_received_at_ms: u64,
         /// When the gateway received the last dropped message.
         pub last_received_at_ms: u64,
-        /// Messages whose loss no operator has acknowledged; expired messages need no acknowledgement.
+        /// Messages whose loss no operator has acknowledged; expired messages need no acknowledgement. With `health.minor_losses = "warning"`, only serious losses do.
         pub unacknowledged: u64,
+        /// How much it matters: `asked_for`, `minor` or `serious`. The worst since the last acknowledgement counts.
+        pub grade: String,
         /// The spans within the time of a spool's receipt that the remote server still misses. Left out if there are none.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub missed: Vec<super::MissedSpan>,

@@ -82,6 +82,10 @@ documents! {
         /// The mean over time is an estimate, as from summaries of a field without a declaration. Those also count
         /// the readings that lack the field.
         pub time_mean_approximate: bool,
+        /// A gauge's mean over time as a query has it: each value also holds through a gap, up to the no-data limit.
+        pub time_avg: Option<f64>,
+        /// That mean is an estimate.
+        pub time_avg_approximate: bool,
     }
 
     /// How long and how often a state had one value.

@@ -45,6 +45,9 @@ documents! {
         pub lost_messages: u64,
         /// Those of them that nobody has acknowledged at the site.
         pub lost_unacknowledged: u64,
+        /// Those of the lost messages that were not serious. Left out unless the site has `health.minor_losses = "warning"`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub lost_minor: Option<u64>,
         /// Problems, the critical ones first.
         pub problems: Vec<ReportedProblem>,
         /// Open alarms, the newest first.

@@ -37,6 +37,8 @@ documents! {
         pub published_by_protocol: BTreeMap<String, u64>,
         /// Logins and operations that the password file or the ACL denied since the start.
         pub denied: BTreeMap<String, u64>,
+        /// Clients that were turned away since the start, by the kind that `client errors` shows.
+        pub turned_away: BTreeMap<String, u64>,
         /// MQTT sessions.
         pub sessions: Sessions,
         /// AMQP queues and exchanges.
@@ -295,6 +297,9 @@ documents! {
         /// The uplink whose incident includes it. Left out if there is none.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub incident: Option<String>,
+        /// The grade of a loss: `asked_for`, `minor` or `serious`. Left out for other problems.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub grade: Option<String>,
     }
 
     /// The outage of an uplink and what has come of it.

@@ -72,6 +72,7 @@ impl Gateway {
     /// Applies the configuration's settings for logins, for the users of sessions and for retained messages.
     pub(super) fn configure_site_access(&mut self, now: Now, config: &SiteConfig) {
         self.logins.set_policy(LoginPolicy::new(&config.auth));
+        self.insight.lasting_refusals.configure(config);
         let is_mqtt =
             |one: &ListenerSettings| matches!(one.protocol, ListenerProtocol::Mqtt | ListenerProtocol::Ws);
         let mqtt = || config.listener_settings().filter(is_mqtt);

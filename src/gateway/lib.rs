@@ -55,11 +55,12 @@ pub use insight::acknowledgements::Acknowledgements;
 pub use insight::client_errors::{ClientErrorLog, ErrorLines};
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
-    fill, full_in_s,
+    fill, full_in_s, is_certificate_ending,
 };
 pub use insight::imports::forwards_imports;
 pub use insight::listing::Listing;
 pub use insight::losses::LossReport;
+pub use insight::refusals::{RefusalKind, RefusalList, RefusedClient};
 pub use insight::topics::Inspector;
 pub use insight::trace::add_series;
 pub use insight::unstored::unstored_topics;
@@ -74,7 +75,7 @@ pub use operator::purge_awaits_rows;
 pub use operator::trace::trace_topic;
 pub use outputs::{GatewayOutput, Outputs};
 pub use policy::{GatewayPolicy, broker_policy};
-pub use problem::ProblemKind;
+pub use problem::{MINOR_LOSSES_HINT, ProblemKind};
 pub use protocols::close_reason::CloseReason;
 pub use protocols::endpoint::ListenerTerms;
 pub use protocols::stopping::Stopping;
@@ -112,7 +113,7 @@ use system_topics::SystemTopics;
 pub use tickets::Ticket;
 use tickets::Tickets;
 
-use gatewayd_auth::{Acl, Users};
+use gatewayd_auth::{Acl, SharedLimit, Users};
 use gatewayd_base::ids::{BatchNumber, ConnectionId};
 use gatewayd_base::limits;
 use gatewayd_base::output::OutputBuffer;
@@ -274,7 +275,7 @@ impl Gateway {
     #[doc(hidden)]
     pub fn accept_on(&mut self, now: Now, terms: ListenerTerms, accept: Accept) -> Option<ConnectionId> {
         if self.connections.len() >= self.policy.connections_max {
-            self.insight.counters.refused += 1;
+            self.refuse_connection(now, SharedLimit::Connections, terms.protocol.name(), &accept.peer);
             return None;
         }
         self.refresh_rates(now);
@@ -675,7 +676,7 @@ impl Gateway {
         self.input_bytes -= std::mem::take(&mut endpoint.input).len();
         self.input_bytes -= self.unpacking.forget(id);
         endpoint.pause = Pause::Ended;
-        self.insight.note_end(now, &self.broker, endpoint, &end);
+        self.insight.note_end(now, &self.broker, &self.logins, endpoint, &end);
         self.end_endpoint(now, id, &end);
         self.broker.forget_replies(id);
         self.services.rules.presence.leave(now, &mut self.broker, id, reason);

@@ -10,7 +10,11 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_config::Auth;
 
 use super::deadlines::Deadlines;
-use super::{ConnectionInfo, Gateway, GatewayOutput, Pause, Refusal};
+use super::{
+    ConnectionInfo, Gateway, GatewayOutput, Pause, Refusal, RefusalKind, RefusalList, RefusedClient,
+};
+
+pub(crate) const WRONG_LOGIN: &str = "the user name or the password is wrong";
 
 /// The delay and the lockout that slow down the guessing of passwords.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -82,7 +86,7 @@ impl Logins {
         self.refused.next()
     }
 
-    fn barred(&self, now: Mono, login: Login<'_>) -> Option<&'static str> {
+    pub fn barred(&self, now: Mono, login: Login<'_>) -> Option<&'static str> {
         if self.bans.keep_out(now, login.peer, Some(login.user)) {
             return Some(Refusal::Banned.text());
         }
@@ -171,8 +175,14 @@ impl Gateway {
 
     /// A login by HTTP was refused: it counts among the denials.
     pub fn login_refused(&mut self, now: Now, login: Login<'_>) {
-        let client = Identity { username: Some(login.user), client_identifier: login.client };
-        self.insight.denials.note(now.wall, Denied::Login, client, login.peer);
+        let Login { user, peer, client: identifier } = login;
+        let identity = Identity { username: Some(user), client_identifier: identifier };
+        self.insight.denials.note(now.wall, Denied::Login, identity, peer);
+
+        let client =
+            RefusedClient { protocol: "http", peer, user: Some(user), identifier, is_logged_in: false };
+        let reason = self.login_barred(now, login).unwrap_or(WRONG_LOGIN);
+        self.list_refusal(now, RefusalKind::LOGIN, client, reason);
     }
 
     /// Records the successful login of a connection, so that its device counts as known from now on.

@@ -8,6 +8,10 @@ pub(crate) const FILL_WARNING: f64 = 0.8;
 pub(crate) const NAMED_MAX: usize = 5;
 pub(crate) const REST: &str = "*";
 
+/// Ends the advice of a critical loss that is not serious.
+pub const MINOR_LOSSES_HINT: &str =
+    r#"with health.minor_losses = "warning", such a loss needs no acknowledgement"#;
+
 pub(crate) const CHECK_DISK: &str = "check the free space and the kernel log; writing resumes by itself";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,10 +53,14 @@ problem_kinds! {
     BudgetOverspent: "budget_overspent", "flash", Warning;
 
     Loss: "loss", "loss", Critical;
+    MinorLoss: "minor_loss", "loss", Warning;
     QueueFilling: "queue_filling", "queue", Warning;
+    ConsumerStalled: "consumer_stalled", "queue", Warning;
     QueueUnreadable: "queue_unreadable", "queue", Warning;
 
     ListenerClosed: "listener_closed", "listener", Critical;
+    ClientsRefused: "clients_refused", "limit", Warning;
+    ReadingsDenied: "readings_denied", "user", Warning;
     ClockUntrusted: "clock_untrusted", "clock", Warning;
 
     CertificateEnded: "certificate_ended", "certificate", Critical;
@@ -153,6 +161,7 @@ impl ProblemKind {
             advice: advice.to_owned(),
             remedies: Vec::new(),
             incident: None,
+            grade: None,
         }
     }
 }

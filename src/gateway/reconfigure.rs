@@ -47,6 +47,7 @@ pub fn apply_settings(
     gateway.broker.set_drops_unknown_ages(now, config.ages.drops_unknown);
     gateway.insight.facts.flash_bytes_per_day = config.storage.bytes_per_day_budget;
     gateway.insight.maintenance.set_scrub_interval(config.scrub.interval);
+    gateway.insight.losses.configure(config.health.tolerates_minor_losses, &gateway.broker);
     gateway.insight.health.configure(config, &gateway.policy.id);
     // The routes come before any connection ends, because that publishes its will.
     gateway.services.readings.retain(&gateway.broker);

@@ -193,7 +193,7 @@ pub fn findings_with(
         Ok(status) => {
             write_rate(status, &mut found);
             routes(config, ask, &mut found);
-            client_errors::check(ask, &mut found);
+            client_errors::check(now, ask, &mut found);
             unstored::check(ask, &mut found);
             collections::check(config, &status.collections, &mut found);
             collections::check_payloads(&status.collections, examples, ask, &mut found);

@@ -109,7 +109,7 @@ pub(super) static ROUTES: &[Route] = &[
             InventoryOperation::ClientErrors,
             "/api/v1/client-errors",
             "clientErrors",
-            "List what clients got wrong, such as closed channels and refused links",
+            "List who was turned away and why, and what clients got wrong",
         )
     },
     Route {

@@ -96,6 +96,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_connections_closed_total", Counter, &["protocol", "reason"], "Connections closed"),
     Family("gatewayd_connections_held_back", Gauge, &[], "Connections under backpressure"),
     Family("gatewayd_protocol_errors_total", Counter, &[], "Disconnects for protocol errors"),
+    Family("gatewayd_tls_handshakes_failed_total", Counter, &[], "TLS handshakes of clients that failed"),
     Family("gatewayd_client_errors_total", Counter, &["protocol", "kind"], "Errors of clients, such as closed channels and refused links"),
     Family("gatewayd_credit_stalls_total", Counter, &[], "Times that messages waited for consumer credit"),
     Family("gatewayd_packets_received_total", Counter, &[], "Packets, frames and commands"),
@@ -419,6 +420,9 @@ fn connection_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
 }
 
 fn client_error_metrics(scrape: &mut Scrape, view: View<'_>) {
+    let failed = view.turned_away().get(gatewayd_gateway::RefusalKind::Handshake.name());
+    scrape.family(named!("gatewayd_tls_handshakes_failed_total")).one(failed.unwrap_or(&0));
+
     let mut errors = scrape.family(named!("gatewayd_client_errors_total"));
     for ((protocol, kind), count) in view.client_error_counts() {
         errors.with(&[protocol, kind], count);

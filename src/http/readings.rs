@@ -22,7 +22,8 @@ const DECIMAL: Parameter =
 const BOM: Parameter = text("bom", "Begin CSV with a byte order mark, for Excel").of(Kind::Flag);
 const MONTH: Parameter = text("month", "The month: 2026-11, or last [default: the present one]");
 const RECORD_ZONE: Parameter = text("zone", "Zone of the days: Europe/Berlin [default: that of the gateway]");
-const GAP: Parameter = text("gap", "A longer time without a value is a gap [default: 1h]");
+const GAP: Parameter =
+    text("gap", "A longer time without a value is a gap [default: 1h, or a longer no-data limit]");
 const RECORD_FORMAT: Parameter =
     text("format", "Output format [default: json]").of(Kind::OneOf(&["json", "csv"]));
 

@@ -2,7 +2,7 @@
 
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::{Now, zone};
-use gatewayd_base::units::{DAY, HOUR, MINUTE, parse_duration};
+use gatewayd_base::units::{DAY, MINUTE, parse_duration};
 use gatewayd_points::record::RecordRequest;
 use gatewayd_series::{Alignment, Format};
 use jiff::Timestamp;
@@ -32,8 +32,11 @@ pub fn parse_request(now: Now, call: &Call) -> Result<RecordRequest, String> {
         return Err(wrong("month", "has not begun yet"));
     }
 
-    let pause = call.parameter("gap").map_or(Ok(HOUR), parse_duration).map_err(|why| wrong("gap", &why))?;
-    let pause_max_ms = i64::try_from(pause.as_millis()).ok().filter(|_| (MINUTE..=7 * DAY).contains(&pause));
+    let pause_ms = |text| {
+        let pause = parse_duration(text).map_err(|why| wrong("gap", &why))?;
+        let pause_ms = i64::try_from(pause.as_millis()).ok().filter(|_| (MINUTE..=7 * DAY).contains(&pause));
+        pause_ms.ok_or_else(|| wrong("gap", "is out of range: 1m to 7d"))
+    };
     let start = Timestamp::from_millisecond(month.start).unwrap_or_default();
     let zone_name = call.parameter("zone").into_iter().chain(zone.iana_name()).find(|name| *name != "local");
     Ok(RecordRequest {
@@ -41,7 +44,7 @@ pub fn parse_request(now: Now, call: &Call) -> Result<RecordRequest, String> {
         span: month.start..month.end.min(now_ms + 1),
         zone_name: zone_name.unwrap_or("local").to_owned(),
         zone,
-        pause_max_ms: pause_max_ms.ok_or_else(|| wrong("gap", "is out of range: 1m to 7d"))?,
+        pause_max_ms: call.parameter("gap").map(pause_ms).transpose()?,
         format: with_dialect(
             call.parameter("format").and_then(Format::of_name).unwrap_or(Format::Json),
             call,

@@ -92,7 +92,7 @@ pub struct Collector {
     /// Only `compat` uses it: the layouts that a program has set apart from their routes.
     pub(super) released_layouts: Layouts,
     /// One for each route.
-    records: Vec<Record>,
+    pub(super) records: Vec<Record>,
     /// At most one for each route, by its position.
     warnings: BTreeMap<usize, String>,
     /// With their collections, by the fingerprint of collection and topic.

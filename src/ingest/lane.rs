@@ -13,6 +13,9 @@ const EXAMPLES_MAX: usize = 16;
 const JUDGED_MAX: u32 = 100;
 /// The log waits for so many payloads of a route, so that one stray message does not make it warn.
 const LOGGED_MIN: u32 = 10;
+/// A route starts afresh so long after its last malformed payload. One day would end the problem of a device that
+/// reports daily just before each report.
+const REMEMBERED_MS: i64 = 2 * 86_400_000;
 
 /// A faulty payload, as the error lane shows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -63,6 +66,8 @@ pub(super) struct Record {
     pub payloads: u32,
     /// The first malformed payload since the last hundred were all sound.
     pub first: Option<Example>,
+    /// The arrival of the last malformed payload.
+    last_malformed_ms: i64,
     is_logged: bool,
 }
 
@@ -77,10 +82,17 @@ impl Record {
             self.is_logged = false;
         }
         let fault = fault?;
+        self.last_malformed_ms = taken.received_at;
         self.first.get_or_insert_with(|| Example::of(taken, fault));
         let is_due = self.is_mostly_malformed() && self.payloads >= LOGGED_MIN && !self.is_logged;
         self.is_logged |= is_due;
         is_due.then_some(fault)
+    }
+
+    pub fn forget_quiet(&mut self, now_ms: i64) {
+        if self.is_mostly_malformed() && now_ms.saturating_sub(self.last_malformed_ms) >= REMEMBERED_MS {
+            *self = Self::default();
+        }
     }
 
     pub const fn malformed(&self) -> u32 {

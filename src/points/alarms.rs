@@ -9,7 +9,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{AlarmLimit, Tile, TileAlarm, TileAlarms};
 use gatewayd_gateway::Gateway;
 use gatewayd_rules::OpenAlarm;
-use gatewayd_series::captions::field_key;
+use gatewayd_series::captions::{field_key, is_same_field};
 use gatewayd_series::{Allowed, Origin};
 
 use crate::Catalog;
@@ -20,8 +20,7 @@ pub type ShownAlarm = Option<(TileAlarm, Vec<String>)>;
 
 /// Whether a limit is about the field with this key, in either spelling.
 pub(crate) fn is_limit_of(limit: &AlarmLimit, key: &str) -> bool {
-    field_key(&limit.field) == key
-        || limit.field_alias.as_deref().is_some_and(|alias| field_key(alias) == key)
+    is_same_field(&field_key(&limit.field), key)
 }
 
 /// The tiles of an index that have an open alarm.

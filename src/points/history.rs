@@ -8,9 +8,9 @@ use crate::tiles::Entry;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_gateway::{Gateway, tile_id};
 use gatewayd_rules::ArchiveRule;
-use gatewayd_series::captions::{Captions, field_in_query};
+use gatewayd_series::captions::Captions;
 use gatewayd_series::history::{Alias, Archive, History, HistoryOf, time_in_service};
-use gatewayd_series::{FieldRef, Origin, Path};
+use gatewayd_series::{FieldRef, Origin};
 
 /// The rule whose summaries a collection holds.
 pub(super) fn rule_of(gateway: &Gateway, collection: &str) -> Option<ArchiveRule> {
@@ -33,27 +33,20 @@ pub(super) fn of_field(
     may_read: &dyn Fn(&Origin) -> bool,
     field: &FieldRef,
 ) -> History {
-    // A field in an array may be declared as `a[0]` or as `a.0`.
-    let keys = field.keys();
-    let declared = keys.iter().find(|key| entry.caption.field_keys().any(|known| known == key.as_str()));
-    let key = declared.cloned().unwrap_or_else(|| field.key());
+    let key = field.key();
+    let key = entry.caption.declared_key(&key).unwrap_or(&key);
 
     let mut history = History {
         collection: (*entry.collection).into(),
         field: field.clone(),
         sensors: Vec::new(),
         aliases: Vec::new(),
-        declared: entry.caption.declarations(&key),
+        declared: entry.caption.declarations(key),
         hidden: Vec::new(),
         has_hidden_archive: false,
     };
-    for mut sensor in entry.sensors(&key, None) {
+    for mut sensor in entry.sensors(key, None) {
         if may_read(&sensor.origin) {
-            for other in &keys {
-                if *other != key && sensor.offsets.is_empty() {
-                    sensor.offsets = entry.offsets_of(&sensor.origin, other);
-                }
-            }
             let mut archives_of = |field: &FieldRef| {
                 let archives = rules.iter().filter_map(|rule| rule.archive(&sensor.origin, field));
                 let (readable, hidden): (Vec<Archive>, _) =
@@ -61,11 +54,9 @@ pub(super) fn of_field(
                 history.has_hidden_archive |= !hidden.is_empty();
                 readable
             };
-            let aliases = sensor.until_ms.map(|_| entry.aliases(&key, &sensor.origin));
+            let aliases = sensor.until_ms.map(|_| entry.aliases(key, &sensor.origin));
             for alias in aliases.unwrap_or_default() {
-                let Some(field) = Path::parse(&field_in_query(&alias)).map(FieldRef::of_path) else {
-                    continue;
-                };
+                let field = FieldRef::of_key(&alias);
                 if sensor.offsets.is_empty() {
                     sensor.offsets = entry.offsets_of(&sensor.origin, &alias);
                 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use gatewayd_documents::{FieldCaption, TileValue};
 use gatewayd_rules::ArchiveRule;
 use gatewayd_series::Origin;
-use gatewayd_series::captions::{PointKind, SentField, field_in_query, field_key};
+use gatewayd_series::captions::{PointKind, SentField, field_in_query, field_key, is_same_field};
 
 use crate::Catalog;
 use crate::tiles::{Entry, Recent, Wanted, last_values};
@@ -129,5 +129,5 @@ impl Point {
 }
 
 fn value_in<'v>(values: &'v [TileValue], key: &str) -> Option<&'v TileValue> {
-    values.iter().find(|value| field_key(&value.field) == key)
+    values.iter().find(|value| is_same_field(&field_key(&value.field), key))
 }

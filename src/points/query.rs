@@ -7,15 +7,15 @@ use std::sync::Arc;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::excerpt;
 use gatewayd_gateway::Gateway;
-use gatewayd_series::captions::{DEFAULT_FIELD, field_in_query};
+use gatewayd_series::captions::{DEFAULT_FIELD, PointKind};
 use gatewayd_series::history::Reach;
 use gatewayd_series::{
-    Aggregate, Argument, CalculatingSink, FieldRef, Function, Gaps, Origin, Path, Query, QueryError, Sink,
-    Source, State, Succession,
+    Aggregate, Argument, CalculatingSink, FieldRef, Function, Gaps, Origin, Query, QueryError, Sink, Source,
+    State, Succession,
 };
 
 use crate::tiles::{Entry, Recent, Wanted};
-use crate::{Catalog, Refused, Subject, history};
+use crate::{Catalog, Point, Refused, Subject, history};
 
 /// The reach of a query that is not for a point. With `wants_means`, the extremes of summaries are those of their means.
 ///
@@ -66,13 +66,13 @@ impl<'q> TileQuery<'q> {
         };
         query.origins = Some(origins);
 
-        if let Some(path) = entry.point.as_ref().and_then(|key| Path::parse(&field_in_query(key))) {
+        if let Some(key) = &entry.point {
             for aggregate in &mut query.aggregates {
                 aggregate.change_terms(&mut |term| {
                     if term.function == Function::Count && term.field.is_none() {
                         term.argument = Argument::WithInvalid;
                     }
-                    term.field.get_or_insert_with(|| FieldRef::of_path(path.clone()));
+                    term.field.get_or_insert_with(|| FieldRef::of_key(key));
                 });
             }
         }
@@ -85,7 +85,7 @@ impl<'q> TileQuery<'q> {
         let needs_field = |aggregate: &Aggregate| {
             (self.subject.is_archived()
                 || aggregate.function == Function::Calculation
-                || aggregate.state().is_some())
+                || aggregate.is_of_default_field())
                 && aggregate.terms().iter().any(|term| term.field.is_none())
         };
         if self.query.aggregates.iter().any(needs_field) { self.subject.wanted() } else { Vec::new() }
@@ -100,16 +100,11 @@ impl<'q> TileQuery<'q> {
         let entry = Arc::clone(&subject.entry);
         let is_of_readings = catalog.archive(&query.collection).is_none();
         let lacks_readings = is_of_readings && subject.is_archived();
-        let mut main = None;
-        if !recent.is_empty() {
-            let point = subject.into_point(catalog, recent);
-            // Where there is a field `value`, an aggregate without a field means that one.
-            let key = point
-                .main
-                .as_ref()
-                .filter(|key| *key != DEFAULT_FIELD && point.value(DEFAULT_FIELD).is_none());
-            main = key.and_then(|key| Path::parse(&field_in_query(key))).map(FieldRef::of_path);
-        }
+        let point = (!recent.is_empty()).then(|| subject.into_point(catalog, recent));
+        // Where there is a field `value`, an aggregate without a field means that one.
+        let without_default = point.as_ref().filter(|point| point.value(DEFAULT_FIELD).is_none());
+        let key = without_default.and_then(|point| point.main.as_deref());
+        let main = key.filter(|key| *key != DEFAULT_FIELD).map(FieldRef::of_key);
 
         for aggregate in &mut query.aggregates {
             let takes_main = lacks_readings || aggregate.function == Function::Calculation;
@@ -126,17 +121,28 @@ impl<'q> TileQuery<'q> {
             outcome?;
         }
 
-        Ok(is_of_readings.then(|| Reach::Point(history::of_tile(catalog, entry))))
+        let of_main = query.aggregates.iter().filter_map(|one| of_main_field(one, point.as_ref()?)).collect();
+        Ok(is_of_readings.then(|| Reach::Point { history_of: history::of_tile(catalog, entry), of_main }))
     }
+}
+
+/// An aggregate that names no field, for the main field of a point. `None` if it needs numbers that the point lacks.
+fn of_main_field(aggregate: &Aggregate, point: &Point) -> Option<Aggregate> {
+    let key = point.main.as_deref().filter(|_| aggregate.is_of_default_field())?;
+    // The last value of a chosen field may be missing, or a text such as `unavailable`.
+    let has_numbers = point.value(key).is_some_and(|last| last.value.is_number())
+        || point.entry.main().is_some() && point.kind(key) != PointKind::State;
+    let takes_any =
+        matches!(aggregate.function, Function::First | Function::Last) || aggregate.state().is_some();
+    (has_numbers || takes_any).then(|| Aggregate { field: Some(FieldRef::of_key(key)), ..aggregate.clone() })
 }
 
 /// Makes `time_in` or `starts` ask for the value that its argument is the declared word of.
 fn replace_word(term: &mut Aggregate, entry: &Entry, main: Option<&FieldRef>) -> Result<(), Refused> {
     let Some(asked) = term.state().cloned() else { return Ok(()) };
     let field = term.field.as_ref().or(main).cloned();
-    let keys = field.as_ref().map_or_else(|| vec![DEFAULT_FIELD.to_owned()], FieldRef::keys);
-    let mut declared = keys.iter().map(|key| entry.caption.field(key).states);
-    let words = declared.find(|words| !words.is_empty()).unwrap_or_default();
+    let key = field.as_ref().map_or_else(|| DEFAULT_FIELD.to_owned(), FieldRef::key);
+    let words = entry.caption.field(&key).states;
     if words.keys().any(|value| State::of_text(value) == asked) {
         return Ok(());
     }

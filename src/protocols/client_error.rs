@@ -1,5 +1,18 @@
 //! What the gateway has told a client that it got wrong, on its way to the operator.
 
+use gatewayd_auth::{Denials, SharedLimit};
+use gatewayd_broker::TopologyRefused;
+
+/// The explanation of an MQTT connection that has ended at [`SharedLimit::Sessions`].
+pub const SESSIONS_FULL: &str = "sessions_max is reached";
+
+/// Notes a queue that could not be created, if the reason is the limit that all clients share.
+pub(crate) fn note_refused_queue<T>(denials: &Denials, created: &Result<T, TopologyRefused>) {
+    if matches!(created, Err(TopologyRefused::TooMany)) {
+        SharedLimit::Queues.note_refusal(denials);
+    }
+}
+
 /// What the gateway did about an error.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ErrorKind {

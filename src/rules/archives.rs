@@ -67,8 +67,8 @@ impl ArchiveRule {
     #[must_use]
     pub fn averaged_field(&self, name: &str, is_member: &dyn Fn(&str) -> bool) -> Option<String> {
         if !self.has_default_fields() {
-            let (keys, function) = self.summarised_field(name)?;
-            return keys.into_iter().next().filter(|_| function == Function::Average);
+            let (key, function) = self.summarised_field(name)?;
+            return (function == Function::Average).then_some(key);
         }
         let own = [COUNT, LEFT_OUT, SUMMARY_TIME, SUMMARY_REVISION];
         // A tile does not list a mean whose name was taken, so its minimum stands in.
@@ -87,15 +87,15 @@ impl ArchiveRule {
         Windows::of(&self.0).containing(time_ms)
     }
 
-    /// The keys of the field whose level a field of the summaries shows, as a mean or a last value does, and the
+    /// The key of the field whose level a field of the summaries shows, as a mean or a last value does, and the
     /// function that it shows. `None` for others, such as a count or an increase.
-    pub(crate) fn summarised_field(&self, name: &str) -> Option<(Vec<String>, Function)> {
+    pub(crate) fn summarised_field(&self, name: &str) -> Option<(String, Function)> {
         if self.has_default_fields() {
             let extreme = [("_min", Function::Min), ("_max", Function::Max)]
                 .into_iter()
                 .find_map(|(suffix, function)| Some((name.strip_suffix(suffix)?, function)));
             let (number, function) = extreme.unwrap_or((name, Function::Average));
-            return Some((vec![number.to_owned()], function));
+            return Some((number.to_owned(), function));
         }
 
         let Aggregate { function, field, .. } = self.0.settings.aggregates.get(name)?.clone();
@@ -112,7 +112,7 @@ impl ArchiveRule {
                 | Function::Integral
                 | Function::Calculation
         );
-        is_level.then(|| (field.unwrap_or_else(FieldRef::default_field).keys(), function))
+        is_level.then(|| (field.unwrap_or_else(FieldRef::default_field).key(), function))
     }
 
     /// `None` unless the summaries tell the whole truth about the field. With `where` they may lack its peaks.
@@ -142,7 +142,7 @@ impl ArchiveRule {
         if !self.has_default_fields() {
             let name_of = |field: Option<FieldRef>| {
                 let wanted = Aggregate::of(function, field);
-                self.0.settings.aggregates.iter().find(|(_, aggregate)| **aggregate == wanted)
+                self.0.settings.aggregates.iter().find(|(_, aggregate)| aggregate.is_same(&wanted))
             };
             let may_be_implied = function == Function::Count || *field == FieldRef::default_field();
             let (name, _) =

@@ -12,7 +12,7 @@ use gatewayd_config::rules::RuleKind;
 use gatewayd_documents::{
     Alarm, AlarmLimit, AlarmSpan, PointLimits, RuleConditions, TileAlarm, TileAlarms, json,
 };
-use gatewayd_series::captions::{field_in_query, has_tag};
+use gatewayd_series::captions::{field_in_query, field_key, has_tag};
 use gatewayd_series::{Alignment, Origin};
 
 use crate::alarm::{FIELD_TAG, Limits, comparisons};
@@ -42,16 +42,9 @@ impl OpenAlarm<'_> {
             return vec![field.to_owned()];
         }
         let plan = &self.rule.plan;
-        let mut fields = Vec::new();
-        for (_, field) in &plan.condition_fields {
-            let mut keys = field.keys();
-            // Two names would count as two fields, and could put the alarm on a second tile.
-            if keys.len() > 1 && plan.captions.of(&self.origin).field_keys().any(|known| known == keys[1]) {
-                keys.reverse();
-            }
-            fields.push(keys.swap_remove(0));
-        }
-        fields
+        let caption = plan.captions.of(&self.origin);
+        let keys = plan.condition_fields.iter().map(|(_, field)| field.key());
+        keys.map(|key| caption.declared_key(&key).unwrap_or(&key).to_owned()).collect()
     }
 
     /// Its document, as if it were the only alarm of its series.
@@ -247,12 +240,15 @@ fn point_limits(plan: &Plan, field: &str, limits: &PointLimits) -> Vec<AlarmLimi
 
 fn limits_of(plan: &Plan) -> Vec<AlarmLimit> {
     let limits = plan.settings.raise.iter().flat_map(|raise| raise.value.limits());
-    let limits = limits.map(|(field, operator, value)| AlarmLimit {
-        rule: plan.name.clone(),
-        field: field_in_query(&field.heading_key()),
-        field_alias: (field.key() != field.heading_key()).then(|| field_in_query(&field.key())),
-        operator: operator.to_owned(),
-        value,
+    let limits = limits.map(|(field, operator, value)| {
+        let (heading, key) = (field_key(&field.to_string()), field.key());
+        AlarmLimit {
+            rule: plan.name.clone(),
+            field: field_in_query(&heading),
+            field_alias: (key != heading).then(|| field_in_query(&key)),
+            operator: operator.to_owned(),
+            value,
+        }
     });
     limits.collect()
 }

@@ -91,12 +91,12 @@ use retirement::Retirement;
 use rule::{Rule, identity};
 pub use skipped_history::SkippedHistory;
 pub use status::{
-    AlarmFilter, awaiting_fields, awaiting_topics, faulty_inputs, history_complete_after_ms, rule_inputs,
-    rule_statuses, waits_for_flash,
+    AlarmFilter, awaiting_fields, awaiting_topics, faulty_inputs, history_complete_after_ms, review_faults,
+    rule_inputs, rule_statuses, waits_for_flash,
 };
 pub use step::{Output, arrival_hash};
-pub use summary::SummaryProperties;
-pub use trial::{ReplayRefused, Trial, joins_series, run_trial};
+pub use summary::{RevisionHold, SummaryProperties};
+pub use trial::{ReplayRefused, Trial, joins_series, run_trial, take_revision_hold};
 use turn::Turn;
 pub use uncomputed::{UncomputedCommand, next_uncomputed_command, resume_uncomputed_command};
 pub use watchers::{UnwatchedTile, Watcher, Withheld, keep_policy, unwatched_tiles, watchers, withheld};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
-use gatewayd_series::captions::{Captions, Meter, RateMax};
+use gatewayd_series::captions::{Captions, Meter, RateMax, is_same_field};
 use gatewayd_series::{FieldRef, Function, Meters, Origin};
 
 use crate::rule::Machine;
@@ -21,7 +21,7 @@ pub struct DeclaredMeters {
     archives: Vec<ArchiveRule>,
     /// The rate of a query, for all its counters. It takes the place of those of the points.
     pub query_rate: Option<RateMax>,
-    /// The same for a rule, by either of the [keys](FieldRef::keys) of the field.
+    /// The same for a rule, by the key of the field.
     pub(crate) rule_rates: BTreeMap<String, RateMax>,
 }
 
@@ -31,32 +31,19 @@ impl DeclaredMeters {
         Self { captions: Arc::clone(&rules.captions), archives: ArchiveRule::all(rules), ..Self::default() }
     }
 
-    /// What the captions say under any of the [keys](FieldRef::keys) of one counter.
-    fn of_keys(&self, collection: &str, origin: &Origin, keys: &[String]) -> Meter {
-        let mut meter = Meter::default();
-        for key in keys {
-            let declared = self.of_point(collection, origin, key);
-            meter.rate_max = meter.rate_max.or(declared.rate_max);
-            if meter.changes_ms.is_empty() {
-                meter.changes_ms = declared.changes_ms;
-            }
-        }
-        meter
-    }
-
     /// What the captions say of a counter. Summaries of its values inherit that.
     fn of_point(&self, collection: &str, origin: &Origin, key: &str) -> Meter {
         let mut meter = self.captions.of(origin).meter(key);
         let Some(rule) = self.archives.iter().find(|rule| rule.collection() == collection) else {
             return meter;
         };
-        let Some((source, (keys, function))) = self.source_of(rule, origin).zip(rule.summarised_field(key))
+        let Some((source, (key, function))) = self.source_of(rule, origin).zip(rule.summarised_field(key))
         else {
             return meter;
         };
 
         // The configuration has no cycles of rules, so this ends.
-        let inherited = self.of_keys(rule.source_collection(), &source, &keys);
+        let inherited = self.of_point(rule.source_collection(), &source, &key);
         meter.rate_max = meter.rate_max.or(inherited.rate_max);
         for change_ms in inherited.changes_ms {
             let window = rule.window(change_ms.start);
@@ -130,10 +117,10 @@ impl DeclaredMeters {
 
 impl Meters for DeclaredMeters {
     fn of(&self, collection: &str, origin: &Origin, field: &FieldRef) -> Meter {
-        let keys = field.keys();
-        let meter = self.of_keys(collection, origin, &keys);
-        let own_rate =
-            self.query_rate.or_else(|| keys.iter().find_map(|key| self.rule_rates.get(key).copied()));
+        let key = field.key();
+        let meter = self.of_point(collection, origin, &key);
+        let of_rule = self.rule_rates.iter().find(|(named, _)| is_same_field(named, &key));
+        let own_rate = self.query_rate.or_else(|| of_rule.map(|(_, rate)| *rate));
         Meter { rate_max: own_rate.or(meter.rate_max), ..meter }
     }
 }

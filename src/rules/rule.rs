@@ -109,7 +109,7 @@ impl Rule {
     /// Takes a plan of the same [`identity`].
     pub fn configure(&mut self, plan: Arc<Plan>, listened_ms: i64) {
         self.selection = plan.selection();
-        self.counters.fault = None;
+        self.counters.clear_faults();
         // The keys for those on call name no fields.
         if plan.settings.base != self.plan.settings.base {
             self.missing_fields = MissingFields::new(&plan.settings);

@@ -73,6 +73,13 @@ pub fn awaiting_topics(rules: &Rules) -> impl Iterator<Item = (&str, Option<(Str
     })
 }
 
+/// Ends the faults that have not come again for a day. Each review of problems calls this.
+pub fn review_faults(rules: &mut Rules, now: Now) {
+    for rule in rules.readers.iter_mut().flat_map(|reader| &mut reader.rules) {
+        rule.counters.review_fault(now.mono);
+    }
+}
+
 /// True when all rules are stalled, because the flash is too slow to take their messages.
 #[must_use]
 pub fn waits_for_flash(rules: &Rules, now: Now) -> bool {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::time::Mono;
+use gatewayd_base::units::DAY;
 use gatewayd_broker::{ReadingKey, Sent};
 use gatewayd_documents::Alarm;
 use gatewayd_ingest::DATABASE_TOPICS;
@@ -83,6 +84,10 @@ pub(crate) struct Counters {
     pub late: u64,
     pub faults: u64,
     pub fault: Option<String>,
+    /// When `fault` ends. The first review after it sets this, since not every step has a clock.
+    pub fault_ends: Option<Mono>,
+    /// A fault of the settings, which is found only once and lasts until they change.
+    pub lasting_fault: Option<String>,
     pub uncomputed: UncomputedCommands,
 }
 
@@ -95,6 +100,24 @@ impl Counters {
     pub fn note_fault(&mut self, fault: String) {
         self.faults += 1;
         self.fault = Some(fault);
+        self.fault_ends = None;
+    }
+
+    pub fn note_lasting_fault(&mut self, fault: String) {
+        self.lasting_fault = Some(fault.clone());
+        self.note_fault(fault);
+    }
+
+    /// Ends a fault that has not come again for a day.
+    pub fn review_fault(&mut self, now: Mono) {
+        if self.fault.is_some() && now >= *self.fault_ends.get_or_insert(now + DAY) {
+            self.fault.clone_from(&self.lasting_fault);
+        }
+    }
+
+    pub fn clear_faults(&mut self) {
+        self.fault = None;
+        self.lasting_fault = None;
     }
 }
 

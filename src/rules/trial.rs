@@ -25,7 +25,7 @@ use crate::meters::DeclaredMeters;
 use crate::plan::{Plan, millis};
 use crate::rule::{Machine, Rule, Surroundings};
 use crate::step::{Counters, Delivery, Moment, Output};
-use crate::summary::{Pass, Scope, Summarised, SummaryJob, Windows};
+use crate::summary::{Pass, RevisionHold, Scope, Summarised, SummaryJob, Windows};
 use crate::turn::Turn;
 
 /// About so many stored outputs of each collection are in memory during a replay.
@@ -58,6 +58,7 @@ pub struct Trial {
     now_ms: i64,
     revision: u64,
     is_replay: bool,
+    hold: Option<RevisionHold>,
     /// Where a replay of summaries was cut short, because the windows from there on have not ended.
     unfinished_since_ms: Option<i64>,
     seed: u64,
@@ -87,6 +88,7 @@ impl Rules {
             span,
             revision: 0,
             is_replay: false,
+            hold: None,
             unfinished_since_ms: None,
             seed: self.seed,
             meters: DeclaredMeters::new(self),
@@ -95,7 +97,8 @@ impl Rules {
     }
 
     /// A trial of a running rule, whose messages are for [`Rules::publish_replayed`]. Summaries get a new
-    /// revision, and end before the first window that the rule has yet to summarise.
+    /// revision, and end before the first window that the rule has yet to summarise. The rule revises none of them until
+    /// the trial is dropped, so keep it until its messages are published.
     ///
     /// # Errors
     /// See [`ReplayRefused`].
@@ -121,14 +124,14 @@ impl Rules {
             span.end = span.end.min(settled_ms.max(span.start));
         }
         let wanted_end_ms = span.end;
-        let revision = match &mut rule.machine {
-            Machine::Filter | Machine::Deadband(_) | Machine::Computed(_) => 0,
+        let (revision, hold) = match &mut rule.machine {
+            Machine::Filter | Machine::Deadband(_) | Machine::Computed(_) => (0, None),
             Machine::Alarms(_) => return Err(ReplayRefused::Alarm),
             Machine::Summaries(summaries) => {
-                let (revision, next_ms) = summaries.reserve_revision().ok_or(ReplayRefused::NoClock)?;
+                let (revision, next_ms, hold) = summaries.begin_replay().ok_or(ReplayRefused::NoClock)?;
                 span.end =
                     span.end.min(next_ms).min(Windows::of(&plan).containing(crate::clock::wall(now)).start);
-                revision
+                (revision, Some(hold))
             }
         };
         reader.save(broker, now);
@@ -139,6 +142,7 @@ impl Rules {
             now_ms: crate::clock::wall(now),
             revision,
             is_replay: true,
+            hold,
             unfinished_since_ms,
             seed,
             meters,
@@ -167,6 +171,11 @@ impl Rules {
         }
         true
     }
+}
+
+/// For a caller that hands the trial to another thread, and publishes its last messages after it has ended.
+pub const fn take_revision_hold(trial: &mut Trial) -> Option<RevisionHold> {
+    trial.hold.take()
 }
 
 /// Whether the rule joins series, so that its results are wrong if some are hidden from it.

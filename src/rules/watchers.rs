@@ -80,7 +80,7 @@ pub fn watchers<'r>(rules: &'r Rules, collection: &str, origin: &Origin) -> Vec<
             if plan.settings.condition.is_some() && !alarms.has_heard(origin) {
                 continue;
             }
-            let fields = plan.condition_fields.iter().flat_map(|(_, field)| field.keys()).collect();
+            let fields = plan.condition_fields.iter().map(|(_, field)| field.key()).collect();
             watchers.push(Watcher::Rule { rule: &plan.name, fields });
         } else if plan.tagging.stores(&origin.topic) {
             watchers.push(Watcher::Limits { unwatched: alarms.survey.unwatched.of(origin) });

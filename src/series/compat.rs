@@ -11,6 +11,7 @@ use gatewayd_base::freshness::Freshness;
 pub use query::{Aggregate, Function, Query, QueryError};
 pub use scan::{Account, Charge, CurrentSource, Scan, Source, Writer, gauges, run, wants};
 
+use crate::captions::{SeriesCaption, field_key};
 use crate::{
     Condition, EstimatedBy, ExactTime, FieldRef, Intake, Item, Origin, SeriesStore, StreamPages, StreamStart,
     Timestamp, Twins,
@@ -21,6 +22,30 @@ impl Condition {
     #[must_use]
     pub fn places(&self) -> &[FieldRef] {
         self.field_refs()
+    }
+}
+
+impl FieldRef {
+    /// Its [key](Self::key), and then its heading if that differs.
+    #[must_use]
+    pub fn keys(&self) -> Vec<String> {
+        let mut keys = vec![self.key(), self.heading_key()];
+        keys.dedup();
+        keys
+    }
+
+    /// Its key if a caption declares that, or else its heading.
+    #[must_use]
+    pub fn key_in(&self, caption: &SeriesCaption) -> String {
+        let key = self.key();
+        let is_declared = caption.field_keys().chain(caption.main()).any(|known| known == key);
+        if is_declared { key } else { self.heading_key() }
+    }
+
+    /// Its key as a column's heading spells it.
+    #[must_use]
+    pub fn heading_key(&self) -> String {
+        field_key(&self.to_string())
     }
 }
 

@@ -35,7 +35,7 @@ pub use query::calculation::{CalculatingSink, Calculation, Columns, NoValue};
 pub use query::condition::{Condition, ConditionError, FieldRef};
 pub use query::gaps::{GapCause, Gaps, SeriesGap, WatchedSource, report_nameless_gaps};
 pub use query::history;
-pub use query::last_fields::{LastFields, LookBack};
+pub use query::last_fields::{LastFields, LookBack, SoughtFields};
 pub use query::memory::{Account, Charge};
 pub use query::meters::{MeteredSource, Meters};
 pub use query::omissions::report_omitted_field;
@@ -64,7 +64,7 @@ pub use storage::outlook::{Limit, Outlook};
 pub use storage::registry::{Extent, Series, SeriesId};
 pub use storage::repair::repair;
 pub use storage::repeats::{Simultaneous, Twins, flushed_span_ms, simultaneous};
-pub use storage::retention::{Cause, Expiry, Removal};
+pub use storage::retention::{Cause, Expiry, Removal, Removals};
 pub use storage::store::dropped::DroppedReadings;
 pub use storage::store::{
     FlushTo, OpenReport, Rules, Salvaging, SeriesCounters, SeriesOptions, SeriesStore, StartFacts,

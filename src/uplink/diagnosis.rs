@@ -1,7 +1,7 @@
 //! The sentences about an uplink's spool, from which the gateway makes its problems and incidents.
 
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, SpoolIndex};
+use gatewayd_broker::{Broker, SpoolIndex, SpoolLosses};
 use gatewayd_config::uplink::Transport;
 use gatewayd_config::{Overflow, UplinkSettings};
 use gatewayd_documents::UplinkStatus;
@@ -31,6 +31,8 @@ pub struct Diagnosis {
     pub replay_advice: Option<String>,
     /// What to do if the remote server does not accept loss reports.
     pub report_advice: Option<String>,
+    /// Nothing is parked but loss reports, and their losses are acknowledged or settled.
+    pub has_parked_only_old_reports: bool,
 }
 
 impl Diagnosis {
@@ -57,6 +59,10 @@ pub fn diagnoses(uplinks: &Uplinks, now: Now, broker: &Broker) -> Vec<Diagnosis>
             capacity_advice: machine.capacity_advice(&status, config),
             replay_advice: machine.replay_advice(broker, *spool, config),
             report_advice: machine.report_advice(broker, *spool, config),
+            has_parked_only_old_reports: broker
+                .loss_spans(*spool)
+                .is_some_and(|spans| spans.are_parked_reports(status.parked_waiting))
+                && broker.spool_receipts(*spool).all(|receipt| receipt.unacknowledged == 0),
             status,
         }
     };

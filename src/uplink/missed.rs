@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use gatewayd_base::text::shell_command;
 use gatewayd_base::time::{Now, Wall, calendar};
 use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
 use gatewayd_broker::{
@@ -137,9 +138,8 @@ impl Machine {
                 let Some(from_ms) = unreplayed_from(span, name) else { continue };
                 let [from, to] = [from_ms, span.last.0.saturating_add(1).cast_signed()].map(calendar::show);
                 let uplink = &config.name;
-                commands.push(format!(
-                    "`gatewayd replay {name} --from {from} --to {to} --uplink {uplink} --arrived`"
-                ));
+                let words = ["replay", name, "--from", &from, "--to", &to, "--uplink", uplink, "--arrived"];
+                commands.push(format!("`gatewayd {}`", shell_command(&words)));
                 has_unstored |= has_dropped_too(broker, name, span);
             }
         }

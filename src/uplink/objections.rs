@@ -411,6 +411,9 @@ pub(super) fn park(context: &mut UplinkContext<'_>, parcel: &Parcel) {
             context.now,
             is_published.then_some((message.received_at, !message.received_trusted)),
         );
+        if item.is_receipt() {
+            spans.note_parked_report();
+        }
         if item.is_replayed() {
             spans.doubt_backfill();
         }

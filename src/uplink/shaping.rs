@@ -11,6 +11,7 @@ use gatewayd_base::text::{replace_controls, shortened};
 use gatewayd_config::uplink::{Field, MailSettings, Markup, OTHER_CASE, Piece, Shape, Style};
 use gatewayd_documents::json::quoted;
 use gatewayd_ingest::route::Zone;
+use gatewayd_series::Path;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::value::RawValue;
@@ -128,11 +129,7 @@ impl Subject<'_> {
 
     /// A member of the payload as it is written there, so that a number keeps its digits.
     fn member(&self, path: &str) -> Option<&str> {
-        let json = path.split('.').try_fold(self.document()?, |json, name| {
-            let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-            members.remove(name).map(RawValue::get)
-        })?;
-        (json != "null").then_some(json)
+        Path::of_key(path).text_in(self.document()?).filter(|json| *json != "null")
     }
 
     /// The time in a field, or else the message's arrival; and whether that time is an estimate.

@@ -485,6 +485,23 @@ fn a_rule_s_alarm_outlasts_a_restart_until_a_reading_has_its_field() {
 }
 
 #[test]
+fn a_rule_s_fault_ends_a_day_after_the_last_one() {
+    let mut world = world("[limits]\nretained_max = 1\n[rule.warm]\nraise = 'temp > 8'");
+    world.send("p", "PUBLISH topic=other retain=1 payload=x");
+    let has_fault_after = |world: &mut World, hours: u64| {
+        review(world);
+        world.pass(Duration::from_secs(hours * 3600));
+        review(world);
+        world.gateway.view().problems(world.now).iter().any(|problem| problem.name == "rule_fault")
+    };
+    for topic in ["sensors/a", "sensors/b"] {
+        publish_on(&mut world, topic, r#"{"temp":30}"#, 1);
+        assert!(has_fault_after(&mut world, 23));
+    }
+    assert!(!has_fault_after(&mut world, 1));
+}
+
+#[test]
 fn the_manual_lists_every_kind() {
     let page = include_str!("../../docs/reference/health.md");
     for kind in ProblemKind::ALL {

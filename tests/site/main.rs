@@ -16,6 +16,7 @@
 //! | `watching` | stories of an operator who names, limits, groups and replaces sensors, none of which may go unwatched |
 //! | `failing_card` | stories of a read-only or full card, which must not end alarms or forwarding |
 //! | `backfill` | outages that are longer than the spool, after which no stored reading may be missing; what status reports promise |
+//! | `unvisited` | a year without an operator, in which each true fault pages and nothing else does |
 //! | `heap` | what a burst leaves on the heap, without a large story |
 //!
 //! ```text
@@ -56,6 +57,7 @@ mod shrink;
 mod site;
 mod story;
 mod true_times;
+mod unvisited;
 mod waiting_readings;
 mod watching;
 mod workers;

@@ -125,16 +125,16 @@ impl<'w> Reader<'w> {
         subject.into_point(&self.catalog, &recent)
     }
 
-    fn read(&self, point: &Point, field: &str, request: &RecordRequest) -> Result<MonthlyRecord, Refused> {
+    fn read(&self, point: &Point, field: &str, request: &RecordRequest) -> MonthlyRecord {
         let world = self.world;
-        let job = RecordJob::new(&world.gateway, &self.catalog, point, field, request, world.now.wall)?;
-        Ok(job.run(&mut world.workers.series_store()).expect(READABLE))
+        let job = RecordJob::new(&world.gateway, &self.catalog, point, field, request, world.now.wall);
+        job.run(&mut world.workers.series_store()).expect(READABLE)
     }
 
     fn record(&self, call: &Call) -> Result<String, Refused> {
         let request = parse_request(self.world.now, call).map_err(Refused::BadRequest)?;
         let (point, named) = (self.point(self.catalog.resolve(call.name())?), call.parameter("field"));
-        let record = self.read(&point, &chosen_field(&point, named)?, &request)?;
+        let record = self.read(&point, &chosen_field(&point, named)?, &request);
         check_field(&point, named, &record)?;
         Ok(match request.format {
             Format::Csv(dialect) => record_csv(&record, &request.zone, dialect),
@@ -152,7 +152,7 @@ impl<'w> Reader<'w> {
         for subject in subjects {
             let point = self.point(subject);
             for field in report::fields_of(&point) {
-                if let Some(row) = Row::of(&point, self.read(&point, &field, &request)?) {
+                if let Some(row) = Row::of(&point, self.read(&point, &field, &request)) {
                     text.extend(writer.point(row));
                 }
             }

@@ -17,7 +17,8 @@ use gatewayd_base::time::{Now, Wall};
 
 use crate::Broker;
 use crate::context::event::Delivery;
-use crate::context::receipt::LostRun;
+use crate::context::grades::DropCause;
+use crate::context::receipt::{Dropped, LostRun};
 use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
 use crate::ledger::held::{Acknowledgement, Held, Stage};
@@ -296,9 +297,22 @@ impl Broker {
         now: Now,
         name: &str,
         reason: LossReason,
+        amount: (u64, u64),
+        times: [Wall; 2],
+    ) {
+        let cause = if reason == LossReason::Expired { DropCause::Lifetime } else { DropCause::Other };
+        self.count_removal(now, name, (reason, cause), amount, times);
+    }
+
+    pub(crate) fn count_removal(
+        &mut self,
+        now: Now,
+        name: &str,
+        (reason, cause): (LossReason, DropCause),
         (messages, bytes): (u64, u64),
         [first, last]: [Wall; 2],
     ) {
+        let dropped = Dropped { reason, cause, at: self.ages.timeline.stamp(now) };
         let run = LostRun {
             messages,
             bytes,
@@ -306,8 +320,14 @@ impl Broker {
             last: (RowKey(0), last),
             is_estimated: false,
         };
-        for record in self.losses.add_run(name, Some(QueueKind::Collection), reason, run) {
+        for record in self.losses.add_run(name, Some(QueueKind::Collection), dropped, run) {
             self.ledger.touch_soon(now.mono, record);
+        }
+
+        // A time in the future says nothing about the arrival. The backfill itself notices such a removal.
+        if now.wall_trusted && last <= now.wall {
+            let records = self.losses.spans.edit_all(|spans| spans.doubt_removed(name, last));
+            self.ledger.touch_all_soon(now.mono, records);
         }
     }
 

@@ -105,14 +105,16 @@ impl Broker {
         let Some(named) = self.queues.named_mut(index) else { return };
         let Some(consumer) = named.remove_consumer(client.into(), handle) else { return };
         named.used_at = now.mono;
+        let is_poll = consumer.subscriber.client == Client::Service(Service::Workers);
+        if is_poll {
+            named.polled_at = Some(now.mono);
+        }
         if named.options.auto_delete && named.consumers.is_empty() {
             self.named_context(now).end_queue(index);
             return;
         }
         self.with_queue(now, index, |queue, context| {
-            if consumer.subscriber.client == Client::Service(Service::Workers)
-                && let Some(reader) = consumer.reader
-            {
+            if is_poll && let Some(reader) = consumer.reader {
                 queue.keep_as_poller(context, reader);
             }
             queue.set_front_timer(context);

@@ -10,7 +10,7 @@ use gatewayd_base::time::Now;
 
 use super::timekeeping::TIMELINE_MEMOS;
 use crate::Broker;
-use crate::context::receipt::LostRun;
+use crate::context::receipt::{Dropped, LostRun};
 use crate::ledger::Urgency;
 use crate::ledger::rows::RecordKey;
 use crate::terms::counters::LossReason;
@@ -111,13 +111,10 @@ impl Broker {
         for record in self.losses.add_run(
             name,
             None,
-            reason,
+            Dropped::serious(reason),
             LostRun { messages: 1, bytes, first: at, last: at, is_estimated: false },
         ) {
             self.ledger.touch_soon(now.mono, record);
-        }
-        if reason == LossReason::Expired {
-            self.losses.count_unasked_expiry(name);
         }
     }
 

@@ -154,6 +154,8 @@ pub(crate) struct Account {
     pub parked: ArrivalSet<16>,
     /// Messages that were parked and have not come back into the spool.
     pub parked_messages: u64,
+    /// At least so many of them are loss reports.
+    pub parked_reports: u64,
     /// Messages of backfills that have ended without proof, until an operator acknowledges the loss.
     pub unproven: u64,
     /// All messages for which backfills have found no reading.
@@ -188,6 +190,7 @@ impl Account {
     pub fn lose_parked(&mut self) {
         self.lost.add_all(&std::mem::take(&mut self.parked));
         self.parked_messages = 0;
+        self.parked_reports = 0;
     }
 
     /// Notes whether the clock is trusted, or was set again. True if that has changed the account.
@@ -249,6 +252,7 @@ impl Account {
             self.is_suspended.into(),
             self.trusted_at.0,
             self.parked_messages,
+            self.parked_reports,
             self.unproven,
             self.not_stored,
         ] {
@@ -273,6 +277,7 @@ impl Account {
             is_suspended: reader.integer()? != 0,
             trusted_at: Wall(reader.integer()?),
             parked_messages: reader.integer()?,
+            parked_reports: reader.integer()?,
             unproven: reader.integer()?,
             not_stored: reader.integer()?,
             since: read_optional(reader)?.map(Wall),

@@ -383,7 +383,7 @@ mod tests {
     use gatewayd_base::random::Random;
 
     use super::*;
-    use crate::context::receipt::{Losses, LostRun};
+    use crate::context::receipt::{Dropped, Losses, LostRun};
     use crate::terms::counters::LossReason;
 
     const HEAD: &str = "amq.uplink.cloud";
@@ -396,7 +396,7 @@ mod tests {
             last: (RowKey(0), at),
             is_estimated: false,
         };
-        losses.add_run(queue, None, LossReason::QueueBound, run)
+        losses.add_run(queue, None, Dropped::serious(LossReason::QueueBound), run)
     }
 
     #[test]

@@ -10,6 +10,7 @@ pub(crate) mod chunks;
 pub(crate) mod deferrals;
 pub(crate) mod doubts;
 pub(crate) mod event;
+pub(crate) mod grades;
 pub(crate) mod loss_spans;
 pub(crate) mod receipt;
 mod shared_bodies;
@@ -33,8 +34,9 @@ use agenda::Agenda;
 use ages::Ages;
 use chunks::Backlog;
 use event::{Delivery, Event};
+use grades::DropCause;
 use loss_spans::LossSpans;
-use receipt::{Losses, LostRun};
+use receipt::{Dropped, Losses, LostRun};
 use usage::{InFlightTotals, Usage};
 
 /// Everything outside itself that a queue may read or change during one call.
@@ -69,9 +71,17 @@ impl QueueContext<'_> {
     }
 
     /// Counts lost messages and has their receipt written.
-    pub fn count_lost(&mut self, queue: &str, kind: QueueKind, reason: LossReason, run: LostRun) {
+    pub fn count_lost(
+        &mut self,
+        queue: &str,
+        kind: QueueKind,
+        reason: LossReason,
+        cause: DropCause,
+        run: LostRun,
+    ) {
+        let dropped = Dropped { reason, cause, at: self.ages.timeline.stamp(self.now) };
         self.counters.lost += run.messages;
-        for record in self.losses.add_run(queue, Some(kind), reason, run) {
+        for record in self.losses.add_run(queue, Some(kind), dropped, run) {
             self.ledger.touch_soon(self.now.mono, record);
         }
     }

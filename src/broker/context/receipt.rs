@@ -6,9 +6,10 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::Message;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
-use gatewayd_base::time::Wall;
+use gatewayd_base::time::{Stamp, Wall};
 
 use super::account::Shares;
+use super::grades::{DropCause, Grades, LossGrade};
 use super::loss_spans::{Records, SpansBySpool};
 use crate::ledger::rows::RecordKey;
 use crate::terms::counters::LossReason;
@@ -20,7 +21,7 @@ const RECEIPTS_MAX: usize = 512;
 /// The name on the receipt for values that were not retained. No client can declare a queue of this name.
 pub const RETAINED_RECEIPT: &str = "amq.retained";
 
-/// Ends the record of a receipt for expired messages. Without it, the count of unacknowledged ones includes those
+/// Follows the counts in the record of a receipt for expired messages. Without it, the count of unacknowledged ones includes those
 /// that somebody asked for.
 const UNASKED_ONLY: u8 = 1;
 
@@ -44,10 +45,87 @@ pub struct LossReceipt {
     pub last_received_at: Wall,
 }
 
+/// A receipt, with its unacknowledged messages by grade. Those that are not counted here were asked for.
+#[derive(Clone, Copy, Debug)]
+pub struct GradedLoss<'a> {
+    pub receipt: &'a LossReceipt,
+    pub serious: u64,
+    pub minor: u64,
+    /// A backfill can still settle these. They are minor until it cannot.
+    pub owed: u64,
+    pub(crate) grades: &'a Grades,
+}
+
+impl GradedLoss<'_> {
+    /// The worst grade of the unacknowledged messages. Without any, that of the last ones.
+    #[must_use]
+    pub const fn grade(&self) -> LossGrade {
+        if self.serious > 0 {
+            LossGrade::Serious
+        } else if self.minor > 0 || self.owed > 0 {
+            LossGrade::Minor
+        } else if self.receipt.unacknowledged > 0 {
+            LossGrade::AskedFor
+        } else {
+            self.grades.last
+        }
+    }
+
+    #[must_use]
+    pub const fn last_minor_drop(&self) -> Option<Stamp> {
+        self.grades.minor_at
+    }
+
+    /// A serious loss has begun or resumed, and no alarm has told of that.
+    #[must_use]
+    pub const fn is_news(&self) -> bool {
+        self.grades.is_news
+    }
+
+    /// The messages of all runs that were not serious, without those whose lifetime ended.
+    #[must_use]
+    pub const fn not_serious_total(&self) -> u64 {
+        self.grades.excused.saturating_add(self.receipt.unacknowledged - self.serious)
+    }
+
+    /// The drops since the start, without those whose lifetime ended.
+    #[must_use]
+    pub const fn drops(&self) -> u64 {
+        self.grades.drops
+    }
+
+    /// The minor and serious drops since the start.
+    #[must_use]
+    pub const fn unasked_drops(&self) -> u64 {
+        self.grades.unasked_drops
+    }
+}
+
+fn graded<'a>((receipt, grades): &'a (LossReceipt, Grades), spans: &SpansBySpool) -> GradedLoss<'a> {
+    let rest = receipt.unacknowledged.saturating_sub(grades.asked_for).saturating_sub(grades.minor);
+    let owed = spans.get(&receipt.queue).map_or(0, |spans| spans.owed(receipt)).min(rest);
+    GradedLoss { receipt, serious: rest - owed, minor: grades.minor, owed, grades }
+}
+
+/// Why and when messages were dropped.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Dropped {
+    pub reason: LossReason,
+    pub cause: DropCause,
+    pub at: Stamp,
+}
+
+impl Dropped {
+    /// A serious loss does not end by time, so it needs no stamp.
+    pub fn serious(reason: LossReason) -> Self {
+        Self { reason, cause: DropCause::Other, at: Stamp::default() }
+    }
+}
+
 /// All receipts, and the total for each reason and kind of queue since the start.
 #[derive(Debug, Default)]
 pub(crate) struct Losses {
-    receipts: BTreeMap<u32, LossReceipt>,
+    receipts: BTreeMap<u32, (LossReceipt, Grades)>,
     numbers: BTreeMap<(Box<str>, LossReason), u32>,
     next: u32,
     pub spans: SpansBySpool,
@@ -68,7 +146,7 @@ impl Losses {
         message: &Message,
         key: RowKey,
     ) -> Vec<RecordKey> {
-        self.add_run(queue, kind, reason, LostRun::of(message, key))
+        self.add_run(queue, kind, Dropped::serious(reason), LostRun::of(message, key))
     }
 
     /// Counts messages that were lost together; answers the records that changed.
@@ -76,57 +154,53 @@ impl Losses {
         &mut self,
         queue: &str,
         kind: Option<QueueKind>,
-        reason: LossReason,
+        dropped: Dropped,
         mut run: LostRun,
     ) -> Vec<RecordKey> {
+        let reason = dropped.reason;
         *self.totals.entry((reason, kind)).or_default() += run.messages;
         if kind == Some(QueueKind::Collection)
             && let Some(number) = self.numbers.get(&(Box::from(queue), reason))
-            && let Some(receipt) = self.receipts.get(number)
+            && let Some((receipt, _)) = self.receipts.get(number)
         {
             // A start learns from this key that the row log lacks readings, so no later loss may lower it.
             run.last.0 = run.last.0.max(receipt.last_key);
         }
-        self.add_to_receipt(queue, reason, run)
+        self.add_to_receipt(queue, dropped, run)
     }
 
     /// Counts a value that was not retained; answers the records that changed. It has a counter of its own, so the
     /// totals leave it out.
     pub fn add_unretained(&mut self, message: &Message) -> Vec<RecordKey> {
-        self.add_to_receipt(RETAINED_RECEIPT, LossReason::QueueBound, LostRun::of(message, RowKey(0)))
+        self.add_to_receipt(
+            RETAINED_RECEIPT,
+            Dropped::serious(LossReason::QueueBound),
+            LostRun::of(message, RowKey(0)),
+        )
     }
 
     /// As [`Losses::add_unretained`], for a message whose topic is too long for a named queue.
     pub fn add_too_long(&mut self, queue: &str, message: &Message) -> Vec<RecordKey> {
-        self.add_to_receipt(queue, LossReason::Unrouted, LostRun::of(message, RowKey(0)))
+        self.add_to_receipt(queue, Dropped::serious(LossReason::Unrouted), LostRun::of(message, RowKey(0)))
     }
 
-    /// The expired message that was counted last for this queue is one that an operator must acknowledge.
-    pub fn count_unasked_expiry(&mut self, queue: &str) {
-        let number = self.numbers.get(&(Box::from(queue), LossReason::Expired));
-        if let Some(receipt) = number.and_then(|number| self.receipts.get_mut(number)).sure("it was counted")
-        {
-            receipt.unacknowledged += 1;
-        }
-    }
-
-    fn add_to_receipt(&mut self, queue: &str, reason: LossReason, run: LostRun) -> Vec<RecordKey> {
+    fn add_to_receipt(&mut self, queue: &str, dropped: Dropped, run: LostRun) -> Vec<RecordKey> {
+        let Dropped { reason, cause, at } = dropped;
         let mut changed = Vec::new();
         self.untold = true;
-        let number = match self.numbers.get(&(Box::from(queue), reason)) {
-            Some(number) => *number,
-            None => {
-                if self.receipts.len() >= RECEIPTS_MAX {
-                    changed.extend(self.fold_oldest());
-                }
-                self.open(queue, reason, run)
-            }
-        };
-        if let Some(receipt) = self.receipts.get_mut(&number) {
+        let key = (Box::from(queue), reason);
+        // The first fold for a reason makes no room, since it opens a receipt `*`.
+        while self.receipts.len() >= RECEIPTS_MAX
+            && !self.numbers.contains_key(&key)
+            && let Some(records) = self.fold_oldest().sure("only a few receipts are named *")
+        {
+            changed.extend(records);
+        }
+
+        let number = self.open(key, run.first, run.last);
+        if let Some((receipt, grades)) = self.receipts.get_mut(&number) {
             receipt.messages += run.messages;
-            if reason != LossReason::Expired {
-                receipt.unacknowledged += run.messages;
-            }
+            receipt.unacknowledged += grades.count(cause, run.messages, at);
             receipt.bytes += run.bytes;
             receipt.last_key = run.last.0;
             // Messages are not lost in the order in which they came.
@@ -140,18 +214,27 @@ impl Losses {
 
     /// See [`SpansBySpool::adopt_receipts`].
     pub fn adopt_receipts(&mut self, head: &str) -> Option<Records> {
-        self.spans.adopt_receipts(head, self.receipts.values())
+        self.spans.adopt_receipts(head, self.receipts.values().map(|(receipt, _)| receipt))
     }
 
     /// Acknowledges the receipts of one queue, or all; answers the records that changed.
     pub fn acknowledge(&mut self, queue: Option<&str>) -> Vec<RecordKey> {
-        let mut changed = self.spans.acknowledge(queue);
-        for (number, receipt) in &mut self.receipts {
-            if receipt.unacknowledged > 0 && queue.is_none_or(|queue| *queue == *receipt.queue) {
-                receipt.unacknowledged = 0;
+        let mut changed = Vec::new();
+        for (number, entry) in &mut self.receipts {
+            let loss = graded(entry, &self.spans);
+            if loss.receipt.unacknowledged > 0 && queue.is_none_or(|queue| *queue == *loss.receipt.queue) {
+                entry.1 = Grades {
+                    last: loss.grade(),
+                    excused: loss.not_serious_total(),
+                    drops: loss.drops(),
+                    unasked_drops: loss.unasked_drops(),
+                    ..Grades::default()
+                };
+                entry.0.unacknowledged = 0;
                 changed.push(RecordKey::Loss(*number));
             }
         }
+        changed.extend(self.spans.acknowledge(queue));
         changed
     }
 
@@ -161,9 +244,12 @@ impl Losses {
         let mut changed = Vec::new();
         for share in shares.0 {
             if let Some(number) = self.numbers.get(&(share.queue, share.reason))
-                && let Some(receipt) = self.receipts.get_mut(number)
+                && let Some((receipt, grades)) = self.receipts.get_mut(number)
             {
-                receipt.unacknowledged = receipt.unacknowledged.saturating_sub(share.messages);
+                let settled = receipt.unacknowledged.min(share.messages);
+                receipt.unacknowledged -= settled;
+                grades.excused += settled;
+                grades.last = LossGrade::Minor;
                 changed.push(RecordKey::Loss(*number));
             }
         }
@@ -171,7 +257,24 @@ impl Losses {
     }
 
     pub fn receipts(&self) -> impl Iterator<Item = &LossReceipt> {
-        self.receipts.values()
+        self.receipts.values().map(|(receipt, _)| receipt)
+    }
+
+    pub fn graded(&self) -> impl Iterator<Item = GradedLoss<'_>> {
+        self.receipts.values().map(|entry| graded(entry, &self.spans))
+    }
+
+    /// Replaces the grades of each receipt. Returns the records that changed.
+    pub fn update_grades(&mut self, update: impl Fn(GradedLoss<'_>) -> Grades) -> Vec<RecordKey> {
+        let mut changed = Vec::new();
+        for (number, entry) in &mut self.receipts {
+            let grades = update(graded(entry, &self.spans));
+            if grades != entry.1 {
+                entry.1 = grades;
+                changed.push(RecordKey::Loss(*number));
+            }
+        }
+        changed
     }
 
     pub fn numbers(&self) -> impl Iterator<Item = u32> {
@@ -179,7 +282,7 @@ impl Losses {
     }
 
     pub fn record(&self, number: u32) -> Option<Vec<u8>> {
-        let receipt = self.receipts.get(&number)?;
+        let (receipt, grades) = self.receipts.get(&number)?;
         let mut out = Vec::new();
         put_bytes(&mut out, receipt.queue.as_bytes());
         out.push(receipt.reason.code());
@@ -195,6 +298,7 @@ impl Losses {
             put_integer(&mut out, value);
         }
         out.extend((receipt.reason == LossReason::Expired).then_some(UNASKED_ONLY));
+        grades.put(&mut out);
         Some(out)
     }
 
@@ -219,50 +323,54 @@ impl Losses {
         if reason == LossReason::Expired && reader.byte() != Some(UNASKED_ONLY) {
             receipt.unacknowledged = 0;
         }
-        self.receipts.insert(number, receipt);
+        // Version 0.8.0 writes no grades, so all that it has left unacknowledged is serious.
+        let grades = Grades::read(&mut reader).unwrap_or_else(|| Grades {
+            last: if reason == LossReason::Expired { LossGrade::AskedFor } else { LossGrade::Serious },
+            reviewed: receipt.unacknowledged,
+            ..Grades::default()
+        });
+        self.receipts.insert(number, (receipt, grades));
         self.numbers.insert((queue, reason), number);
         self.next = self.next.max(number.wrapping_add(1));
         Some(())
     }
 
-    fn open(&mut self, queue: &str, reason: LossReason, run: LostRun) -> u32 {
+    /// The number of a receipt, which is opened if there is none.
+    fn open(&mut self, key: (Box<str>, LossReason), first: (RowKey, Wall), last: (RowKey, Wall)) -> u32 {
+        if let Some(number) = self.numbers.get(&key) {
+            return *number;
+        }
         let number = self.next;
         self.next = self.next.wrapping_add(1);
         let receipt = LossReceipt {
-            queue: queue.into(),
-            reason,
+            queue: key.0.clone(),
+            reason: key.1,
             messages: 0,
             unacknowledged: 0,
             bytes: 0,
-            first_key: run.first.0,
-            last_key: run.last.0,
-            first_received_at: run.first.1,
-            last_received_at: run.last.1,
+            first_key: first.0,
+            last_key: last.0,
+            first_received_at: first.1,
+            last_received_at: last.1,
         };
-        self.receipts.insert(number, receipt);
-        self.numbers.insert((queue.into(), reason), number);
+        self.receipts.insert(number, (receipt, Grades::default()));
+        self.numbers.insert(key, number);
         number
     }
 
-    fn fold_oldest(&mut self) -> Vec<RecordKey> {
-        let Some((number, old)) = self.receipts.pop_first().sure("the receipts are at their bound") else {
-            return Vec::new();
-        };
+    /// Serious losses and the debts of a backfill go last, so that a crowd of expired sessions does not take their names.
+    fn fold_oldest(&mut self) -> Option<Vec<RecordKey>> {
+        let named = || self.receipts.iter().filter(|(_, (receipt, _))| &*receipt.queue != "*");
+        let harmless =
+            named().find(|(_, (receipt, grades))| receipt.unacknowledged == grades.asked_for + grades.minor);
+        let number = *harmless.or_else(|| named().next())?.0;
+        let (old, old_grades) = self.receipts.remove(&number)?;
         self.numbers.remove(&(old.queue.clone(), old.reason));
-        let rest = match self.numbers.get(&(Box::from("*"), old.reason)) {
-            Some(rest) => *rest,
-            None => {
-                let rest = self.next;
-                self.next = self.next.wrapping_add(1);
-                self.numbers.insert((Box::from("*"), old.reason), rest);
-                self.receipts.insert(
-                    rest,
-                    LossReceipt { queue: "*".into(), messages: 0, unacknowledged: 0, bytes: 0, ..old },
-                );
-                rest
-            }
-        };
-        if let Some(receipt) = self.receipts.get_mut(&rest) {
+
+        let (first, last) = ((old.first_key, old.first_received_at), (old.last_key, old.last_received_at));
+        let rest = self.open(("*".into(), old.reason), first, last);
+        if let Some((receipt, grades)) = self.receipts.get_mut(&rest) {
+            grades.join(&old_grades);
             receipt.messages += old.messages;
             receipt.unacknowledged += old.unacknowledged;
             receipt.bytes += old.bytes;
@@ -277,7 +385,7 @@ impl Losses {
                 .into_iter()
                 .flatten(),
         );
-        changed
+        Some(changed)
     }
 }
 
@@ -302,6 +410,47 @@ impl LostRun {
             first: at,
             last: at,
             is_estimated: !message.received_trusted,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lose(losses: &mut Losses, queue: &str, reason: LossReason, cause: DropCause) {
+        let dropped = Dropped { cause, ..Dropped::serious(reason) };
+        losses.add_run(queue, None, dropped, LostRun::of(&Message::default(), RowKey(0)));
+    }
+
+    #[test]
+    fn folding_keeps_the_bound_the_grades_and_the_name_of_a_serious_loss() {
+        let mut losses = Losses::default();
+        lose(&mut losses, "jobs", LossReason::QueueBound, DropCause::Other);
+        for session in 0..3000 {
+            let reason = [LossReason::SessionExpired, LossReason::QueueBound][session % 2];
+            lose(&mut losses, &session.to_string(), reason, DropCause::OfflineSession);
+            assert!(losses.receipts.len() <= RECEIPTS_MAX);
+        }
+        assert_eq!(losses.graded().map(|loss| loss.minor).sum::<u64>(), 3000);
+        let serious = losses.graded().filter(|loss| loss.serious > 0);
+        assert_eq!(serious.map(|loss| &*loss.receipt.queue).collect::<Vec<_>>(), ["jobs"]);
+    }
+
+    #[test]
+    fn a_record_keeps_mixed_grades_and_is_all_serious_without_them() {
+        let mut losses = Losses::default();
+        for cause in [DropCause::Other, DropCause::LastValue, DropCause::DeclaredBound] {
+            lose(&mut losses, "q", LossReason::QueueBound, cause);
+        }
+        let (record, mut grades) = (losses.record(0).unwrap(), Vec::new());
+        losses.receipts[&0].1.put(&mut grades);
+        for (content, expected) in
+            [(&record[..], (1, 1)), (record.strip_suffix(&grades[..]).unwrap(), (3, 0))]
+        {
+            let mut found = Losses::default();
+            found.recover(0, content).unwrap();
+            assert_eq!(found.graded().map(|loss| (loss.serious, loss.minor)).next(), Some(expected));
         }
     }
 }

@@ -12,6 +12,7 @@ use super::readers::{first_readable, may_receive};
 use crate::context::QueueContext;
 use crate::context::chunks::ReadPurpose;
 use crate::context::event::{Delivery, Event, Got};
+use crate::context::grades::DropCause;
 use crate::context::receipt::LostRun;
 use crate::insight::trace::TraceStep;
 use crate::ledger::held::{Held, TAKER_CONNECTED};
@@ -147,7 +148,14 @@ impl Queue {
         }
         if is_promised {
             let key = rerouted_key.unwrap_or_else(|| entry.held.key());
-            self.count_lost(context, LossReason::QueueBound, LostRun::of(&entry.held.message, key));
+            let is_declared = self.would_pass_declared(1, entry.charge());
+            let cause = if is_declared { DropCause::DeclaredBound } else { DropCause::Other };
+            self.count_lost_for(
+                context,
+                LossReason::QueueBound,
+                cause,
+                LostRun::of(&entry.held.message, key),
+            );
         }
     }
 
@@ -239,6 +247,7 @@ impl Queue {
         settled: bool,
     ) -> u64 {
         if settled {
+            self.has_progressed.set(true);
             context.counters.settled += 1;
             context.trace(TraceStep::Acknowledged, &self.name, &entry.held, "it asked not to be waited for");
             self.discharge(&entry);
@@ -258,6 +267,7 @@ impl Queue {
     /// The message that a polling client gets next. `reader` is `None` for one that may read all.
     pub fn find_for_poll(&mut self, context: &mut QueueContext<'_>, reader: Option<ReadingUser>) -> Lookup {
         let Some(named) = self.role.sure_named() else { return Lookup::Empty };
+        named.polled_at = Some(context.now.mono);
         let lookup = match reader {
             None => self.waiting.next(),
             Some(reader) => {
@@ -320,6 +330,7 @@ impl Queue {
         context.agenda.deferred.remove(tag);
         match settlement {
             Settlement::Accept => {
+                self.has_progressed.set(true);
                 if let Flight::Sent(at) = flight {
                     self.settled_after(at, context.now.mono);
                 }
@@ -342,6 +353,7 @@ impl Queue {
             }
             Settlement::Release => self.put_back(context, entry),
             Settlement::Discard => {
+                self.has_progressed.set(true);
                 context.trace(TraceStep::Returned, &self.name, &entry.held, "refused");
                 self.die(context, &entry, DeathReason::Rejected);
             }

@@ -49,6 +49,7 @@ impl NamedContext<'_> {
         let mut gate = Gate::Open;
         let Self { queues, context, .. } = self;
         let Some(queue) = queues.get_mut(index) else { return (count, gate) };
+        let cause = queue.drop_cause(context.policy, LossReason::QueueBound, None);
         let owed = queue.owed_drops();
         let oldest_at = queue.oldest_received_at().unwrap_or(context.now.wall);
         context.agenda.purge_waits.remove(&index);
@@ -86,7 +87,7 @@ impl NamedContext<'_> {
                 LostRun { messages: owed.messages, bytes: owed.bytes, first, last, is_estimated: false };
             // These times include the purged messages, so they make no loss span.
             queue.dropped += run.messages;
-            context.count_lost(&queue.name, queue.kind(), LossReason::QueueBound, run);
+            context.count_lost(&queue.name, queue.kind(), LossReason::QueueBound, cause, run);
         }
 
         if gate.batch().is_some() {

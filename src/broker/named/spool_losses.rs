@@ -37,6 +37,7 @@ impl NamedContext<'_> {
                 spans.account.reserved = reserved;
                 spans.account.lose_parked();
                 spans.account.parked_messages = parked;
+                spans.account.parked_reports = 0;
             }
             spans.follow_clock(now) || restarts
         });

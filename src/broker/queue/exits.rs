@@ -15,6 +15,7 @@ use crate::context::QueueContext;
 use crate::context::agenda::{Agenda, Origin, PendingDeadLetter};
 use crate::context::chunks::ReadPurpose;
 use crate::context::event::Event;
+use crate::context::grades::DropCause;
 use crate::context::receipt::LostRun;
 use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
@@ -22,6 +23,7 @@ use crate::ledger::held::{Held, Stage};
 use crate::terms::counters::LossReason;
 use crate::terms::policy::Policy;
 use crate::terms::queue::{NEVER, QueueKind};
+use crate::terms::subscription::EXPIRY_NEVER;
 
 /// A named queue's timer fires this long after a message is due, so that many messages cost one wake-up.
 const PRECISION: Duration = Duration::from_millis(5);
@@ -77,7 +79,8 @@ impl Queue {
                 key = RowKey::new(self.record_batch, 0);
             }
         }
-        self.count_lost(context, reason, entry.lost_run(key));
+        let cause = self.drop_cause(context.policy, reason, Some(&entry.held.message));
+        self.count_lost_for(context, reason, cause, entry.lost_run(key));
         if self.is_segment() {
             context.edit_loss_spans(&self.name).note_dropped_topic(&entry.held.message.address);
         }
@@ -85,8 +88,18 @@ impl Queue {
     }
 
     pub fn count_lost(&mut self, context: &mut QueueContext<'_>, reason: LossReason, run: LostRun) {
+        self.count_lost_for(context, reason, self.drop_cause(context.policy, reason, None), run);
+    }
+
+    pub fn count_lost_for(
+        &mut self,
+        context: &mut QueueContext<'_>,
+        reason: LossReason,
+        cause: DropCause,
+        run: LostRun,
+    ) {
         self.dropped += run.messages;
-        context.count_lost(&self.name, self.kind(), reason, run);
+        context.count_lost(&self.name, self.kind(), reason, cause, run);
         self.account_for_loss(context, reason, run);
         // Retention removes the oldest messages of a stream. Any other loss may take its newest.
         if self.messages == 0 || !matches!(reason, LossReason::Expired | LossReason::QueueBound) {
@@ -181,14 +194,37 @@ impl Queue {
                 context.counters.discarded += 1;
                 self.settle(context, entry);
             }
-            DeathReason::Expired => {
-                self.lose(context, entry, LossReason::Expired);
-                if self.is_aged_out(&entry.held.message) {
-                    context.losses.count_unasked_expiry(&self.name);
-                }
-            }
+            DeathReason::Expired => self.lose(context, entry, LossReason::Expired),
             DeathReason::QueueFull => self.lose(context, entry, LossReason::QueueBound),
             DeathReason::DeliveryLimit => self.lose(context, entry, LossReason::DeliveryLimit),
+        }
+    }
+
+    /// The kind of limit behind a drop that happens now. The message has left the queue.
+    pub fn drop_cause(&self, policy: &Policy, reason: LossReason, message: Option<&Message>) -> DropCause {
+        match (reason, &self.role) {
+            (LossReason::Expired, _) if !message.is_some_and(|message| self.is_aged_out(message)) => {
+                DropCause::Lifetime
+            }
+            (LossReason::PacketTooLarge, _) => DropCause::ClientTerms,
+            (LossReason::SessionExpired, Role::Session(session)) => {
+                let asked = Duration::from_secs(session.expiry_s.into());
+                let is_own = session.expiry_s != EXPIRY_NEVER
+                    && policy.session_expiry_max.is_none_or(|max| asked <= max);
+                if is_own { DropCause::ClientTerms } else { DropCause::OfflineSession }
+            }
+            (LossReason::QueueBound, Role::Session(session)) if session.detached.is_some() => {
+                DropCause::OfflineSession
+            }
+            (LossReason::QueueBound, Role::Named(named)) if named.is_trimming => {
+                // Without a newer value, it was the limit on bytes.
+                let is_replaced = named.settings().ready_max == Some(1) && self.has_waiting();
+                if is_replaced { DropCause::LastValue } else { DropCause::DeclaredBound }
+            }
+            (LossReason::DeliveryLimit, Role::Named(named)) if named.settings().returns_max.is_some() => {
+                DropCause::DeclaredBound
+            }
+            _ => DropCause::Other,
         }
     }
 
@@ -369,14 +405,15 @@ impl Queue {
 
     /// Writes the receipt for all messages of a queue that has expired. Of a session's, those with QoS 0 need none.
     pub fn count_all_lost(&self, context: &mut QueueContext<'_>, reason: LossReason) {
+        let cause = self.drop_cause(context.policy, reason, None);
         let replays = self.replays().filter(|entry| entry.assurance != Assurance::AtMostOnce);
         for entry in self.in_flight.iter().map(|one| &one.entry).chain(replays).chain(self.waiting.entries())
         {
             context.trace(TraceStep::Dropped, &self.name, &entry.held, reason.name());
-            context.count_lost(&self.name, self.kind(), reason, entry.lost_run(entry.held.key()));
+            context.count_lost(&self.name, self.kind(), reason, cause, entry.lost_run(entry.held.key()));
         }
         for part in self.waiting.parts() {
-            context.count_lost(&self.name, self.kind(), reason, part.run());
+            context.count_lost(&self.name, self.kind(), reason, cause, part.run());
         }
     }
 

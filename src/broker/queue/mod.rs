@@ -178,6 +178,8 @@ pub(crate) struct Queue {
     pub timer_at: Mono,
     /// Smoothed time from sending to settlement, microseconds.
     pub settle_us: u64,
+    /// A consumer has acknowledged or rejected a message since [`crate::take_progress`] last looked.
+    pub has_progressed: Cell<bool>,
     pub dropped: u64,
     /// Copies that it took since the start, those that went straight to a consumer included. Wraps.
     pub entered: u32,
@@ -209,6 +211,7 @@ impl Queue {
             record_batch: BatchNumber(0),
             timer_at: NEVER,
             settle_us: 0,
+            has_progressed: Cell::new(false),
             dropped: 0,
             entered: 0,
             in_flight_bytes: 0,

@@ -227,6 +227,8 @@ pub(crate) struct Named {
     last_serial: u64,
     next_order: u64,
     pub used_at: Mono,
+    /// When a client last asked for messages without staying a consumer.
+    pub polled_at: Option<Mono>,
     /// Returns of messages that are being recovered.
     pub returned: BTreeMap<RowKey, Returns>,
     /// The users who have polled under access rules, the latest last. Their next poll need not search from the front.
@@ -256,6 +258,7 @@ impl Named {
             last_serial: 0,
             next_order: 1,
             used_at: now,
+            polled_at: None,
             returned: BTreeMap::new(),
             pollers: Vec::new(),
             is_trimming: false,
@@ -303,6 +306,11 @@ impl Named {
             }
             NamedKind::Stream(log) => log.readers.len(),
         }
+    }
+
+    /// Whether a polling client counts as a consumer now.
+    pub fn is_polled(&self, now: Mono) -> bool {
+        self.polled_at.is_some_and(|at| now <= at + POLLER_PRESENCE)
     }
 
     /// The order of a new message.

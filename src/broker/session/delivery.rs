@@ -315,6 +315,10 @@ impl Queue {
         // Clients mostly acknowledge in order.
         let at = if is_it(self.in_flight.front()?) { 0 } else { self.in_flight.iter().position(is_it)? };
         let in_flight = self.take_in_flight(context.in_flight, at)?;
+        // Only the client's own answers name an assurance.
+        if assurance.is_some() {
+            self.has_progressed.set(true);
+        }
         if let Flight::Sent(at) = in_flight.flight {
             self.settled_after(at, context.now.mono);
         }

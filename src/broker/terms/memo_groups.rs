@@ -46,6 +46,8 @@ impl MemoGroup {
     /// The recent commands to set-points, and the writes and problems of their devices.
     pub const SETPOINT_COMMANDS: RangeInclusive<u64> = Self::of_service(2);
     pub const SETPOINT_DEVICES: RangeInclusive<u64> = Self::of_service(3);
+    /// For how long consumers have made no progress.
+    pub const STALLS: RangeInclusive<u64> = Self::of_service(4);
     /// The loss spans of each spool. The broker keeps them itself.
     pub(crate) const LOSS_SPANS: RangeInclusive<u64> = Self::of_service(254);
     /// The account of each spool, at the index of its loss spans.
@@ -79,7 +81,7 @@ pub enum MemoOwner {
 }
 
 /// The memos of each owner. A service in [`MemoGroup::Services`] adds its row with [`MemoGroup::of_service`].
-const OWNERS: [(RangeInclusive<u64>, MemoOwner); 15] = [
+const OWNERS: [(RangeInclusive<u64>, MemoOwner); 16] = [
     (MemoGroup::FirstRuleSeries.memo(0)..=u64::MAX, MemoOwner::Rules),
     (MemoGroup::RuleReaders.memos(), MemoOwner::Rules),
     (MemoGroup::Rules.memos(), MemoOwner::Rules),
@@ -87,6 +89,7 @@ const OWNERS: [(RangeInclusive<u64>, MemoOwner); 15] = [
     (MemoGroup::AlarmHistoryCuts.memos(), MemoOwner::Rules),
     (MemoGroup::Presence.memos(), MemoOwner::Presence),
     (MemoGroup::Health.memos(), MemoOwner::Health),
+    (MemoGroup::STALLS, MemoOwner::Health),
     (MemoGroup::LineProtocol.memos(), MemoOwner::LineProtocol),
     (MemoGroup::Captions.memos(), MemoOwner::Captions),
     (MemoGroup::Displays.memos(), MemoOwner::Captions),

@@ -229,6 +229,10 @@ http.bind = "{http}"
 path = "{name}"
 gateway_bytes_max = "32MiB"
 
+# Only serious losses need an acknowledgement.
+[health]
+minor_losses = "warning"
+
 # Messages on these topics become readings, at the time that their field "time" gives.
 [ingest.readings]
 topics = ["sensors/#"]

@@ -57,11 +57,7 @@ fn shell_word(program: &Path) -> String {
     let is_bare_name = program.parent() == Some(Path::new(""));
     let absolute = if is_bare_name { None } else { std::path::absolute(program).ok() };
     let text = absolute.as_deref().unwrap_or(program).to_string_lossy();
-    if text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-+".contains(&byte)) {
-        text.into_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
+    gatewayd_base::text::shell_word(&text)
 }
 
 /// The table of the count with its verdict, and the exit status that goes with it.

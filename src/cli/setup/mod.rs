@@ -103,6 +103,8 @@ fn open_gateway(
     create_folder(&base.join("gateway"))?;
     report.push(add_admin(command, &password_file, io)?);
     let folder = Folder::beside(named);
+    // Devices may dial any of the names that the certificate has, so `--name` only adds.
+    let names = if names.is_empty() { names } else { [names, folder.gateway_names()?].concat() };
     let names = folder.issue_to_gateway(names, None, now, io.files, report)?;
     if drop_in.exists() {
         report.push(format!("kept {}", drop_in.display()));

@@ -10,7 +10,7 @@ use gatewayd_host::ca::folder::Folder;
 const NAMES: Argument = option(
     "name",
     Kind::List,
-    "A host name or address by which clients reach the gateway; repeat it for several [default: this machine's]",
+    "A host name or address to add to the gateway's certificate; repeat it for several [default: this machine's]",
 );
 const FOLDER: Argument =
     option("folder", Kind::Folder, "Folder of the CA [default: gateway/certs beside the configuration file]");
@@ -38,7 +38,7 @@ pub(super) const CERT: Verb = group(
             certificate,
         )
         .with(&[
-            NAMES,
+            option("name", Kind::List, "A host name or address; repeat it for all that the certificate is to have [default: its present ones and this machine's]"),
             option("days", DAYS, "Days for which the certificate is valid [default: 820]"),
             FOLDER,
         ])

@@ -8,6 +8,7 @@ use gatewayd_base::time::zone;
 use gatewayd_base::topic::matches_text;
 use gatewayd_base::units::{DAY, show_duration};
 use gatewayd_ingest::route::{Filter, Path, Route, TimeFormat, Zone};
+use gatewayd_series::captions::is_same_field;
 use gatewayd_series::{Alignment, FieldRef, Function};
 
 use super::collisions::{self, hides_id_tag};
@@ -138,9 +139,10 @@ pub(crate) fn check_counting(config: &mut SiteConfig, findings: &mut Findings) {
             .values()
             .flat_map(gatewayd_series::Aggregate::terms)
             .filter(|one| matches!(one.function, Function::Increase | Function::Rate))
-            .flat_map(|one| one.field.clone().unwrap_or_else(FieldRef::default_field).keys())
+            .map(|one| one.field.clone().unwrap_or_else(FieldRef::default_field).key())
             .collect();
-        if let Some(field) = counting.rate_max.keys().find(|field| !counted.contains(field)) {
+        let is_counted = |field: &str| counted.iter().any(|key| is_same_field(key, field));
+        if let Some(field) = counting.rate_max.keys().find(|field| !is_counted(field)) {
             let why = format!(
                 "has no effect on {field}: that needs every, and increase({field}) or rate({field}) in fields"
             );

@@ -7,7 +7,7 @@ use crate::core::Core;
 use gatewayd_auth::Report;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_documents::ClientError;
-use gatewayd_gateway::{ClientErrorLog, CloseReason, ConnectionInfo, ErrorLines};
+use gatewayd_gateway::{ClientErrorLog, CloseReason, ConnectionInfo, ErrorLines, RefusalList};
 
 /// Records that a client has logged in.
 pub(crate) fn joined(core: &Core, id: ConnectionId) {
@@ -18,6 +18,12 @@ pub(crate) fn joined(core: &Core, id: ConnectionId) {
 /// Records that a connection's wrong password has caused a lockout.
 pub(crate) fn locked_out(core: &Core, id: ConnectionId) {
     record(core, id, Event::LockedOut, &"");
+}
+
+/// Records that a connection's upgrade to a WebSocket was refused.
+pub(crate) fn refused_by_layer(core: &Core, id: ConnectionId, why: &dyn Display) {
+    core.gateway_mut().list_refused_layer(core.now(), id, &why.to_string());
+    record(core, id, Event::Denied, why);
 }
 
 /// Records the end of a connection, as a refused login if it was one.

@@ -20,7 +20,7 @@ use crate::socket::active_listener::ActiveListener;
 use gatewayd_auth::{Challenge, Login, Role, is_local_peer};
 use gatewayd_codec::websocket::Site;
 use gatewayd_config::{Auth, DefaultRole, ListenerSettings, LoopbackAdmin};
-use gatewayd_gateway::{LoginCheck, Refusal};
+use gatewayd_gateway::{LoginCheck, Refusal, RefusalKind, RefusalList, RefusedClient};
 use gatewayd_http::routes::{Operation, Route};
 
 /// Every request logs in, so the log records a user's login only after a pause of this length.
@@ -78,7 +78,10 @@ impl Authorization {
         if self.user.is_none() && core.gateway().users().is_some() {
             if let Some(token) = bearer_token(headers).map(TokenId::of) {
                 let redeemed = core.guard().tokens.redeem(core.now().mono, token);
-                let (user, password) = redeemed.ok_or(ApiError::Unauthorized)?;
+                let Some((user, password)) = redeemed else {
+                    self.list_refused_write(core, client, "its bearer token is unknown or has expired");
+                    return Err(ApiError::Unauthorized);
+                };
                 self.password = Some(password);
                 self.credential = Credential::Token(token);
                 self.user = Some(user);
@@ -91,6 +94,7 @@ impl Authorization {
                 // The page holds no data, and must be there to show its login form.
                 return Ok(None);
             } else {
+                self.list_refused_write(core, client, "it has no user name and password");
                 return Err(ApiError::Unauthorized);
             }
         }
@@ -103,6 +107,30 @@ impl Authorization {
             warn_of_admin_without_login(core);
         }
         Ok(role)
+    }
+
+    /// Puts a request that was not admitted on the list of refusals, if it carries messages or readings. Others are
+    /// left out, since the console sends them before each login, and a person sees the answer.
+    pub fn list_refused_write(&self, core: &Core, client: &HttpClient, why: &str) {
+        let Route { method, path, access, operation, .. } = self.route;
+        if *method == "GET"
+            || access.role().is_some()
+            || matches!(operation, Operation::Login | Operation::Logout)
+        {
+            return;
+        }
+        let client = RefusedClient {
+            protocol: "http",
+            peer: &client.peer,
+            user: self.user.as_deref(),
+            ..RefusedClient::default()
+        };
+        core.gateway_mut().list_refusal(
+            core.now(),
+            RefusalKind::LOGIN,
+            client,
+            &format!("{method} {path}: {why}"),
+        );
     }
 
     /// Whether the request would still be admitted. A reload and a logout get their answer even when they take

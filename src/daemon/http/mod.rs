@@ -65,6 +65,7 @@ use caller::Caller;
 use connections::{ActiveRequest, ActiveRequestBody, HttpConnection};
 use error::ApiError;
 use gatewayd_auth::{Role, address_of};
+use gatewayd_gateway::{RefusalList, RefusedClient};
 use gatewayd_http::routes::{self, Access, Answer, Operation, Route};
 use response::{HttpResponse, whole};
 use state::HttpState;
@@ -203,6 +204,13 @@ async fn answer(
         // The audit entry reports this denial with the client's address, so the gateway's own report is
         // discarded.
         core.gateway().denied_rights().take_reports();
+        let client = RefusedClient {
+            protocol: "http",
+            peer: source.actor(None).peer,
+            user: entry.user.as_deref(),
+            ..RefusedClient::default()
+        };
+        core.gateway_mut().list_denials(core.now(), Some(client));
     }
     Ok((response, active_request))
 }
@@ -232,6 +240,9 @@ async fn admit(
     let mut authorization = Authorization::new(entry.route, &connection.client, request.headers());
     let logged_in = authorization.log_in(core, &state.passwords, &connection.client, request.headers()).await;
     entry.user.clone_from(&authorization.user);
+    if let Err(ApiError::Forbidden(why)) = &logged_in {
+        authorization.list_refused_write(core, &connection.client, why);
+    }
     let role = logged_in?;
     let user = authorization.user.clone();
     if user.is_none() && core.gateway().users().is_some() {

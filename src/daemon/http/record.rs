@@ -53,7 +53,7 @@ impl RecordReader<'_> {
     /// The record of the field with this key.
     pub async fn read(&self, point: &Point, field: &str) -> Result<MonthlyRecord, ApiError> {
         let Self { core, catalog, request, .. } = self;
-        let job = Box::new(RecordJob::new(&core.gateway(), catalog, point, field, request, core.now().wall)?);
+        let job = Box::new(RecordJob::new(&core.gateway(), catalog, point, field, request, core.now().wall));
         Ok(core.series().compute(JobOwner::Client, move |source| job.run(source)).await?)
     }
 }

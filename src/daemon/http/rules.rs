@@ -30,8 +30,8 @@ use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::rules::RuleOperation;
 use gatewayd_points::selection::{alarm_filters, muted_filters};
 use gatewayd_rules::{
-    ActionRefused, Actor, AlarmFilter, Output, ReplayRefused, Rules, SeriesFilter, history_complete_after_ms,
-    run_trial,
+    ActionRefused, Actor, AlarmFilter, Output, ReplayRefused, RevisionHold, Rules, SeriesFilter,
+    history_complete_after_ms, run_trial, take_revision_hold,
 };
 use gatewayd_series::Gaps;
 
@@ -309,6 +309,18 @@ fn listed(output: &Output) -> RuleMessage {
     RuleMessage { time_ms: output.time_ms, topic: output.topic.to_string(), payload }
 }
 
+/// Lets the rule revise its summaries again when the request ends, also if the client hangs up.
+struct RunningReplay<'c> {
+    core: &'c Core,
+    _hold: Option<RevisionHold>,
+}
+
+impl Drop for RunningReplay<'_> {
+    fn drop(&mut self) {
+        self.core.request_round();
+    }
+}
+
 /// Answers when all messages are on flash. The query goes no faster than they get there.
 async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpResponse, ApiError> {
     let core = state.core();
@@ -321,6 +333,7 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpR
         ReplayRefused::NoRule => no_running_rule(core),
         ReplayRefused::Alarm | ReplayRefused::NoClock => ApiError::Conflict(refused.to_string()),
     })?;
+    let _running = RunningReplay { core, _hold: take_revision_hold(&mut trial) };
     restrict(core, caller, &mut trial)?;
     let (sender, batches) = mpsc::channel(1);
     let run = core.series().compute(JobOwner::Client, move |source| {

@@ -131,6 +131,7 @@ pub(super) fn redact_uplink_test(test: &mut UplinkTest) {
 const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
     match kind {
         ProblemKind::QueueUnreadable => Some("its consumers may read none of its messages"),
+        ProblemKind::ReadingsDenied => Some("the ACL keeps denying its readings"),
         ProblemKind::SitesMerged => Some("several gateways feed one series"),
         ProblemKind::DeviceClock => Some("a device sends wrong timestamps"),
         ProblemKind::RuleFault => Some("some readings or messages were not handled"),

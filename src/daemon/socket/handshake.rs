@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use gatewayd_base::greeting::Greeting;
-use gatewayd_host::tls::failure::{explain, explain_hang_up};
+use gatewayd_host::tls::failure::{explain, explain_hang_up, explain_missing_name};
 use rustls::{HandshakeKind, ServerConfig, ServerConnection};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
@@ -160,17 +160,26 @@ async fn handshake(
         drop(connection.write_tls(&mut TryWriter(&stream)));
     }
     let has_hung_up = matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
-    Err(io::Error::other(
-        match (Greeting::of(&first_bytes), error.get_ref().and_then(|inner| inner.downcast_ref())) {
-            (Some(greeting @ (Greeting::Proxy | Greeting::Ssh)), _) => greeting.advice().to_owned(),
-            (Some(greeting), _) if greeting != Greeting::Tls => {
-                format!("{} without the key tls, or TLS turned on in the client", greeting.advice())
-            }
-            (_, Some(failure)) => explain(&tls.certificates, &terms.table, hello.as_ref(), failure),
-            _ if has_hung_up && hello.is_some() => explain_hang_up(&tls.certificates, &terms.table),
-            _ => return Err(error),
-        },
-    ))
+    let failure = error.get_ref().and_then(|inner| inner.downcast_ref());
+    let why = match (Greeting::of(&first_bytes), failure) {
+        (Some(greeting @ (Greeting::Proxy | Greeting::Ssh)), _) => greeting.advice().to_owned(),
+        (Some(greeting), _) if greeting != Greeting::Tls => {
+            format!("{} without the key tls, or TLS turned on in the client", greeting.advice())
+        }
+        (_, Some(failure)) => explain(&tls.certificates, &terms.table, hello.as_ref(), failure),
+        _ if has_hung_up && hello.is_some() => explain_hang_up(&tls.certificates, &terms.table),
+        _ => return Err(error),
+    };
+
+    // Clients that check the name end the handshake in many ways, and some send their alert unencrypted.
+    let has_client_refused =
+        has_hung_up || matches!(failure, Some(rustls::Error::AlertReceived(_) | rustls::Error::DecryptError));
+    let missing =
+        explain_missing_name(&tls.certificates.names, connection.server_name(), stream.local_address());
+    Err(io::Error::other(match missing.filter(|_| has_client_refused && hello.is_some()) {
+        Some(missing) => format!("{missing}; {why}"),
+        None => why,
+    }))
 }
 
 /// Reads until the ClientHello is whole, because the size of records must be set before rustls answers it.

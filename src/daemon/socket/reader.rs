@@ -13,7 +13,6 @@ use super::client_socket::ClientSocket;
 use super::clients::ClientSockets;
 use super::layers::Layers;
 use super::stream::Stream;
-use crate::guard::audit::Event;
 use crate::guard::events;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::limits::READ_BYTES_MAX;
@@ -130,7 +129,7 @@ fn receive_through_layers(
     let received = layers.receive(bytes, &mut |bytes| sockets.receive(id, bytes));
     match &received {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            events::record(sockets.core(), id, Event::Denied, error)
+            events::refused_by_layer(sockets.core(), id, error);
         }
         Err(error) => tracing::debug!(connection = id.0, %error, "a layer of the connection failed"),
         Ok(_) => {}

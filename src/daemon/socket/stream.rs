@@ -32,6 +32,14 @@ pub(crate) enum Detached {
 }
 
 impl Stream {
+    /// The address of this machine at which the client has arrived.
+    pub fn local_address(&self) -> Option<std::net::IpAddr> {
+        match self {
+            Self::Tcp(stream) => stream.local_addr().ok().map(|address| address.ip()),
+            Self::Unix(_) => None,
+        }
+    }
+
     /// Sets `TCP_NODELAY`, so that small packets do not wait for each other, and TCP keep-alive, so that a
     /// vanished peer without a keep-alive of its protocol is noticed. Failures are ignored, because the
     /// connection works without both.

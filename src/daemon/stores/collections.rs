@@ -61,15 +61,11 @@ impl HealthPoll {
         self.due = now.mono + POLL_INTERVAL;
         let published = core.gateway().broker().counters().published;
         let has_traffic = self.published.replace(published) != Some(published);
+        // These can end without a message, as time passes.
         let is_of_collections = |name: &str| {
-            matches!(
-                ProblemKind::named(name),
-                Some(
-                    ProblemKind::ReadingsOverdue
-                        | ProblemKind::ReadingsNotStored
-                        | ProblemKind::LastValuesFull
-                )
-            )
+            ProblemKind::named(name).is_some_and(|kind| {
+                kind == ProblemKind::ReadingsNotStored || matches!(kind.subject(), "collection" | "route")
+            })
         };
         if has_traffic
             || core.gateway().view().problems(now).iter().any(|problem| is_of_collections(&problem.name))

@@ -2,6 +2,7 @@
 //! next start knows that the alarm is raised, so `raised` and `ok` alternate through power cuts.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
@@ -26,6 +27,8 @@ pub(super) struct Alarm {
     /// The clock was not trusted when it was raised.
     is_estimated: bool,
     what: String,
+    /// When this run last published it.
+    published_at: Option<Mono>,
     /// It was raised before this start, and its problem has not shown since.
     pub is_of_earlier_run: bool,
     /// When a review first missed its problem.
@@ -57,6 +60,7 @@ impl Alarm {
                 what: text()?,
                 since,
                 is_estimated,
+                published_at: None,
                 is_of_earlier_run: true,
                 absent_since: None,
             },
@@ -85,6 +89,30 @@ impl Alarm {
 
     /// Publishes that a problem has begun.
     pub fn raise(now: Now, broker: &mut Broker, index: u32, topic: String, problem: &Problem) -> Self {
+        Self::publish_raised(now, broker, index, topic, problem, "ok")
+    }
+
+    /// Publishes a new incident of the same problem, which begins now.
+    pub fn raise_again(&mut self, now: Now, broker: &mut Broker, problem: &Problem) {
+        let problem = Problem { since_ms: now.wall.0, ..problem.clone() };
+        *self = Self::publish_raised(now, broker, self.index, self.topic.clone(), &problem, "raised");
+    }
+
+    /// The time that has surely passed since it was last published.
+    pub fn age(&self, now: Now, started: Mono) -> Duration {
+        let date = self.known_beginning().filter(|_| now.wall_trusted && self.published_at.is_none());
+        let by_date = Duration::from_millis(date.map_or(0, |date| now.wall.0.saturating_sub(date.0)));
+        now.mono.since(self.published_at.unwrap_or(started)).max(by_date)
+    }
+
+    fn publish_raised(
+        now: Now,
+        broker: &mut Broker,
+        index: u32,
+        topic: String,
+        problem: &Problem,
+        was: &str,
+    ) -> Self {
         let Problem { name, about, since_ms, critical, what, advice, .. } = problem;
         let is_estimated = !now.wall_trusted;
         let since = Wall(*since_ms);
@@ -94,6 +122,7 @@ impl Alarm {
             since,
             is_estimated,
             what: what.clone(),
+            published_at: Some(now.mono),
             is_of_earlier_run: false,
             absent_since: None,
         };
@@ -102,7 +131,7 @@ impl Alarm {
             critical: Some(*critical),
             severity: Some(if *critical { "critical" } else { "warning" }),
             advice: Some(advice),
-            ..change(now, AlarmSubject::Problem { name, about }, "raised", "ok", what)
+            ..change(now, AlarmSubject::Problem { name, about }, "raised", was, what)
         };
         alarm.publish(now, broker, message.to_json());
         broker.put_memo(now, MemoGroup::Health.memo(index), Some(&alarm.memo(name, about)));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use gatewayd_base::text::shell_command;
 use gatewayd_documents::{Collection, Problem};
 use gatewayd_ingest::overview;
 use gatewayd_series::KeptValues;
@@ -35,9 +36,8 @@ impl SeriesWorker {
                 let what = format!(
                     "collection {name}: the room for last values is used up, so further points lose their tiles when their readings expire"
                 );
-                let advice = format!(
-                    "delete the series that are no longer used: gatewayd delete {name} --topic TOPIC"
-                );
+                let delete = shell_command(&["gatewayd", "delete", name, "--topic", "TOPIC"]);
+                let advice = format!("delete the series that are no longer used: {delete}");
                 health.problems.push(ProblemKind::LastValuesFull.about(name, what, &advice));
             }
             for failing in overview::failing_routes(self.collector(), name) {

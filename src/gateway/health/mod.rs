@@ -8,6 +8,7 @@ mod collections;
 mod device_clocks;
 mod endings;
 mod merged_sites;
+mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,15 +16,17 @@ use std::time::Duration;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Broker, FlashFaults};
+use gatewayd_broker::{Broker, FlashFaults, LossGrades, MemoOwner, TimelineWaits};
 use gatewayd_config::SiteConfig;
 use gatewayd_config::rules::Template;
 use gatewayd_documents::Problem;
 
+use crate::problem::REST;
 use crate::{Gateway, Notice, ProblemKind};
 use alarm::Alarm;
 pub use collections::CollectionHealth;
 use endings::Endings;
+use stalls::Stalls;
 
 /// A start needs this long to see whether a far end, a rule, a route or the clock is well. So long their alarms of
 /// the last run stay raised, and a clock that is not trusted yet raises none.
@@ -35,6 +38,9 @@ const EDITING: Duration = Duration::from_secs(600);
 /// The alarm about the flash budget ends only when so much may be written. Its `ok` costs a commit and a settlement,
 /// which would otherwise overspend a small budget and raise the alarm again, without end.
 const BUDGET_REGAINED_BYTES: u64 = 16 << 10;
+
+/// The alarm that the unnamed losses share is published at most so often.
+const SHARED_LOSS_PAUSE: Duration = Duration::from_hours(1);
 
 /// The name of a problem's kind, and what it is about.
 type Id = (String, String);
@@ -53,7 +59,7 @@ struct Open {
 /// The problems that are open, and their alarms.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    settled: Mono,
+    started: Mono,
     /// The topic of the alarms, if they are published.
     template: Option<Template>,
     raise_after: Duration,
@@ -64,14 +70,16 @@ pub(crate) struct Health {
     /// The alarms that are raised, by this run or an earlier one.
     alarms: BTreeMap<Id, Alarm>,
     endings: Endings,
+    pub stalls: Stalls,
 }
 
 impl Health {
     pub fn new(now: Now, broker: &Broker) -> Self {
         Self {
-            settled: now.mono + SETTLING,
+            started: now.mono,
             alarms: Alarm::saved(broker),
             endings: Endings::saved(broker),
+            stalls: Stalls::saved(now.mono, broker),
             ..Self::default()
         }
     }
@@ -87,6 +95,12 @@ impl Health {
     pub fn is_open(&self, problem: &Problem) -> bool {
         let id = id_of(problem);
         self.open.contains_key(&id) || self.alarms.contains_key(&id)
+    }
+
+    /// What the open problems of a kind are about.
+    pub fn open_about(&self, kind: ProblemKind) -> BTreeSet<&str> {
+        let ids = self.open.keys().chain(self.alarms.keys());
+        ids.filter(|(name, _)| name == kind.name()).map(|(_, about)| &**about).collect_tree()
     }
 
     /// When a problem began, if a review has seen it.
@@ -127,13 +141,17 @@ impl Health {
     fn publish(&mut self, now: Now, broker: &mut Broker, problems: &[Problem], unproven: &BTreeSet<Id>) {
         self.endings.deliver_where_room(now, broker);
 
-        let is_settling = now.mono < self.settled;
+        let is_settling = now.mono < self.started + SETTLING;
         for (id, mut alarm) in std::mem::take(&mut self.alarms) {
             let kind = ProblemKind::named(&id.0);
             let is_unproven = unproven.contains(&id);
             let is_undecided =
                 alarm.is_of_earlier_run && (is_unproven || is_settling && kind.is_some_and(shows_slowly));
-            let would_return = kind == Some(ProblemKind::BudgetOverspent) && is_budget_low(now.mono, broker);
+            let would_return = match kind {
+                Some(ProblemKind::BudgetOverspent) => is_budget_low(now.mono, broker),
+                Some(ProblemKind::ConsumerStalled) => self.stalls.is_paused(&id.1),
+                _ => false,
+            };
             let is_present = self.open.contains_key(&id) || is_undecided || would_return;
             alarm.absent_since = if is_present { None } else { alarm.absent_since.or(Some(now.mono)) };
             let has_ended =
@@ -147,6 +165,8 @@ impl Health {
                 self.alarms.insert(id, alarm);
             }
         }
+
+        self.publish_loss_news(now, broker, problems);
 
         let raised = self.alarms.values().map(|alarm| alarm.index);
         let taken: BTreeSet<_> = raised.chain(self.endings.indices()).collect_tree();
@@ -162,6 +182,35 @@ impl Health {
                 self.endings.deliver_before_raise(now, broker, &topic);
                 let index = free_indices.next().unwrap_or_default();
                 self.alarms.insert(id, Alarm::raise(now, broker, index, topic, problem));
+            }
+        }
+    }
+
+    /// Publishes the open alarms again that stand for a new serious loss. The caller raises those that are not open.
+    fn publish_loss_news(&mut self, now: Now, broker: &mut Broker, problems: &[Problem]) {
+        let losses = || problems.iter().filter(|problem| problem.name == ProblemKind::Loss.name());
+        let problem_of = |queue: &str| {
+            losses().find(|one| one.about == queue).or_else(|| losses().find(|one| one.about == REST))
+        };
+        let news = broker.graded_losses().filter(|loss| loss.is_news());
+        let mut due: BTreeMap<Id, &Problem> = news
+            .filter_map(|loss| problem_of(&loss.receipt.queue))
+            .map(|one| (id_of(one), one))
+            .collect_tree();
+        due.retain(|id, _| {
+            id.1 != REST
+                || self.alarms.get(id).is_none_or(|alarm| alarm.age(now, self.started) >= SHARED_LOSS_PAUSE)
+        });
+        if due.is_empty() {
+            return;
+        }
+
+        broker.note_losses_told(now, |queue| {
+            problem_of(queue).is_some_and(|one| due.contains_key(&id_of(one)))
+        });
+        for (id, problem) in due {
+            if let Some(alarm) = self.alarms.get_mut(&id) {
+                alarm.raise_again(now, broker, problem);
             }
         }
     }
@@ -230,9 +279,17 @@ impl Gateway {
     #[doc(hidden)]
     pub fn review_problems(&mut self, now: Now) -> Vec<Notice> {
         self.broker.trim_queues();
+        self.forget_ended_refusals(now.mono);
+        self.insight.health.stalls.review(now, &mut self.broker);
+        gatewayd_rules::review_faults(&mut self.services.rules.rules, now);
         self.insight.maintenance.note_damage_count(now, self.broker.damage_count());
         self.services.sites.review(now, &mut self.broker, &self.services.uplinks);
+        let awaits_quiet_day =
+            self.insight.health.template.is_some() && self.broker.review_serious_losses(now);
         let problems = self.view().problems_to_announce(now);
+        let has_minor_loss = problems.iter().any(|problem| problem.name == ProblemKind::MinorLoss.name());
+        self.broker.set_has_service_waits(MemoOwner::Health, awaits_quiet_day || has_minor_loss);
+
         let notices = self.insight.health.follow(now.mono, &problems);
         let id = |kind: ProblemKind| move |(rule, _): (&str, _)| (kind.name().to_owned(), rule.to_owned());
         let fields = gatewayd_rules::awaiting_fields(self.rules()).map(id(ProblemKind::RuleWithoutFields));

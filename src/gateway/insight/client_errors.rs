@@ -1,4 +1,4 @@
-//! What clients have got wrong since the start, for the list, the log and a metric. It is kept in memory only.
+//! The one list of what clients have got wrong, and of who was turned away. It is kept in memory only.
 //!
 //! A faulty worker mostly connects again and repeats its error, from a new port each time, and often under a new
 //! random name. So an entry stands for one error of one user at one address, and counts the repeats.
@@ -6,21 +6,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use gatewayd_auth::address_of;
+use gatewayd_auth::{Denial, Denied, address_of};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::text::shortened;
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_documents::{self as documents, Page, Selection};
 use gatewayd_protocols::client_error::{ClientError, ErrorKind};
 
 use super::View;
+use super::refusals::{RefusalKind, RefusedClient};
 use crate::Gateway;
-use crate::connections::Endpoint;
 
-/// The entries of the list, and those of one user at one address, whose errors must not push out all others.
-const ENTRIES_MAX: usize = 256;
-const ENTRIES_OF_ONE_MAX: usize = 64;
 /// Clients choose their names, and the names in a reason.
-const NAME_CHARS_MAX: usize = 128;
+pub(super) const NAME_CHARS_MAX: usize = 128;
 const REASON_CHARS_MAX: usize = 400;
 
 /// An error that goes on is logged again after this time, with its count.
@@ -30,11 +28,77 @@ const LOG_LINES_MAX: usize = 50;
 /// Passive declarations are mostly harmless, and leave the other lines to real errors.
 const LOG_LINES_FOR_PASSIVE: usize = 5;
 
+/// A part of the list. A new entry pushes out only entries of its own share.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Share {
+    Errors,
+    /// What was refused to clients that had logged in.
+    Refusals,
+    /// Everything about clients that had not.
+    Strangers,
+}
+
+impl Share {
+    /// The most entries in all, and of one source, which must not push out all others.
+    const fn entries_max(self) -> (usize, usize) {
+        match self {
+            Self::Errors => (256, 64),
+            Self::Refusals => (128, 64),
+            Self::Strangers => (128, 32),
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    Error(ErrorKind),
+    Refusal(RefusalKind),
+}
+
+impl Kind {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Error(kind) => kind.name(),
+            Self::Refusal(kind) => kind.name(),
+        }
+    }
+
+    /// Clients that work as they should cause these too.
+    const fn is_mostly_harmless(self) -> bool {
+        matches!(
+            self,
+            Self::Error(ErrorKind::NotDeclared) | Self::Refusal(RefusalKind::Denied(Denied::Deliver))
+        )
+    }
+}
+
 #[derive(Debug)]
 struct Entry {
     error: documents::ClientError,
-    kind: ErrorKind,
+    kind: Kind,
+    share: Share,
+    /// See [`Event::subject`].
+    subject: Box<str>,
+    /// The last client's address with its port.
+    peer: String,
     logged_at: Option<Mono>,
+}
+
+/// What has happened to a client.
+#[derive(Clone, Copy)]
+pub(super) struct Event<'a> {
+    pub client: RefusedClient<'a>,
+    /// The denied topic or the shared client identifier, each of which has its own entry. Otherwise it is empty.
+    pub subject: &'a str,
+    pub reason: &'a str,
+    pub count: u64,
+    pub at: Wall,
+}
+
+impl<'a> Event<'a> {
+    pub const fn once(now: Now, client: RefusedClient<'a>, reason: &'a str) -> Self {
+        Self { client, subject: "", reason, count: 1, at: now.wall }
+    }
 }
 
 /// The errors of all clients.
@@ -44,6 +108,8 @@ pub(crate) struct ErrorList {
     entries: VecDeque<Entry>,
     /// By protocol and kind.
     counts: BTreeMap<(&'static str, &'static str), u64>,
+    /// The refusals that have kept a client out, by kind.
+    turned_away: BTreeMap<&'static str, u64>,
     to_log: ErrorLines,
     /// When the newest lines were logged.
     lines_at: VecDeque<Mono>,
@@ -51,58 +117,98 @@ pub(crate) struct ErrorList {
 
 impl ErrorList {
     #[cold]
-    pub fn note(&mut self, now: Now, endpoint: &Endpoint, error: &ClientError) {
-        *self.counts.entry((endpoint.protocol.interface().name(), error.kind.name())).or_default() += 1;
+    pub fn note(&mut self, now: Now, interface: Interface, client: RefusedClient<'_>, error: &ClientError) {
+        *self.counts.entry((interface.name(), error.kind.name())).or_default() += 1;
 
-        let identity = endpoint.protocol.identity();
-        let new = documents::ClientError {
-            client_identifier: shortened(identity.client_identifier, NAME_CHARS_MAX).to_owned(),
-            user_name: identity.username.map(|name| shortened(name, NAME_CHARS_MAX).to_owned()),
-            protocol: endpoint.protocol.version_name().to_owned(),
-            address: address_of(&endpoint.peer).to_owned(),
-            kind: error.kind.name().to_owned(),
-            reason: shortened(&error.reason, REASON_CHARS_MAX).to_owned(),
-            count: 1,
-            first_at_ms: now.wall.0,
-            last_at_ms: now.wall.0,
-        };
-        let mut entry = if let Some(Entry { error: old, kind, logged_at }) = self.take_same(&new) {
-            let error = documents::ClientError { count: old.count + 1, first_at_ms: old.first_at_ms, ..new };
-            Entry { error, kind, logged_at }
-        } else {
-            self.make_room_for(&new);
-            Entry { error: new, kind: error.kind, logged_at: None }
-        };
-
+        let mut entry = self.take_updated(Kind::Error(error.kind), Event::once(now, client, &error.reason));
         let is_due = entry.logged_at.is_none_or(|at| now.mono.since(at) >= LOG_AGAIN_AFTER);
-        if is_due && self.take_line(now.mono, entry.kind) {
+        if is_due && self.take_line(now.mono, error.kind) {
             entry.logged_at = Some(now.mono);
             self.to_log.errors.push(entry.error.clone());
         }
         self.entries.push_back(entry);
     }
 
-    fn take_same(&mut self, new: &documents::ClientError) -> Option<Entry> {
-        let at = self.entries.iter().rposition(|Entry { error, .. }| {
-            error.kind == new.kind
-                && is_of_same_user(error, new)
-                && without_numbers(&error.reason).eq(without_numbers(&new.reason))
-        })?;
-        self.entries.remove(at)
+    /// A refusal gets no line in the log from here, since the audit log has one.
+    pub(super) fn note_refusal(&mut self, kind: RefusalKind, event: Event<'_>) {
+        if kind.keeps_client_out() {
+            *self.turned_away.entry(kind.name()).or_default() += event.count;
+        }
+        let entry = self.take_updated(Kind::Refusal(kind), event);
+        self.entries.push_back(entry);
     }
 
-    fn make_room_for(&mut self, new: &documents::ClientError) {
-        let is_own = |entry: &Entry| is_of_same_user(&entry.error, new);
-        let has_its_share = self.entries.iter().filter(|entry| is_own(entry)).count() >= ENTRIES_OF_ONE_MAX;
-        if !has_its_share && self.entries.len() < ENTRIES_MAX {
+    /// Takes the event's entry out of the list, or makes one and room for it, and counts the event there.
+    fn take_updated(&mut self, kind: Kind, event: Event<'_>) -> Entry {
+        let Event { client, subject, count, at, .. } = event;
+        let share = match kind {
+            _ if !client.is_logged_in => Share::Strangers,
+            Kind::Error(_) => Share::Errors,
+            Kind::Refusal(_) => Share::Refusals,
+        };
+        let address = address_of(client.peer);
+        let user = client.user.map(|name| shortened(name, NAME_CHARS_MAX));
+        let reason = shortened(event.reason, REASON_CHARS_MAX);
+
+        let known = self.entries.iter().rposition(|entry| {
+            (entry.kind, entry.share, &*entry.subject) == (kind, share, subject)
+                && (&*entry.error.address, entry.error.user_name.as_deref()) == (address, user)
+                && (entry.error.reason == reason
+                    || without_numbers(&entry.error.reason).eq(without_numbers(reason)))
+        });
+        let mut entry = known.and_then(|index| self.entries.remove(index)).unwrap_or_else(|| {
+            self.make_room(share, address, user);
+            let error = documents::ClientError {
+                user_name: user.map(str::to_owned),
+                address: address.to_owned(),
+                kind: kind.name().to_owned(),
+                first_at_ms: at.0,
+                ..documents::ClientError::default()
+            };
+            Entry { error, kind, share, subject: subject.into(), peer: String::new(), logged_at: None }
+        });
+
+        shortened(client.identifier, NAME_CHARS_MAX).clone_into(&mut entry.error.client_identifier);
+        client.protocol.clone_into(&mut entry.error.protocol);
+        client.peer.clone_into(&mut entry.peer);
+        reason.clone_into(&mut entry.error.reason);
+        entry.error.count += count;
+        entry.error.last_at_ms = at.0;
+        entry
+    }
+
+    fn make_room(&mut self, share: Share, address: &str, user: Option<&str>) {
+        let (all_max, own_max) = share.entries_max();
+        let of_share = || self.entries.iter().enumerate().filter(|(_, entry)| entry.share == share);
+        // A stranger can claim any user name, so only its address counts.
+        let is_own = |Entry { error, .. }: &Entry| {
+            error.address == address && (share == Share::Strangers || error.user_name.as_deref() == user)
+        };
+        let is_own_full = of_share().filter(|(_, entry)| is_own(entry)).count() >= own_max;
+        if !is_own_full && of_share().count() < all_max {
             return;
         }
 
-        // The oldest passive declaration goes first.
-        let candidates = self.entries.iter().enumerate().filter(|(_, entry)| !has_its_share || is_own(entry));
-        if let Some((at, _)) = candidates.min_by_key(|(_, entry)| entry.kind != ErrorKind::NotDeclared) {
+        // The oldest harmless entry goes first.
+        let candidates = of_share().filter(|(_, entry)| !is_own_full || is_own(entry));
+        if let Some((at, _)) = candidates.min_by_key(|(_, entry)| !entry.kind.is_mostly_harmless()) {
             self.entries.remove(at);
         }
+    }
+
+    /// The refused logins and denied topics, the newest last.
+    pub(super) fn denials(&self) -> impl Iterator<Item = Denial> {
+        self.entries.iter().filter_map(|Entry { error, kind, subject, peer, .. }| {
+            let Kind::Refusal(RefusalKind::Denied(denied)) = *kind else { return None };
+            Some(Denial {
+                denied,
+                user_name: error.user_name.as_deref().map(Into::into),
+                client_identifier: error.client_identifier.as_str().into(),
+                what: if denied == Denied::Login { peer.as_str().into() } else { subject.clone() },
+                count: error.count,
+                last_at: Wall(error.last_at_ms),
+            })
+        })
     }
 
     /// False while the log has had its lines. An error that goes on gets one later.
@@ -125,10 +231,6 @@ fn without_numbers(reason: &str) -> impl Iterator<Item = u8> {
         is_quoted ^= *byte == b'\'';
         is_quoted || !byte.is_ascii_digit()
     })
-}
-
-fn is_of_same_user(one: &documents::ClientError, other: &documents::ClientError) -> bool {
-    one.address == other.address && one.user_name == other.user_name
 }
 
 /// What is due for the log.
@@ -164,6 +266,12 @@ impl<'a> View<'a> {
                 && selection.matches(&[&error.client_identifier, user, &error.address, &error.reason])
         });
         selection.page(&chosen.collect::<Vec<_>>(), |error| (*error).clone())
+    }
+
+    /// The number of clients that were turned away since the start, by the name of the [`RefusalKind`].
+    #[must_use]
+    pub const fn turned_away(&self) -> &'a BTreeMap<&'static str, u64> {
+        &self.insight.client_errors.turned_away
     }
 
     /// The number of errors since the start, by protocol and kind.

@@ -1,6 +1,6 @@
-//! The denials that are remembered, and the lines of the ACL file that have had no effect.
+//! The denials in the list of refusals, and the lines of the ACL file that have had no effect.
 
-use gatewayd_auth::{Acl, Denial};
+use gatewayd_auth::{Acl, Denial, Unlisted};
 use gatewayd_documents::{self as documents, AclLines};
 
 use super::View;
@@ -23,9 +23,17 @@ impl View<'_> {
         AclLines { lines: lines.map(|lines| lines.len()), unmet }
     }
 
+    /// The denials in the list, and then those that are on their way to it.
+    pub(super) fn all_denials(&self) -> Vec<Denial> {
+        let mut denials: Vec<_> = self.insight.client_errors.denials().collect();
+        Unlisted(&self.insight.denials)
+            .for_each(|denial, count| denials.push(Denial { count, ..denial.clone() }));
+        denials
+    }
+
     /// The remembered denials that `wanted` selects.
     pub(super) fn denials_where(&self, wanted: impl Fn(&Denial) -> bool) -> Vec<documents::Denial> {
-        let denials = self.insight.denials.remembered();
+        let denials = self.all_denials();
         let shown = denials.iter().filter(|denial| wanted(denial)).map(|denial| documents::Denial {
             denied: denial.denied.name().to_string(),
             user_name: denial.user_name.as_deref().map(str::to_owned),

@@ -6,23 +6,29 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
-use gatewayd_auth::Denied;
+use gatewayd_auth::address_of;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::sort::CompactSort;
+use gatewayd_base::text::shortened;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::Broker;
 use gatewayd_documents::{Disconnect, Page, Selection};
 
+use super::client_errors::{Event, NAME_CHARS_MAX};
+use super::refusals::{RefusalKind, RefusedClient};
 use super::{Insight, View};
 use crate::CloseReason;
 use crate::connections::Endpoint;
+use crate::logins::Logins;
 
 /// The memory for clients that have a persistent session, and for all others. They are kept apart so that tools
 /// which connect under a new name each time do not push the devices out.
 const PERSISTENT_BYTES_MAX: usize = 1536 * 1024;
 const TRANSIENT_BYTES_MAX: usize = 256 * 1024;
 /// The memory of an entry without its texts.
-const ENTRY_BYTES: usize = 240;
+const ENTRY_BYTES: usize = 256;
+/// A device that reconnects after a lost link takes over from itself, but not this soon and again and again.
+const QUICK_TAKEOVER: Duration = Duration::from_secs(30);
 
 struct Ending {
     /// Counts the endings, so that it tells their order whatever the clock does.
@@ -34,6 +40,8 @@ struct Ending {
     protocol: &'static str,
     interface: Interface,
     end: CloseReason,
+    /// The address of the connection before this one, if both were taken over.
+    taken_from: Option<Box<str>>,
 }
 
 /// The newest endings that fit into some bytes, one for each client.
@@ -56,6 +64,7 @@ impl Disconnects {
     fn note(&mut self, now: Now, endpoint: &Endpoint, end: &CloseReason, is_persistent: bool) {
         let identity = endpoint.protocol.identity();
         self.count += 1;
+        let previous = self.previous_takeover(identity.client_identifier, end);
         let ending = Ending {
             number: self.count,
             at: now.wall,
@@ -65,6 +74,7 @@ impl Disconnects {
             protocol: endpoint.protocol.version_name(),
             interface: endpoint.protocol.interface(),
             end: end.clone(),
+            taken_from: previous.map(|previous| address_of(&previous.peer).into()),
         };
         let client = identity.client_identifier;
         self.transient.remove(client);
@@ -80,9 +90,27 @@ impl Disconnects {
 
     /// The last disconnect of an MQTT client.
     pub(super) fn of_session(&self, client: &str) -> Option<Disconnect> {
+        self.last_of_session(client).map(|ending| ending.document(client))
+    }
+
+    /// The ending before `end`, if both are takeovers.
+    fn previous_takeover(&self, client: &str, end: &CloseReason) -> Option<&Ending> {
+        end.is_takeover().then(|| self.last_of_session(client))?.filter(|last| last.end.is_takeover())
+    }
+
+    /// The address of the other client, if the session has gone there and back, and is now taken over again. A
+    /// device whose address changes does not return to its old one.
+    fn rival_of(&self, now: Now, endpoint: &Endpoint, end: &CloseReason) -> Option<&str> {
+        let previous = self.previous_takeover(endpoint.protocol.identity().client_identifier, end)?;
+        let (own, other) = (address_of(&endpoint.peer), address_of(&previous.peer));
+        let is_quick = previous.lasted.max(now.mono.since(endpoint.since)) < QUICK_TAKEOVER;
+        (previous.taken_from.as_deref() == Some(own) && (own != other || is_quick)).then_some(other)
+    }
+
+    fn last_of_session(&self, client: &str) -> Option<&Ending> {
         let mut endings =
             [&self.persistent, &self.transient].into_iter().filter_map(|one| one.by_client.get(client));
-        endings.find(|ending| ending.interface == Interface::Mqtt).map(|ending| ending.document(client))
+        endings.find(|ending| ending.interface == Interface::Mqtt)
     }
 }
 
@@ -116,7 +144,11 @@ impl fmt::Debug for Endings {
 
 impl Ending {
     fn charge(&self, client: &str) -> usize {
-        ENTRY_BYTES + client.len() + self.peer.len() + self.user.as_deref().map_or(0, str::len)
+        ENTRY_BYTES
+            + client.len()
+            + self.peer.len()
+            + self.user.as_deref().map_or(0, str::len)
+            + self.taken_from.as_deref().map_or(0, str::len)
     }
 
     fn document(&self, client: &str) -> Disconnect {
@@ -136,21 +168,42 @@ impl Ending {
 impl Insight {
     /// Counts the end of a connection, and remembers it if its client had joined. Call it before the session is
     /// detached.
-    pub fn note_end(&mut self, now: Now, broker: &Broker, endpoint: &Endpoint, end: &CloseReason) {
+    pub fn note_end(
+        &mut self,
+        now: Now,
+        broker: &Broker,
+        logins: &Logins,
+        endpoint: &Endpoint,
+        end: &CloseReason,
+    ) {
         let client = endpoint.protocol.identity();
         let interface = endpoint.protocol.interface();
         *self.closed.entry((interface.name(), end.name())).or_default() += 1;
-        if end.is_login_refusal() {
-            self.denials.note(now.wall, Denied::Login, client, &endpoint.peer);
-        }
+        self.list_end(now, logins, endpoint, end);
         if endpoint.protocol.is_joined() {
             let is_persistent =
                 interface == Interface::Mqtt && broker.has_persistent_session(client.client_identifier);
+            self.list_shared_identifier(now, endpoint, end);
             self.disconnects.note(now, endpoint, end, is_persistent);
             if let Some(error) = end.client_error() {
-                self.client_errors.note(now, endpoint, &error);
+                self.client_errors.note(now, interface, RefusedClient::of(endpoint), &error);
             }
         }
+    }
+
+    fn list_shared_identifier(&mut self, now: Now, endpoint: &Endpoint, end: &CloseReason) {
+        let Some(other) = self.disconnects.rival_of(now, endpoint, end) else { return };
+        let client = RefusedClient::of(endpoint);
+        let subject = shortened(client.identifier, NAME_CHARS_MAX);
+        let own = address_of(client.peer);
+        // Both clients get the same sentence, so that `doctor` shows it once.
+        let reason = format!(
+            "clients at {} and {} keep taking the client identifier '{subject}' from each other: give each its own",
+            own.min(other),
+            own.max(other)
+        );
+        let event = Event { subject, ..Event::once(now, client, &reason) };
+        self.client_errors.note_refusal(RefusalKind::SharedIdentifier, event);
     }
 }
 

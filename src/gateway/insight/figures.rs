@@ -91,6 +91,14 @@ impl CertificateFacts {
     }
 }
 
+/// Whether a certificate is overdue for renewal, or has ended: it has at most 30 whole days left, and at most a quarter
+/// of its lifetime. Tools such as certbot renew with a third left.
+#[must_use]
+pub const fn is_certificate_ending(not_before: Wall, not_after: Wall, now: Wall) -> bool {
+    let left_ms = not_after.0.saturating_sub(now.0);
+    left_ms / DAY_MS <= 30 && left_ms <= not_after.0.saturating_sub(not_before.0) / 4
+}
+
 /// Facts about the process that only the driver knows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Facts {
@@ -284,6 +292,16 @@ mod tests {
 
     fn at(wall_ms: u64) -> Now {
         Now { mono: Mono::ZERO, wall: Wall(wall_ms), wall_trusted: true }
+    }
+
+    #[test]
+    fn a_certificate_is_ending_in_its_last_30_days_or_its_last_quarter() {
+        for (lifetime_days, first_warning_days) in [(820, 30), (90, 22), (6, 1)] {
+            let end = Wall(lifetime_days * DAY_MS);
+            let is_ending =
+                |left_days: u64| is_certificate_ending(Wall(0), end, Wall(end.0 - left_days * DAY_MS));
+            assert!(is_ending(first_warning_days) && !is_ending(first_warning_days + 1), "{lifetime_days}");
+        }
     }
 
     #[test]

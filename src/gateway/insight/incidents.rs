@@ -3,12 +3,13 @@
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{LossReason, LossReceipt};
+use gatewayd_broker::{LossGrades, LossReason, LossReceipt};
 use gatewayd_documents::{Incident, Problem, Remedy};
 use gatewayd_uplink::{Diagnosis, State, diagnoses};
 
 use super::View;
-use crate::problem::{FILL_WARNING, ProblemKind};
+use super::loss_problems::remedy;
+use crate::problem::{FILL_WARNING, MINOR_LOSSES_HINT, ProblemKind};
 
 /// The uplink to whose spool a queue belongs.
 pub(super) fn uplink_of(queue: &str) -> Option<&str> {
@@ -35,7 +36,7 @@ pub(super) fn loss_advice(uplink: &Diagnosis, reason: LossReason) -> Vec<String>
     let prevention = match reason {
         LossReason::QueueBound => uplink.capacity_advice.clone(),
         LossReason::Expired => format!("to keep messages longer, raise {}.age_max", uplink.table),
-        _ => super::problems::remedy(reason).to_owned(),
+        _ => remedy(reason).to_owned(),
     };
     replay.into_iter().chain([prevention]).collect()
 }
@@ -45,12 +46,12 @@ impl View<'_> {
     pub(super) fn incidents(&self, now: Now, problems: &[Problem]) -> Vec<Incident> {
         let uplinks = diagnoses(&self.services.uplinks, now, self.broker);
         let mut incidents: Vec<_> =
-            uplinks.iter().filter_map(|uplink| self.incident(uplink, problems)).collect();
+            uplinks.iter().filter_map(|uplink| self.incident(now, uplink, problems)).collect();
         incidents.compact_sort_by_key(|incident| !incident.critical);
         incidents
     }
 
-    fn incident(&self, uplink: &Diagnosis, problems: &[Problem]) -> Option<Incident> {
+    fn incident(&self, now: Now, uplink: &Diagnosis, problems: &[Problem]) -> Option<Incident> {
         let status = &uplink.status;
         let name = &status.name;
         let members: Vec<_> =
@@ -74,13 +75,18 @@ impl View<'_> {
         }
 
         // The receipts are read themselves, since only a few losses are named as problems.
-        let mut lost = 0;
-        for receipt in self.broker.loss_receipts() {
-            if receipt.unacknowledged > 0 && missed_by(receipt) == Some(name) {
-                lost += receipt.unacknowledged;
+        let (mut lost, mut owed, mut is_serious) = (0, 0, false);
+        for loss in self.broker.graded_losses().filter(|loss| missed_by(loss.receipt) == Some(name)) {
+            let receipt = loss.receipt;
+            lost += self.critical_messages(&loss);
+            owed += self.warning_messages(now, &loss);
+            is_serious |= loss.serious > 0;
+            if receipt.unacknowledged > 0 {
                 for step in loss_advice(uplink, receipt.reason) {
                     push_new(&mut advice, step);
                 }
+            }
+            if self.critical_messages(&loss) > 0 {
                 let action = "acknowledge_losses".to_owned();
                 push_new(&mut remedies, Remedy { action, name: receipt.queue.to_string() });
             }
@@ -91,8 +97,12 @@ impl View<'_> {
         if lost > 0 {
             what = format!("{what}; it has dropped {lost} messages");
             advice.extend(status.backfill.iter().flat_map(|backfill| backfill.notes.clone()));
+            advice.extend((!is_serious).then(|| MINOR_LOSSES_HINT.to_owned()));
             // This comes last, because it ends the suggestion of the replay.
             advice.push("then acknowledge the loss with `gatewayd losses ack`".to_owned());
+        }
+        if owed > 0 {
+            what = format!("{what}; its backfill owes {owed} dropped messages");
         }
 
         let spool = uplink.spool.clone();

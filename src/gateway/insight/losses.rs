@@ -1,19 +1,21 @@
 //! Loss as a state. A queue is *dropping* for a minute after it lost a message, and the loss stays
 //! *unacknowledged*, across restarts, until an operator acknowledges it. Both are read from the loss
-//! receipts. A message whose time to live ran out has a receipt and raises neither state: its publisher asked
-//! for that. One that has aged out of a spool raises both.
+//! receipts. With `health.minor_losses = "warning"`, only serious losses have these states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, LossReason, LossReceipt};
+use gatewayd_broker::{Broker, GradedLoss, LossGrades, LossReason, LossReceipt, TimelineWaits};
 
 use super::View;
 
 /// A queue is dropping for this long after a loss, and the log gets one line for it in this time.
 const PERIOD: Duration = Duration::from_secs(60);
+
+/// A minor loss is a warning for this long after its last drop, so that it outlasts a weekend.
+const MINOR_WARNING: Duration = Duration::from_hours(72);
 
 /// The most queues that are watched at once. Losses of further queues show only in the receipts and counters.
 const WATCHED_MAX: usize = 512;
@@ -39,6 +41,8 @@ struct Dropping {
 /// Notices new losses in the receipts, and limits the log to one line a minute for each queue.
 #[derive(Debug, Default)]
 pub(crate) struct LossWatch {
+    /// `health.minor_losses` is `"warning"`.
+    tolerates_minor: bool,
     /// Each receipt's count at the last look.
     seen: BTreeMap<(Box<str>, LossReason), u64>,
     dropping: BTreeMap<Box<str>, Dropping>,
@@ -48,32 +52,55 @@ impl LossWatch {
     /// A watch that does not report the losses of earlier runs.
     pub fn new(broker: &Broker) -> Self {
         let mut watch = Self::default();
-        watch.remember(&alarming(broker));
+        watch.remember(&watch.counts(broker));
         watch
+    }
+
+    pub fn configure(&mut self, tolerates_minor: bool, broker: &Broker) {
+        if self.tolerates_minor != tolerates_minor {
+            self.tolerates_minor = tolerates_minor;
+            self.remember(&self.counts(broker));
+        }
+    }
+
+    pub const fn tolerates_minor(&self) -> bool {
+        self.tolerates_minor
+    }
+
+    /// A count that rises with each drop for the log. Damage is logged where it is found, and the receipt `*` only
+    /// sums up old ones.
+    fn count(&self, loss: &GradedLoss<'_>) -> Option<u64> {
+        let count = if self.tolerates_minor { loss.unasked_drops() } else { loss.drops() };
+        (count > 0 && &*loss.receipt.queue != "*" && loss.receipt.reason != LossReason::Damage)
+            .then_some(count)
+    }
+
+    fn counts<'b>(&self, broker: &'b Broker) -> Vec<(&'b LossReceipt, u64)> {
+        broker.graded_losses().filter_map(|loss| Some((loss.receipt, self.count(&loss)?))).collect()
     }
 
     /// The lines that are due in the log. `None` when nothing is to be watched until the next loss.
     pub fn reports(&mut self, now: Mono, broker: &Broker) -> Option<Vec<LossReport>> {
-        let reports = self.look(now, &alarming(broker));
+        let reports = self.look(now, &self.counts(broker));
         (!self.dropping.is_empty()).then_some(reports)
     }
 
-    fn remember(&mut self, receipts: &[&LossReceipt]) {
+    fn remember(&mut self, receipts: &[(&LossReceipt, u64)]) {
         self.seen = receipts
             .iter()
-            .map(|receipt| ((receipt.queue.clone(), receipt.reason), unasked(receipt)))
+            .map(|(receipt, count)| ((receipt.queue.clone(), receipt.reason), *count))
             .collect_tree();
     }
 
-    fn unseen(&self, receipt: &LossReceipt) -> u64 {
+    fn unseen(&self, receipt: &LossReceipt, count: u64) -> u64 {
         let seen = self.seen.get(&(receipt.queue.clone(), receipt.reason));
-        unasked(receipt).saturating_sub(seen.copied().unwrap_or(0))
+        count.saturating_sub(seen.copied().unwrap_or(0))
     }
 
-    fn look(&mut self, now: Mono, receipts: &[&LossReceipt]) -> Vec<LossReport> {
-        for receipt in receipts {
+    fn look(&mut self, now: Mono, receipts: &[(&LossReceipt, u64)]) -> Vec<LossReport> {
+        for (receipt, count) in receipts {
             let queue = &receipt.queue;
-            let unseen = self.unseen(receipt);
+            let unseen = self.unseen(receipt, *count);
             let known = self.dropping.get(queue).map(|known| (known.report_at, known.report.messages));
             if unseen > 0 && (known.is_some() || self.dropping.len() < WATCHED_MAX) {
                 let (report_at, unreported) = known.unwrap_or((now, 0));
@@ -102,35 +129,48 @@ impl<'a> View<'a> {
     /// The queues that lost messages within the last minute, unless that is acknowledged.
     #[must_use]
     pub fn dropping_queues(&self, now: Now) -> BTreeSet<&'a str> {
-        let is_recent = |receipt: &LossReceipt| {
-            let watched = self.insight.losses.dropping.get(&receipt.queue);
+        let watch = &self.insight.losses;
+        let is_recent = |loss: &GradedLoss<'_>| {
+            let Some(count) = watch.count(loss) else { return false };
+            let watched = watch.dropping.get(&loss.receipt.queue);
             watched.is_some_and(|queue| now.mono < queue.lost_at + PERIOD)
-                || self.insight.losses.unseen(receipt) > 0
+                || watch.unseen(loss.receipt, count) > 0
         };
-        let receipts = alarming(self.broker).into_iter();
-        receipts
-            .filter(|receipt| receipt.unacknowledged > 0 && is_recent(receipt))
-            .map(|receipt| &*receipt.queue)
+        let losses = self.broker.graded_losses();
+        losses
+            .filter(|loss| self.critical_messages(loss) > 0 && is_recent(loss))
+            .map(|loss| &*loss.receipt.queue)
             .collect_tree()
     }
 
-    /// Lost messages that no operator has acknowledged.
+    /// Lost messages that an operator has still to acknowledge.
     #[must_use]
     pub fn unacknowledged_losses(&self) -> u64 {
-        self.broker.loss_receipts().map(|receipt| receipt.unacknowledged).sum()
+        self.broker.graded_losses().map(|loss| self.critical_messages(&loss)).sum()
     }
-}
 
-/// A count that rises with each loss that nobody asked for.
-fn unasked(receipt: &LossReceipt) -> u64 {
-    if receipt.reason == LossReason::Expired { receipt.unacknowledged } else { receipt.messages }
-}
+    /// Lost messages that are a problem, critical or not.
+    pub(crate) fn open_losses(&self, now: Now) -> u64 {
+        self.broker
+            .graded_losses()
+            .map(|loss| self.critical_messages(&loss) + self.warning_messages(now, &loss))
+            .sum()
+    }
 
-/// The receipts that raise an alarm. Damage is logged where it is found, and the receipt `*` only sums up old
-/// ones.
-fn alarming(broker: &Broker) -> Vec<&LossReceipt> {
-    let receipts = broker.loss_receipts().filter(|receipt| &*receipt.queue != "*");
-    receipts.filter(|receipt| receipt.reason != LossReason::Damage && unasked(receipt) > 0).collect()
+    /// The messages of a receipt that an operator has still to acknowledge.
+    pub(super) const fn critical_messages(&self, loss: &GradedLoss<'_>) -> u64 {
+        if self.insight.losses.tolerates_minor { loss.serious } else { loss.receipt.unacknowledged }
+    }
+
+    /// The messages of a receipt that are a warning now.
+    pub(super) fn warning_messages(&self, now: Now, loss: &GradedLoss<'_>) -> u64 {
+        if !self.insight.losses.tolerates_minor {
+            return 0;
+        }
+        let is_recent =
+            loss.last_minor_drop().is_some_and(|at| now.mono < self.broker.end_of_wait(at, MINOR_WARNING));
+        loss.owed + if is_recent { loss.minor } else { 0 }
+    }
 }
 
 #[cfg(test)]
@@ -156,7 +196,7 @@ mod tests {
                 first_received_at: Wall(0),
                 last_received_at: Wall(0),
             };
-            let reports = watch.look(Mono(second * 1_000_000), &[&receipt]);
+            let reports = watch.look(Mono(second * 1_000_000), &[(&receipt, messages)]);
             lines.extend(reports.iter().map(|report| (second, report.messages)));
         }
         assert_eq!(lines, [(0, 1), (60, 60), (120, 60), (180, 30)]);

@@ -11,13 +11,16 @@ mod disconnects;
 pub(crate) mod figures;
 pub(crate) mod imports;
 mod incidents;
+mod lasting_refusals;
 pub(crate) mod listing;
 mod load;
+mod loss_problems;
 pub(crate) mod losses;
 mod near_misses;
 mod overview;
 pub(crate) mod payload;
 mod problems;
+pub(crate) mod refusals;
 mod sessions;
 mod status;
 mod system_figures;
@@ -43,6 +46,7 @@ use activity::Activity;
 use client_errors::ErrorList;
 use disconnects::Disconnects;
 use figures::{Facts, StoreFigures};
+use lasting_refusals::LastingRefusals;
 use load::Load;
 use losses::LossWatch;
 pub(crate) use system_figures::loss_figure;
@@ -75,6 +79,7 @@ pub(crate) struct Insight {
     pub closed: BTreeMap<(&'static str, &'static str), u64>,
     pub denials: Denials,
     pub client_errors: ErrorList,
+    pub lasting_refusals: LastingRefusals,
     /// Why a listener does not listen, one text each.
     pub unbound_listeners: Vec<String>,
     /// The exchanges, queues and bindings of the configuration that were refused.
@@ -103,6 +108,7 @@ impl Insight {
             closed: BTreeMap::new(),
             denials: Denials::default(),
             client_errors: ErrorList::default(),
+            lasting_refusals: LastingRefusals::default(),
             unbound_listeners: Vec::new(),
             undeclared: Vec::new(),
             futile_bindings: Vec::new(),

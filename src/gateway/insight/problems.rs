@@ -1,25 +1,21 @@
 //! The one list of problems. `status`, `doctor`, the console, the metrics, the log and `health.publish` show it.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{
-    LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT, unreadable_queues,
-};
+use gatewayd_broker::{Overflow, QueueKind, QueueStatus, unreadable_queues};
 use gatewayd_documents::Problem;
 use gatewayd_uplink::{Diagnosis, diagnoses};
 
 use super::View;
 use super::acknowledgements::Acknowledgements;
 use super::figures::fill;
-use super::incidents::{loss_advice, missed_by, uplink_of};
+use super::incidents::uplink_of;
 use super::status::{percent, sort_by_fill};
 use crate::StoreCondition;
 use crate::problem::{CHECK_DISK, FILL_WARNING, NAMED_MAX, ProblemKind, REST, with_remedies};
 
-const CERTIFICATE_WARNING_DAYS: i64 = 30;
 const MAKE_ROOM: &str = "bring back the consumers or uplinks of the fullest queues (gatewayd queue ls), or give the gateway more storage space";
 const REDECLARE: &str = "change the table to match what exists, or delete that queue or exchange and reload";
 const FREE_ADDRESS: &str = "the gateway keeps trying; to use another address, change bind and reload";
@@ -78,6 +74,7 @@ impl View<'_> {
             problems.push(ProblemKind::NoRoom.of_gateway(what.to_owned(), MAKE_ROOM));
         }
         problems.extend(warnings_of_services);
+        problems.extend(self.refusal_problems(now));
         problems.extend(self.report_problems());
         if now.wall_trusted {
             problems.extend(self.certificate_problems(now));
@@ -92,10 +89,16 @@ impl View<'_> {
             let advice = "publish less with QoS 1, or raise storage.bytes_per_day_budget";
             problems.push(ProblemKind::BudgetOverspent.of_gateway(what, advice));
         }
-        for queue in unreadable_queues(self.broker, now.mono) {
-            problems.push(super::unreadable::problem(&queue, self.acl));
-        }
-        let is_filling = |queue: &QueueStatus| queue.messages > 0 && fill(queue) >= FILL_WARNING;
+        let unreadable = unreadable_queues(self.broker, now.mono);
+        problems.extend(unreadable.iter().map(|queue| super::unreadable::problem(queue, self.acl)));
+        // Missing rights are one cause of a stall, and their problem says more.
+        let is_readable = |stall: &&Problem| unreadable.iter().all(|queue| queue.name != stall.about);
+        problems.extend(insight.health.stalls.problems().filter(is_readable).cloned());
+        let is_meant_to_be_full =
+            |queue: &QueueStatus| insight.losses.tolerates_minor() && keeps_last_value(queue);
+        let is_filling = |queue: &QueueStatus| {
+            queue.messages > 0 && fill(queue) >= FILL_WARNING && !is_meant_to_be_full(queue)
+        };
         let mut queues: Vec<_> = self.broker.queue_status().filter(is_filling).collect();
         sort_by_fill(&mut queues);
         problems.extend(queues.iter().map(|queue| filling(queue, &uplinks)));
@@ -112,8 +115,8 @@ impl View<'_> {
         let (open, new): (Vec<_>, Vec<_>) = problems.iter().partition(|problem| is_open(problem));
         for problem in open.into_iter().chain(new) {
             let of_kind = named.entry(&problem.name).or_default();
-            // The unwatched tiles come bounded and counted.
-            let is_bounded = problem.name == ProblemKind::TileUnwatched.name();
+            // Losses and unwatched tiles come bounded and counted.
+            let is_bounded = problem.name == ProblemKind::TileUnwatched.name() || problem.grade.is_some();
             if is_bounded || of_kind.len() < NAMED_MAX || of_kind.contains(&*problem.about) {
                 of_kind.insert(&problem.about);
             } else {
@@ -132,88 +135,17 @@ impl View<'_> {
         problems
     }
 
-    fn loss_problems(&self, now: Now, uplinks: &[Diagnosis]) -> Vec<Problem> {
-        let dropping = self.dropping_queues(now);
-        let mut receipts: Vec<_> =
-            self.broker.loss_receipts().filter(|receipt| receipt.unacknowledged > 0).collect();
-        receipts.compact_sort_by_key(|receipt| {
-            Reverse((dropping.contains(&*receipt.queue), receipt.unacknowledged))
-        });
-        let problems = receipts.iter().map(|receipt| {
-            let queue = &*receipt.queue;
-            let count = receipt.unacknowledged;
-            let reason = receipt.reason.name().replace('_', " ");
-            let what = match receipt.reason {
-                LossReason::Damage => format!("stored data was damaged: {queue}"),
-                _ if queue == RETAINED_RECEIPT => {
-                    format!("the retained messages are at their limit: {count} were not retained")
-                }
-                _ if dropping.contains(queue) => {
-                    format!("{queue} is dropping messages: {count} lost ({reason})")
-                }
-                _ => format!("{queue} has dropped messages: {count} lost ({reason})"),
-            };
-            if let Some(uplink) =
-                uplinks.iter().find(|uplink| missed_by(receipt) == Some(&uplink.status.name))
-            {
-                let advice =
-                    format!("{}; then gatewayd losses ack", loss_advice(uplink, receipt.reason).join("; "));
-                let problem =
-                    with_remedies(ProblemKind::Loss.about(queue, what, &advice), &["acknowledge_losses"]);
-                return Problem { incident: Some(uplink.status.name.clone()), ..problem };
-            }
-
-            let advice = format!("{}; then gatewayd losses ack", self.remedy(receipt));
-            let session = self.broker.find_queue(queue, Some(QueueKind::Session));
-            if session.and_then(|index| self.broker.status_of_queue(index)).is_some_and(|one| !one.connected)
-            {
-                let advice = format!("{advice}; if it is retired, gatewayd session rm");
-                let problem = ProblemKind::Loss.about(queue, what, &advice);
-                return with_remedies(problem, &["acknowledge_losses", "remove_session"]);
-            }
-            with_remedies(ProblemKind::Loss.about(queue, what, &advice), &["acknowledge_losses"])
-        });
-        problems.collect()
-    }
-
-    fn remedy(&self, receipt: &LossReceipt) -> String {
-        let name = &*receipt.queue;
-        let has_route = self.broker.collections().any(|(_, collection)| collection == name);
-        let is_disk_low =
-            self.insight.host_problems.iter().any(|one| one.name == ProblemKind::DiskLow.name());
-        match (receipt.reason, self.insight.collections.size_keys.get(name)) {
-            _ if name == RETAINED_RECEIPT => {
-                "delete old ones with gatewayd retained rm, or raise limits.retained_max or limits.retained_bytes_max"
-                    .to_owned()
-            }
-            _ if missed_by(receipt).is_some() => {
-                "its uplink was removed; gatewayd replay sends stored readings through another".to_owned()
-            }
-            (LossReason::Expired, _) if name.starts_with("rule.") => {
-                "readings were removed before the rule had read them: raise their collection's retention, unless the flash has failed".to_owned()
-            }
-            (LossReason::FlashQuota, Some(key)) if is_disk_low && key.starts_with("storage.") => {
-                "the disk is down to storage.reserve_free, so old readings make room for new ones: free some disk space"
-                    .to_owned()
-            }
-            (LossReason::FlashQuota, Some(key)) => format!("raise {key}"),
-            (LossReason::FlashQuota, None) if has_route => {
-                format!("raise collection.{name}.bytes_max or storage.series_bytes_max")
-            }
-            (LossReason::QueueBound, _) if has_route => {
-                "readings came faster than they were stored: check the flash, or raise storage.gateway_bytes_max"
-                    .to_owned()
-            }
-            (reason, _) => remedy(reason).to_owned(),
-        }
-    }
-
     fn certificate_problems(&self, now: Now) -> impl Iterator<Item = Problem> {
         const RENEW: &str = "renew it; the gateway loads the new file by itself";
         self.certificates().into_iter().filter_map(move |(name, certificate)| {
             let (kind, state) = match certificate.days_left(now.wall) {
                 ..0 => (ProblemKind::CertificateEnded, "has ended: clients refuse it".to_owned()),
-                days @ 0..=CERTIFICATE_WARNING_DAYS => {
+                days if crate::is_certificate_ending(
+                    certificate.not_before,
+                    certificate.not_after,
+                    now.wall,
+                ) =>
+                {
                     (ProblemKind::CertificateEnding, format!("ends in {days} days"))
                 }
                 _ => return None,
@@ -224,7 +156,7 @@ impl View<'_> {
 }
 
 /// The problem that stands for `count` of the kind of `first`, which are not named.
-fn further(first: &Problem, count: usize) -> Problem {
+pub(super) fn further(first: &Problem, count: usize) -> Problem {
     let is_of_site = first.subject == ProblemKind::SiteDark.subject();
     let advice =
         if is_of_site { "gatewayd site ls lists them" } else { "they are named when the others have ended" };
@@ -236,6 +168,11 @@ fn further(first: &Problem, count: usize) -> Problem {
         incident: None,
         ..first.clone()
     }
+}
+
+/// Whether a queue has `x-max-length = 1`, and replaces its message.
+fn keeps_last_value(queue: &QueueStatus) -> bool {
+    matches!(queue.declared_limits, [Some((_, 1)), _]) && queue.overflow == Overflow::DropOldest
 }
 
 fn filling(queue: &QueueStatus, uplinks: &[Diagnosis]) -> Problem {
@@ -265,24 +202,6 @@ fn filling(queue: &QueueStatus, uplinks: &[Diagnosis]) -> Problem {
         QueueKind::Named => &["purge_queue"],
     };
     with_remedies(ProblemKind::QueueFilling.about(&queue.name, what, advice), actions)
-}
-
-pub(super) const fn remedy(reason: LossReason) -> &'static str {
-    match reason {
-        LossReason::QueueBound => "bring its consumer back, or raise its limit",
-        LossReason::FlashQuota => "raise storage.gateway_bytes_max or storage.backlog_bytes_max",
-        LossReason::MemoryBound => "raise limits.memory_max",
-        LossReason::SessionExpired => "raise limits.session_expiry_max if the client stays away that long",
-        LossReason::Damage => {
-            "run gatewayd storage verify and check the flash, and replace the card if damage comes back"
-        }
-        LossReason::DeliveryLimit => "give the queue a dead-letter exchange",
-        LossReason::PacketTooLarge => "raise the client's Maximum Packet Size",
-        LossReason::Unrouted => {
-            "keep the topics for AMQP queues within 255 bytes, bind a queue to the dead-letter or delayed exchange, or break an uplink's loop"
-        }
-        LossReason::Expired => "bring the uplink's remote server back, or raise its age_max",
-    }
 }
 
 /// The problem of a flash that takes no writes, with what that means for publishers.

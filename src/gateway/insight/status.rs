@@ -8,7 +8,7 @@ use gatewayd_auth::Denied;
 use gatewayd_base::interface::{ByInterface, Interface};
 use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Now;
-use gatewayd_broker::{LossReceipt, Overflow, QueueKind, QueueStatus, Traffic};
+use gatewayd_broker::{GradedLoss, LossGrades, LossReceipt, Overflow, QueueKind, QueueStatus, Traffic};
 use gatewayd_documents::{self as documents, Page, Selection};
 use gatewayd_uplink::UplinkControl;
 
@@ -55,6 +55,11 @@ impl View<'_> {
             connected_by_protocol: by_protocol(&figures.joined, Interface::has_connections),
             published_by_protocol: by_protocol(&figures.traffic.received, |_| true),
             denied: denied_document(&figures),
+            turned_away: self
+                .turned_away()
+                .iter()
+                .map(|(kind, count)| ((*kind).to_owned(), *count))
+                .collect_tree(),
             sessions: documents::Sessions {
                 total: figures.broker.sessions,
                 connected: figures.broker.sessions_connected,
@@ -192,16 +197,23 @@ impl View<'_> {
     /// The loss receipts.
     #[must_use]
     pub fn losses(&self) -> Vec<documents::Loss> {
-        self.broker.loss_receipts().map(loss_document).collect()
+        self.broker.graded_losses().map(|loss| self.graded_document(&loss)).collect()
+    }
+
+    pub(super) fn graded_document(&self, loss: &GradedLoss<'_>) -> documents::Loss {
+        let grade = loss.grade().name().to_owned();
+        documents::Loss { grade, unacknowledged: self.critical_messages(loss), ..loss_document(loss.receipt) }
     }
 
     /// The same, where a spool's receipt has the spans that its remote server still misses.
     #[must_use]
     pub fn losses_with_spans(&self, now: Now) -> Vec<documents::Loss> {
         let uplinks = self.uplink_status(now);
-        let with_spans = |receipt| {
-            let mut loss = loss_document(receipt);
-            if let Some(uplink) = uplinks.iter().find(|uplink| missed_by(receipt) == Some(&uplink.name)) {
+        let with_spans = |graded: GradedLoss<'_>| {
+            let mut loss = self.graded_document(&graded);
+            if let Some(uplink) =
+                uplinks.iter().find(|uplink| missed_by(graded.receipt) == Some(&uplink.name))
+            {
                 loss.missed.clone_from(&uplink.missed);
                 loss.missed.retain(|span| {
                     span.from_ms <= loss.last_received_at_ms && loss.first_received_at_ms < span.to_ms
@@ -209,7 +221,7 @@ impl View<'_> {
             }
             loss
         };
-        self.broker.loss_receipts().map(with_spans).collect()
+        self.broker.graded_losses().map(with_spans).collect()
     }
 }
 
@@ -416,17 +428,17 @@ fn queue_document(queue: &QueueStatus, rates: Rates, is_dropping: bool, now: Now
     }
 }
 
+/// The members that neither an acknowledgement nor a backfill changes.
 pub(crate) fn loss_document(receipt: &LossReceipt) -> documents::Loss {
     documents::Loss {
         queue: receipt.queue.to_string(),
         reason: receipt.reason.name().to_string(),
         messages: receipt.messages,
-        unacknowledged: receipt.unacknowledged,
         bytes: receipt.bytes,
         first_sequence: receipt.first_key.0,
         last_sequence: receipt.last_key.0,
         first_received_at_ms: receipt.first_received_at.0,
         last_received_at_ms: receipt.last_received_at.0,
-        missed: Vec::new(),
+        ..documents::Loss::default()
     }
 }

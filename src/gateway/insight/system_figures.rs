@@ -61,10 +61,11 @@ impl View<'_> {
 
 /// A receipt's topic and value.
 pub(crate) fn loss_figure(receipt: &LossReceipt) -> (String, String) {
-    // Subscribers are told of losses, not of acknowledgements: the count would go stale.
+    // Subscribers are told of losses, not of acknowledgements: the count and the grade would go stale.
     let mut loss = super::status::loss_document(receipt).to_value();
     if let Some(members) = loss.as_object_mut() {
         members.remove("unacknowledged");
+        members.remove("grade");
     }
     ("$SYS/gateway/loss".to_owned(), loss.to_string())
 }

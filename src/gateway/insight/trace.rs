@@ -6,7 +6,8 @@ use gatewayd_auth::{Denial, Denied};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::matches_text;
 use gatewayd_broker::{
-    Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch,
+    LossGrades, Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR,
+    Watch,
 };
 use gatewayd_documents::{
     self as documents, Collection, Example, RetainedValue, Step, Trace, TracedPayload, TracedSeries,
@@ -14,7 +15,6 @@ use gatewayd_documents::{
 
 use super::View;
 use super::figures::fill;
-use super::status::loss_document;
 
 /// The most topics of a filter whose takers and series are looked up.
 pub(crate) const TOPICS_MAX: usize = 32;
@@ -26,9 +26,9 @@ impl View<'_> {
         let logins = self.denials_where(|denial| denial.denied == Denied::Login);
         let losses = self
             .broker
-            .loss_receipts()
-            .filter(|receipt| takers.iter().any(|taker| taker.name == receipt.queue))
-            .map(loss_document)
+            .graded_losses()
+            .filter(|loss| takers.iter().any(|taker| taker.name == loss.receipt.queue))
+            .map(|loss| self.graded_document(&loss))
             .collect();
         let retained = self.broker.retained_value(topic).map(|held| RetainedValue {
             payload: String::from_utf8_lossy(&held.message.body).into_owned(),
@@ -77,8 +77,8 @@ impl View<'_> {
     fn steps(&self, watch: &Watch, topic: &str, collections: bool) -> Vec<Step> {
         let refused = self.insight.counters.refused + self.insight.counters.protocol_errors;
         let denials = &self.insight.denials;
-        let login = newest(&denials.remembered(), |denial| denial.denied == Denied::Login);
-        let denied: Vec<Denial> = denials.remembered();
+        let denied = self.all_denials();
+        let login = newest(&denied, |denial| denial.denied == Denied::Login);
         let publish = |denial: &Denial| denial.denied == Denied::Publish && is_about(denial, topic);
         let times_denied: u64 =
             denied.iter().filter(|denial| publish(denial)).map(|denial| denial.count).sum();

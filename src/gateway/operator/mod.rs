@@ -80,10 +80,10 @@ impl Gateway {
 
     /// Acknowledges the losses of one queue, or of all. Returns how many messages that covers.
     pub fn acknowledge_losses(&mut self, now: Now, queue: Option<&str>) -> (u64, Ticket) {
-        let before = self.view().unacknowledged_losses();
+        let before = self.view().open_losses(now);
         self.broker.acknowledge_losses(now, queue);
         let gate = self.broker.commit(now);
-        (before - self.view().unacknowledged_losses(), self.answer_behind(now, gate))
+        (before - self.view().open_losses(now), self.answer_behind(now, gate))
     }
 
     /// Frees a session from its user. The ticket is reported as [`crate::GatewayOutput::Kept`] when the change is on

@@ -173,6 +173,7 @@ impl Gateway {
         let message = &delivery.held.message;
         if self.acl.as_ref().is_some_and(|acl| !acl.may_see(peer.account(), Shown::Consumed(message))) {
             self.insight.denials.note(now.wall, Denied::Deliver, peer.identity(), &message.address);
+            self.insight.list_denials_of(now, endpoint);
             return self.settle_unsent(now, id, delivery, Settlement::Withhold);
         }
         let is_sent =
@@ -303,13 +304,17 @@ impl Gateway {
             annotated: containers::annotated,
             denials: &self.insight.denials,
         };
+        // A fault may close the connection.
+        let is_logged_in = connection.is_open();
         let result = act(connection, &mut context);
 
         if !connection.client_errors().is_empty() {
             for error in std::mem::take(connection.client_errors()) {
-                self.insight.client_errors.note(now, endpoint, &error);
+                let client = crate::RefusedClient { is_logged_in, ..crate::RefusedClient::of(endpoint) };
+                self.insight.client_errors.note(now, endpoint.protocol.interface(), client, &error);
             }
         }
+        self.insight.list_denials_of(now, endpoint);
         Some(result)
     }
 }

@@ -42,6 +42,29 @@ impl CloseReason {
         )
     }
 
+    /// True for the ends of a client whose first bytes or CONNECT are not acceptable. AMQP reports its own faults.
+    pub(crate) const fn is_bad_opening(&self) -> bool {
+        use mqtt::connection::End::{Protocol, Refused, RefusedFor};
+        match self {
+            Self::Mqtt(end) => matches!(end, Protocol(_) | Refused(_) | RefusedFor(_)),
+            Self::Amqp(end) => matches!(end, amqp::End::Foreign),
+            Self::Redis(end) => end.is_fault(),
+        }
+    }
+
+    pub(crate) const fn is_out_of_memory(&self) -> bool {
+        matches!(
+            self,
+            Self::Mqtt(mqtt::connection::End::Common(Cause::OutOfMemory))
+                | Self::Amqp(amqp::End::Common(Cause::OutOfMemory))
+                | Self::Redis(redis::End::Common(Cause::OutOfMemory))
+        )
+    }
+
+    pub(crate) const fn is_takeover(&self) -> bool {
+        matches!(self, Self::Mqtt(mqtt::connection::End::TakenOver))
+    }
+
     /// The client's error, if that has ended the connection. AMQP reports its own, since it may take long to end.
     pub(crate) fn client_error(&self) -> Option<ClientError> {
         let reason = match self {

@@ -175,6 +175,7 @@ impl Gateway {
             let client = connection.identity();
             let rights = Rights { acl: Some(acl), denials: &self.insight.denials, at: now.wall, client };
             if !rights.may_see(Shown::Subscribed(&delivery.held.message)) {
+                self.insight.list_denials_of(now, endpoint);
                 // The right may have been narrower than the subscription: the copy is not for this client.
                 return self.withdraw(now, id, delivery);
             }
@@ -239,7 +240,9 @@ impl Gateway {
             verified: &verified,
             denials: &self.insight.denials,
         };
-        Some(act(connection, &mut context))
+        let result = act(connection, &mut context);
+        self.insight.list_denials_of(now, endpoint);
+        Some(result)
     }
 }
 

@@ -216,6 +216,8 @@ impl Gateway {
             message_bytes_max: self.policy.mqtt.message_bytes_max,
             memory_max: self.policy.memory_max,
         };
-        Some(act(connection, &mut context))
+        let result = act(connection, &mut context);
+        self.insight.list_denials_of(now, endpoint);
+        Some(result)
     }
 }

@@ -168,7 +168,7 @@ impl Service for RuleService {
                 add(
                     ProblemKind::RuleFault,
                     format!("rule {name}: {fault}"),
-                    "gatewayd reload clears this warning",
+                    "gatewayd reload clears this warning; that of a passing fault ends by itself after a day",
                 );
             }
         }

@@ -158,7 +158,7 @@ fn uplink_problems(diagnosis: &Diagnosis) -> Vec<Problem> {
         problems.push(ProblemKind::SpoolFilling.about(name, what, &diagnosis.filling_advice()));
     }
     // A removed uplink cannot send them again, and its own problem says how to move them.
-    if uplink.parked_waiting > 0 && state != "removed" {
+    if uplink.parked_waiting > 0 && state != "removed" && !diagnosis.has_parked_only_old_reports {
         let what = format!(
             "uplink {name} has parked {} messages that its remote server did not accept",
             uplink.parked_waiting

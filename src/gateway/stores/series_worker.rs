@@ -18,7 +18,7 @@ use gatewayd_config::SiteConfig;
 use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks, take_unstored};
 use gatewayd_series::{
     DefaultLimits, DroppedReadings, FlushTo, KeepPolicy, Margins, Notes, Origin, Query, QueryError, Reading,
-    ReadingsLost, Removal, Rules, Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
+    ReadingsLost, Removals, Rules, Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
@@ -48,7 +48,7 @@ pub enum SeriesAnswer {
     /// Whether the file has damage that is not repaired yet.
     Unrepaired(bool),
     Scrubbed(Scrubbed),
-    Removed(Vec<Removal>),
+    Removed(Removals),
     /// The collection lacks readings of some messages that arrived between these times.
     Unstored {
         collection: Arc<str>,
@@ -93,7 +93,7 @@ impl SeriesAnswer {
                 gateway.broker.note_unstored(now, &collection, first, last)
             }
             Self::Deleted(collection) => _ = gateway.broker.note_deletion(now, &collection),
-            Self::Removed(removals) => gateway.report_removals(now, &removals),
+            Self::Removed(removals) => gateway.report_all_removals(now, &removals),
         }
     }
 }
@@ -656,7 +656,7 @@ impl SeriesWorker {
             self.answers.push_back(SeriesAnswer::Written(written - self.reported_bytes));
         }
         self.reported_bytes = written;
-        let removals = store.take_removals();
+        let removals = Removals::take(store);
         if !removals.is_empty() {
             self.answers.push_back(SeriesAnswer::Removed(removals));
         }

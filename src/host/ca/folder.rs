@@ -13,6 +13,7 @@ use crate::service::Service;
 use crate::tls::Validity;
 use crate::tls::authority::{Authority, Issued, Key, revocation_lists};
 use crate::tls::listed::{Device, Listed};
+use gatewayd_base::text::shell_word;
 use gatewayd_base::time::{Wall, calendar};
 use gatewayd_config::{ConfigSource, DEFAULT_PATH};
 
@@ -35,7 +36,7 @@ impl Folder {
     }
 
     /// Issues the gateway's certificate, and makes the CA first if there is none. Without `names`, the certificate
-    /// keeps those that it had and gains this machine's. Returns the names.
+    /// keeps those that it had and gains this machine's. Returns the names, and reports those that it has lost.
     pub fn issue_to_gateway(
         &self,
         mut names: Vec<String>,
@@ -46,8 +47,9 @@ impl Folder {
     ) -> Result<Vec<String>, String> {
         let _lock = self.lock();
         let authorities = self.open_or_create(now, files, report)?;
+        let mut old_names = self.gateway_names()?;
         if names.is_empty() {
-            names = self.gateway_names()?;
+            names.clone_from(&old_names);
             names.retain(|name| !LOOPBACK.contains(&name.as_str()));
             names.extend(machine::names(files));
         }
@@ -63,6 +65,20 @@ impl Folder {
         }
         write(&certificate, &text, PUBLIC, None)?;
         report.push(format!("wrote {}, valid until {until} for {}", certificate.display(), names.join(", ")));
+        old_names.retain(|name| !names.contains(name));
+        if !old_names.is_empty() {
+            let all: Vec<_> = names
+                .iter()
+                .chain(&old_names)
+                .map(String::as_str)
+                .filter(|name| !LOOPBACK.contains(name))
+                .collect();
+            report.push(format!(
+                "warning: the certificate is no longer for {}, so clients that dial one of these will refuse it; to keep them, run this again with --name {}",
+                old_names.join(", "),
+                shell_word(&all.join(","))
+            ));
+        }
         if now < EARLIEST {
             report.push(
                 "warning: the clock is not set; run `gatewayd cert gateway` again once it is".to_owned(),

@@ -1,9 +1,12 @@
 //! The doctor's check of the ACL file: lines for users that do not exist, and lines that have matched
 //! nothing.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::{Findings, Level};
+use crate::tls::listed::Device;
 use gatewayd_auth::{Acl, Users, Whose};
 use gatewayd_config::{ClientCert, Config, ConfigSource};
 use gatewayd_gateway::ProblemKind;
@@ -73,6 +76,16 @@ pub(super) fn check(config: &Config, used: Option<&Value>, files: &dyn ConfigSou
     let same_file =
         used.and_then(|used| used.get("lines")).and_then(Value::as_u64) == Some(lines.len() as u64);
     let unmet = if same_file { used.and_then(|used| used["unmet"].as_array()) } else { None };
+    if by_certificate {
+        // A line that has matched shows that its user exists.
+        let is_met = |number: usize| unmet.is_some_and(|unmet| !unmet.contains(&number.into()));
+        let named = lines.iter().filter_map(|line| match line.whose {
+            Whose::User(name) => Some((name, is_met(line.number))),
+            Whose::Nameless | Whose::Everybody => None,
+        });
+        note_unknown_users(config, users.as_ref(), &named.collect::<Vec<_>>(), files, found);
+    }
+
     let unmet: Vec<usize> = unmet
         .into_iter()
         .flatten()
@@ -86,5 +99,40 @@ pub(super) fn check(config: &Config, used: Option<&Value>, files: &dyn ConfigSou
     if unmet.len() > SHOWN_MAX {
         let more = unmet.len() - SHOWN_MAX;
         found.push((Level::Note, format!("rights: {more} more lines matched nothing")));
+    }
+}
+
+/// Names the users of the ACL who have neither a password nor a certificate of the site's CA. That is no problem,
+/// since another CA may certify any name. `lines` has each line's user, and whether the line has matched.
+fn note_unknown_users(
+    config: &Config,
+    users: Option<&Users>,
+    lines: &[(&str, bool)],
+    files: &dyn ConfigSource,
+    found: &mut Findings,
+) {
+    let mut unknown = BTreeSet::new();
+    unknown.extend(lines.iter().map(|(name, _)| *name));
+    unknown.retain(|name| users.is_none_or(|users| users.entry(name).is_none()));
+    for (name, _) in lines.iter().filter(|(_, is_met)| *is_met) {
+        unknown.remove(name);
+    }
+    for file in config.tls.values().filter_map(|table| table.client_ca.as_ref()) {
+        if unknown.is_empty() {
+            return;
+        }
+        for device in Device::all_in(&file.with_file_name(""), files).unwrap_or_default() {
+            unknown.remove(device.name.as_str());
+        }
+    }
+
+    for name in unknown.iter().take(SHOWN_MAX) {
+        let what = format!(
+            "rights: `user {name}` has no password and no certificate of the site's CA: check the spelling"
+        );
+        found.push((Level::Note, what));
+    }
+    if unknown.len() > SHOWN_MAX {
+        found.push((Level::Note, format!("rights: {} more users have neither", unknown.len() - SHOWN_MAX)));
     }
 }

@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::certificates::SOON_DAYS;
 use super::{Findings, Level};
 use crate::ca::folder::Folder;
 use crate::display::some_of;
+use crate::tls::Validity;
 use crate::tls::listed::{Device, Listed};
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_base::units::DAY;
 use gatewayd_config::{Config, ConfigSource};
-use gatewayd_gateway::ProblemKind;
+use gatewayd_gateway::{ProblemKind, is_certificate_ending};
 
 /// A file with more CAs than this is a collection of public roots, of which some have always ended.
 const OWN_ROOTS_MAX: usize = 20;
@@ -74,7 +74,7 @@ impl Review<'_> {
     fn check_file(&mut self, key: &str, listed: &[Listed]) {
         let is_current = |one: &&Listed| !listed.iter().any(|other| one.is_superseded_by(other));
         let ending: Vec<_> =
-            listed.iter().filter(|one| self.is_near(one.validity().not_after)).filter(is_current).collect();
+            listed.iter().filter(|one| self.is_near(one.validity())).filter(is_current).collect();
         let advice = if ending.iter().all(|one| one.is_made_by_gatewayd()) { REPLACE } else { RENEW };
         self.report(key, ending.iter().map(|one| (one.validity().not_after, one.name())).collect(), advice);
     }
@@ -88,9 +88,12 @@ impl Review<'_> {
         }
         match Device::all_in(&file.with_file_name(""), files) {
             Ok(devices) => {
-                let end = |device: Device| Some((device.certificate?.validity().not_after, device.name));
-                let ending = devices.into_iter().filter_map(end).filter(|(end, _)| self.is_near(*end));
-                self.report(key, ending.collect(), REISSUE);
+                let end = |device: Device| {
+                    let validity = device.certificate?.validity();
+                    self.is_near(validity).then_some((validity.not_after, device.name))
+                };
+                let ending = devices.into_iter().filter_map(end).collect();
+                self.report(key, ending, REISSUE);
             }
             Err(error) => self.found.push_problem(ProblemKind::CertificateUnfit.about(
                 key,
@@ -115,8 +118,8 @@ impl Review<'_> {
         end.0.saturating_sub(self.now.wall.0) / 1000 / DAY.as_secs()
     }
 
-    fn is_near(&self, end: Wall) -> bool {
-        self.days_until(end) <= SOON_DAYS
+    fn is_near(&self, validity: Validity) -> bool {
+        is_certificate_ending(validity.not_before, validity.not_after, self.now.wall)
     }
 
     /// Reports certificates by their ends and names.

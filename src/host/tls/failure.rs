@@ -1,6 +1,8 @@
 //! Says why a handshake failed, in words that a device's owner can act on: what the device offered, what is
 //! needed, and which key changes that.
 
+use std::net::IpAddr;
+
 use rustls::SignatureScheme::ECDSA_NISTP384_SHA384;
 use rustls::{AlertDescription, CertificateError, Error, SignatureAlgorithm};
 
@@ -53,6 +55,25 @@ pub fn explain(certificates: &Certificates, table: &str, hello: Option<&Hello>, 
 /// Explains a client that hung up after its hello was answered. Small stacks send no alert.
 pub fn explain_hang_up(certificates: &Certificates, table: &str) -> String {
     format!("the client hung up after it was sent tls.{table}.cert: {}", certificates.trust_advice())
+}
+
+/// Says that the certificate lacks what a client has dialled, if it does. `name` is the one in the client's hello. A
+/// client that dials an address sends none, and then the `address` at which it has arrived counts.
+pub fn explain_missing_name(names: &[String], name: Option<&str>, address: Option<IpAddr>) -> Option<String> {
+    if let Some(name) = name {
+        let name = name.trim_end_matches('.');
+        let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+        let has = |wanted: &str| names.iter().any(|known| known.eq_ignore_ascii_case(wanted));
+        let is_covered = has(name) || wildcard.as_deref().is_some_and(has);
+        return (!is_covered).then(|| {
+            format!("the certificate lacks the dialled name '{name}' (see `gatewayd cert gateway`)")
+        });
+    }
+    let address = address?.to_canonical();
+    let is_covered = names.iter().any(|known| known.parse() == Ok(address));
+    (!is_covered).then(|| {
+        format!("the certificate lacks the dialled address '{address}' (see `gatewayd cert gateway`)")
+    })
 }
 
 impl Certificates {

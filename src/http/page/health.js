@@ -50,9 +50,13 @@ export async function showDenials() {
 }
 
 const [gatewayFigures, trafficFigures, flashFigures] = ["gateway", "traffic", "flash"].map(id => new Figures(id));
+const GRADES = ["serious", "minor", "asked_for"];
+/** Losses that wait for a person come first, each group by its grade. @param {Api.Loss} loss */
+const lossRank = ({ grade, unacknowledged }) => GRADES.indexOf(grade) + (unacknowledged > 0 ? 0 : GRADES.length);
 const lossTable = new Table("losses", "Loss", [
   textColumn("queue", "queue"),
   { label: "reason", member: "reason", kind: "word", format: words },
+  { label: "grade", member: "grade", kind: "word", format: words },
   countColumn("messages", "messages"),
   { label: "unacknowledged", member: "unacknowledged", kind: "number", format: open => (open > 0 ? pill("bad", count(open)) : "0") },
   bytesColumn("size", "bytes"),
@@ -72,11 +76,18 @@ const listenerTable = new Table("listeners", "Listener", [
   textColumn("address", "address"),
   flagColumn("TLS", "tls"),
 ]);
+/** The certificates that the gateway warns of. @type {string[]} */
+let endingCertificates = [];
 const certificateTable = new Table("certificates", "Certificate", [
   textColumn("name", "name"),
   momentColumn("valid from", "not_before_ms"),
   momentColumn("valid until", "not_after_ms"),
-  { label: "days left", member: "days_left", kind: "number", format: days => pill(days < 0 ? "bad" : days <= 30 ? "warn" : "good", count(days)) },
+  {
+    label: "days left",
+    member: "days_left",
+    kind: "number",
+    format: (days, { name }) => pill(days < 0 ? "bad" : endingCertificates.includes(name) ? "warn" : "good", count(days)),
+  },
 ]);
 
 /** Doctor reads files, so it runs once a minute, and after an action. */
@@ -95,6 +106,7 @@ function showFigures(state) {
     connections("under backpressure", "held_back", count),
     sessions("sessions", "total", count),
     figuresOf("Status", state)("denied", "denied", denied => count(total(denied))),
+    figuresOf("Status", state)("turned away", "turned_away", counts => count(total(counts))),
     recovery("last stop", "last_stop", String),
     recovery("start took", "took_ms", ms => `${count(ms)} ms`),
     ...state.uplinks.map(uplink => figuresOf("UplinkStatus", uplink)(`uplink ${uplink.name}`, "state", () => uplinkPill(uplink))),
@@ -165,6 +177,7 @@ async function examine() {
 export async function showHealth(state) {
   showFigures(state);
   listenerTable.show(state.listeners, "No listener is open.");
+  endingCertificates = state.problems.filter(({ name }) => name === "certificate_ending").map(({ about }) => about);
   certificateTable.show(state.certificates, "No listener uses TLS.");
   update(byId("loss-actions"), state.lost.unacknowledged > 0 ? [roleButton("operator", "Acknowledge", "losses", acknowledgeAll)] : []);
   const backup = () => {
@@ -174,7 +187,8 @@ export async function showHealth(state) {
   update(byId("admin-actions"), [roleButton("admin", "Reload", "configuration", reloadConfiguration), roleButton("admin", "Back up", "state", backup)]);
   /** @type {Api.Loss[]} */
   const losses = await get(["losses"]);
-  lossTable.show(losses.toSorted((a, b) => b.unacknowledged - a.unacknowledged || b.last_received_at_ms - a.last_received_at_ms), "Nothing was lost.");
+  losses.sort((a, b) => lossRank(a) - lossRank(b) || b.unacknowledged - a.unacknowledged || b.last_received_at_ms - a.last_received_at_ms);
+  lossTable.show(losses, "Nothing was lost.");
   if (performance.now() < examinedAt + MINUTE) return;
   examinedAt = performance.now();
   await examine();

@@ -68,6 +68,7 @@ export const showDisconnects = () => disconnectTable.load(["disconnects"], {}, "
 
 const errorTable = new PagedTable("error-list", "ClientError", [], [
   textColumn("client", "client_identifier"),
+  textColumn("user", "user_name"),
   textColumn("reason", "reason"),
   wordColumn("kind", "kind"),
   wordColumn("address", "address"),
@@ -75,7 +76,7 @@ const errorTable = new PagedTable("error-list", "ClientError", [], [
   momentColumn("last", "last_at_ms"),
 ]);
 
-export const showClientErrors = () => errorTable.load(["client-errors"], {}, "No client has made an error since the start.", "operator");
+export const showClientErrors = () => errorTable.load(["client-errors"], {}, "No client was refused or has made an error since the start.", "operator");
 
 const queueKind = choice("Kind", {
   regular: "regular", messages: "also internal and empty", queue: "AMQP queues", stream: "AMQP streams", session: "MQTT sessions",

@@ -36,7 +36,7 @@ function problemLine(problem) {
   const isOpen = openKeys.has(key);
   const toggle = () => openKeys.delete(key) || openKeys.add(key);
   // These sentences hold names that clients chose, in which a backtick is only a backtick.
-  const sentence = ["loss", "queue", "setpoint", "site", "tile"].includes(subject) ? what : prose(what);
+  const sentence = ["limit", "loss", "queue", "setpoint", "site", "tile", "user"].includes(subject) ? what : prose(what);
   const buttons = remedies.slice(0, isOpen ? undefined : 1).flatMap(({ action, name }) => {
     const remedy = REMEDIES[action];
     return remedy ? roleButton("operator", remedy[0], name, () => remedy[1](name)) : [];

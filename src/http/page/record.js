@@ -8,9 +8,10 @@ import { count, counted, duration, hasConsumption, localTime, NONE, now, numberO
 const MONTHS_OFFERED = 120;
 /** Of a mean, unless the point has decimals of its own. */
 const MEAN_DECIMALS = 2;
-/** The default comes first. An hourly sensor needs a longer one, or each report that is a second late makes a gap. */
+/** Beside the default, which follows each point's no-data limit. */
 const GAP_LENGTHS = ["1h", "2h", "6h", "25h"];
 const GAP_ADVICE = "If a device reports only changes, set “Gaps over” (--gap) longer than its silences";
+const TWO_MEANS = "The mean through gaps holds each value until the next. A no-data limit above an hour (“Alarm if no data for”) decides for how long a value holds in both means";
 
 /** @import { Query } from "./api.js" */
 
@@ -45,21 +46,25 @@ const hours = seconds => `${Math.round(seconds / 36) / 100} h`;
 /** @param {Api.RecordState} state */
 const timeAndStarts = state => `${hours(state.time_s)}, ${counted(state.starts, "start")}`;
 
-/** @param {{archived?: boolean, approximate: boolean, time_mean_approximate?: boolean}} period */
-const marks = period => (period.approximate || period.time_mean_approximate ? " **" : period.archived ? " *" : "");
+/** @param {{archived?: boolean, approximate: boolean, time_avg_approximate?: boolean}} period */
+const marks = period => (period.approximate || period.time_avg_approximate ? " **" : period.archived ? " *" : "");
 
 /** @param {Api.RecordDay} period */
 const meanOmitsGaps = period => period.time_mean !== null && period.missing_ms > 0;
 
+/** Whether the two means over time differ as they are shown. @param {Api.RecordDay} period @param {number | null} decimals */
+const meansDiffer = (period, decimals) => shown(period.time_avg, decimals ?? MEAN_DECIMALS) !== shown(period.time_mean, decimals ?? MEAN_DECIMALS);
+
 /** @param {Api.RecordDay[]} periods */
 const footnotes = periods => element("p", {}, [
   periods.some(one => one.archived) && "* From the summaries in the archive, which do not show short gaps.",
-  periods.some(one => one.approximate || one.time_mean_approximate) && "** Approximate: a summary reaches across midnight or a change of sensor or offset, or is older than what is declared about the point.",
+  periods.some(one => one.approximate || one.time_avg_approximate) && "** Approximate: a summary reaches across midnight or a change of sensor or offset, or is older than what is declared about the point.",
 ].filter(Boolean).join(" "));
 
 /** @param {Api.MonthlyRecord} record */
 function dailyValues({ days, total, kind, guessed, unit, decimals, notes }) {
   const hasNumbers = kind !== "state" || total.mean !== null;
+  const hasTwoMeans = [...days, total].some(day => meansDiffer(day, decimals));
   const headings = [
     "Day",
     ...(kind === "gauge" ? ["Mean over time"] : []),
@@ -69,6 +74,7 @@ function dailyValues({ days, total, kind, guessed, unit, decimals, notes }) {
     ...(hasNumbers ? ["Min", "Mean of readings", "Max"] : []),
     "Readings",
     "Gaps",
+    ...(hasTwoMeans ? ["Mean through gaps"] : []),
   ];
   const rows = [...days, total].map(day => [
     `${day === total ? "Month" : day.date.slice(-2)}${marks(day)}`,
@@ -78,8 +84,9 @@ function dailyValues({ days, total, kind, guessed, unit, decimals, notes }) {
     ...(hasNumbers ? extremesAndMean(day, decimals) : []),
     day.readings > 0 ? count(day.readings) : NONE,
     day.missing_ms > 0 ? duration(day.missing_ms) : "",
+    ...(hasTwoMeans ? [shown(day.time_avg, decimals ?? MEAN_DECIMALS)] : []),
   ]);
-  const coverage = meanOmitsGaps(total) ? [`the mean over time leaves out the gaps, and covers ${duration(total.covered_ms)} of the month. ${GAP_ADVICE}`] : [];
+  const coverage = hasTwoMeans || meanOmitsGaps(total) ? [`the mean over time leaves out the gaps, and covers ${duration(total.covered_ms)} of the month. ${hasTwoMeans ? TWO_MEANS : GAP_ADVICE}`] : [];
   return [...section(`Daily values${unit ? ` in ${unit}` : ""}`, headings, rows), footnotes(days), ...[...notes, ...coverage].map(note => element("p", {}, `Note: ${note}.`))];
 }
 
@@ -116,7 +123,8 @@ function monthFigures({ kind, guessed, unit, decimals, total }) {
   const [min, mean, max] = extremesAndMean(total, decimals);
   const timeMean = shown(total.time_mean, decimals ?? MEAN_DECIMALS);
   const coverage = meanOmitsGaps(total) ? ` (covers ${duration(total.covered_ms)})` : "";
-  return total.mean === null ? NONE : `${min} to ${max}${unit ? ` ${unit}` : ""}, mean over time ${timeMean}${coverage}, of readings ${mean}`;
+  const throughGaps = meansDiffer(total, decimals) ? `, through gaps ${shown(total.time_avg, decimals ?? MEAN_DECIMALS)}` : "";
+  return total.mean === null ? NONE : `${min} to ${max}${unit ? ` ${unit}` : ""}, mean over time ${timeMean}${coverage}${throughGaps}, of readings ${mean}`;
 }
 
 /** @param {Api.ReportPoint} point */
@@ -146,9 +154,10 @@ function reportSheet({ group, month, zone, created_ms: created, points, totals, 
   /** @param {string} name */
   const table = name => section(groups.length > 1 ? groupTitle(name) : "Points", ["Point", "Value", "Month", "Gaps", "Alarms"],
     points.filter(point => (point.group ?? "") === name).map(pointRow));
+  const advice = points.some(point => meansDiffer(point.total, point.decimals)) ? TWO_MEANS : GAP_ADVICE;
   const notes = [
     ...points.flatMap(point => point.notes.map(note => `${point.name}, ${point.field_name}: ${note}.`)),
-    points.some(point => meanOmitsGaps(point.total)) && `A mean over time leaves out the gaps. ${GAP_ADVICE}.`,
+    points.some(point => meanOmitsGaps(point.total)) && `A mean over time leaves out the gaps. ${advice}.`,
     points.some(point => point.alarms_known_since_ms !== null) && "+ Earlier alarms of the month are not available.",
     hidden > 0 && "The access rules hide some tiles, which are in neither the list nor the totals.",
   ];
@@ -171,9 +180,10 @@ function reportSheet({ group, month, zone, created_ms: created, points, totals, 
 async function openSheet(title, fileName, path, render, { choice, parameters, offersDays }) {
   const { timeZone: zone } = Intl.DateTimeFormat().resolvedOptions();
   const month = element("select", { id: "record-month", "aria-label": "Month" }, ...months().map(value => element("option", { value }, monthName(value))));
-  const gap = element("select", { "aria-label": "Gap length" }, ...GAP_LENGTHS.map(value => element("option", { value }, `Gaps over ${value}`)));
+  const gap = element("select", { "aria-label": "Gap length" }, element("option", { value: "" }, "Gaps over 1h or no-data limit"),
+    ...GAP_LENGTHS.map(value => element("option", { value }, `Gaps over ${value}`)));
   const content = element("div", { id: "record-sheet", role: "region", "aria-label": "Sheet", tabindex: "0" });
-  const query = () => ({ month: month.value, zone, gap: gap.value, ...parameters() });
+  const query = () => ({ month: month.value, zone, ...(gap.value ? { gap: gap.value } : null), ...parameters() });
 
   // A large site takes longer than other requests may, so a request ends only when nobody wants its answer.
   let loading = new AbortController();

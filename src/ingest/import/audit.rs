@@ -2,6 +2,7 @@
 //! and whether one of them holds several sensors.
 
 use gatewayd_base::hash_map::{Map, Set, fingerprint};
+use gatewayd_base::text::shell_quoted;
 
 use super::passes::Passes;
 use super::sensors::Sensors;
@@ -168,7 +169,8 @@ impl Audit {
         if let Some((column, _)) =
             self.sensors.column(self.series.len(), &steps).filter(|_| !options.is_one_series)
         {
-            remarks.push(format!("if {column:.40} names sensors, --tags '{column:.40}' gives each a series"));
+            let tag = shell_quoted(&format!("{column:.40}"));
+            remarks.push(format!("if {column:.40} names sensors, --tags {tag} gives each a series"));
         }
         remarks
     }

@@ -1,5 +1,6 @@
 //! One walk through a file: each piece is cut into rows, and each row is counted as a reading or as a mistake.
 
+use gatewayd_base::text::shell_quoted;
 use gatewayd_series::Twins;
 use gatewayd_series::document::check;
 
@@ -120,9 +121,9 @@ impl<'p> Pass<'p> {
             if let Some(column) = audit.sensor_column().filter(|_| !self.options.is_one_series) {
                 let tags: Vec<_> = self.options.tags.iter().map(String::as_str).chain([column]).collect();
                 return Err(format!(
-                    "{column:.40} names several sensors, which would become one series: say --tags '{}', or else \
+                    "{column:.40} names several sensors, which would become one series: say --tags {}, or else \
                      --one-series",
-                    tags.join(",")
+                    shell_quoted(&tags.join(","))
                 ));
             }
             best.unplaced = audit.unplaced(self.known.unplaced);

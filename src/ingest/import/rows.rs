@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use gatewayd_base::text::shell_quoted;
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
 use gatewayd_series::{MEASUREMENT_TAG, Origin, Path, members};
@@ -330,9 +331,10 @@ impl<'o> Rows<'o> {
 /// The question about a row whose time of day is not read, if it seems to have one.
 fn time_apart(day_field: &str, fields: &[Member<'_>]) -> Option<String> {
     let (name, value) = fields.iter().find(|(name, _)| time_fields::names_time_of_day(name))?;
+    let [both, day] = [&*format!("{day_field},{name}"), day_field].map(shell_quoted);
     Some(format!(
-        "all rows would be filed at midnight, although {name:.40} has {value:.40}: say --time '{day_field},{name}', \
-         if need be with a --time-format such as '%Y-%m-%d %H%M', or else --time '{day_field}'"
+        "all rows would be filed at midnight, although {name:.40} has {value:.40}: say --time {both}, \
+         if need be with a --time-format such as '%Y-%m-%d %H%M', or else --time {day}"
     ))
 }
 

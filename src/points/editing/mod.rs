@@ -37,7 +37,9 @@ use gatewayd_documents::{Caption, CaptionSet, CaptionsRemoved, Document};
 use gatewayd_gateway::{Gateway, ServiceContext, Services};
 use gatewayd_rules::{DeclaredMeters, can_watch_limits};
 use gatewayd_series::Allowed;
-use gatewayd_series::captions::{Captions, LISTED_FIELDS_MAX, SentField, is_pattern, plain_filter};
+use gatewayd_series::captions::{
+    Captions, LISTED_FIELDS_MAX, SentField, has_other_spellings, is_pattern, plain_filter,
+};
 
 use crate::Refused;
 use crate::tiles::{Entry, Index, Lookup, Recent, Wanted};
@@ -146,11 +148,11 @@ impl<'k> Known<'k> {
         }
     }
 
-    /// Adds the field `key` to the [`Known::fields`] of the series that send more than their tiles list.
+    /// Adds the field `key` to the [`Known::fields`] of the series that may send it although their tiles do not list it.
     fn search_field(&self, entries: &[Arc<Entry>], key: &str) -> Result<(), Stop> {
         let mut missing = Vec::new();
         for (entry, fields) in entries.iter().zip(self.fields(entries)?) {
-            if fields.len() >= LISTED_FIELDS_MAX
+            if (fields.len() >= LISTED_FIELDS_MAX || has_other_spellings(key))
                 && fields.iter().all(|field| field.key != key)
                 && !self.fetched.searched.contains(&(entry.id.clone(), key.to_owned()))
             {

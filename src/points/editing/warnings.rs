@@ -1,6 +1,7 @@
 //! What the answer to an edit says beside its caption: where the result may not be what was meant.
 
 use gatewayd_base::sort::CompactSort;
+use gatewayd_base::text::shell_command;
 use gatewayd_base::time::calendar;
 use gatewayd_base::topic::matches_text;
 use gatewayd_documents::{Caption, PointLimits};
@@ -134,9 +135,9 @@ pub(super) fn about_namesake(known: &Known<'_>, old: &Entry, topic: &str) -> Str
     }
     let names: Vec<String> = left_behind.into_iter().map(|rule| rule.rule).collect();
     format!(
-        "{warning}. These rules do not watch {topic}: {}. They follow after gatewayd point replace {} --with '{topic}'",
+        "{warning}. These rules do not watch {topic}: {}. They follow after {}",
         names.join(", "),
-        old.id
+        shell_command(&["gatewayd", "point", "replace", &old.id, "--with", topic])
     )
 }
 

@@ -12,17 +12,15 @@ use gatewayd_base::time::{Wall, calendar};
 use gatewayd_documents::{MonthlyRecord, TileAlarms};
 use gatewayd_gateway::Gateway;
 use gatewayd_rules::DeclaredMeters;
-use gatewayd_series::captions::{PointKind, field_in_query, field_key};
+use gatewayd_series::captions::{PointKind, field_key};
 use gatewayd_series::history::{DailyFigures, History};
-use gatewayd_series::{
-    Alignment, FieldRef, Format, MeteredSource, Path, QueryError, Source, State, record_time,
-};
+use gatewayd_series::{Alignment, FieldRef, Format, MeteredSource, QueryError, Source, State, record_time};
 use jiff::tz::TimeZone;
 
 use crate::tiles::{Entry, Index};
 use crate::{Catalog, Point, Refused, history};
 use sensors::OtherField;
-use usage::{DailyQuery, Usage, month_total, unused_words_note};
+use usage::{DailyQuery, Silence, Usage, month_total, unused_words_note};
 
 /// The month of a record or a report, and its form.
 #[derive(Clone, Debug)]
@@ -33,7 +31,8 @@ pub struct RecordRequest {
     pub span: Range<i64>,
     pub zone: TimeZone,
     pub zone_name: String,
-    pub pause_max_ms: i64,
+    /// `None` leaves it to each point.
+    pub pause_max_ms: Option<i64>,
     pub format: Format,
 }
 
@@ -75,9 +74,7 @@ pub struct RecordJob {
 
 impl RecordJob {
     /// Begins the record of the field with this key.
-    ///
-    /// # Errors
-    /// No query can name that field.
+    #[must_use]
     pub fn new(
         gateway: &Gateway,
         catalog: &Catalog,
@@ -85,11 +82,10 @@ impl RecordJob {
         field: &str,
         request: &RecordRequest,
         now: Wall,
-    ) -> Result<Self, Refused> {
+    ) -> Self {
         let RecordRequest { month, span, zone, zone_name, pause_max_ms, .. } = request.clone();
         let entry = &point.entry;
-        let path = Path::parse(&field_in_query(field)).ok_or_else(|| no_numbers(field, point))?;
-        let field_ref = FieldRef::of_path(path);
+        let field_ref = FieldRef::of_key(field);
         let history_of = history::of_tile(catalog, Arc::clone(entry));
         let history = history_of(&field_ref);
 
@@ -110,7 +106,7 @@ impl RecordJob {
             alarms_known_since_ms: known_since_ms,
             month,
             limits,
-            pause_max_ms,
+            pause_max_ms: pause_max_ms.unwrap_or_else(|| DailyFigures::default_pause_ms(&history)),
             alarms,
             events: sensors::events(entry, &history, &span),
             ..MonthlyRecord::default()
@@ -121,7 +117,7 @@ impl RecordJob {
             None => caption.states.keys().any(|value| matches!(State::of_text(value), State::Number(_))),
         };
         let calendar = Alignment { offset_ms: 0, zone: Some(zone.clone()) };
-        Ok(Self {
+        Self {
             record,
             kind,
             is_number,
@@ -132,14 +128,14 @@ impl RecordJob {
             daily: DailyQuery { history_of, field: field_ref, span, calendar },
             zone,
             meters: DeclaredMeters::new(gateway.rules()),
-        })
+        }
     }
 
     /// # Errors
     /// See [`QueryError`].
     pub fn run(self, source: &mut dyn Source) -> Result<MonthlyRecord, QueryError> {
         let Self { record, kind, words, history, daily, zone, .. } = self;
-        let DailyFigures { mut days, mut gaps, mut states } = DailyFigures::read(
+        let DailyFigures { mut days, mut gaps, mut states, time_avg, last_reading_ms } = DailyFigures::read(
             &history,
             (kind, self.is_number),
             &daily.span,
@@ -151,13 +147,14 @@ impl RecordJob {
             sensors::mention_other_field(gap, &self.other_fields);
         }
 
+        let silence = last_reading_ms.map(|last_ms| Silence::of(&days, &daily, last_ms));
         states.extend(self.last_truth.map(State::Truth));
         let notices = match Usage::of(kind, &words, &states) {
             Some(usage) => usage.add_to(&mut days, daily, &mut MeteredSource::new(source, self.meters))?,
             None => Vec::new(),
         };
 
-        let total = month_total(&record.month, &days);
+        let total = month_total(&record.month, &days, time_avg);
         let show_time = |time_ms| record_time(time_ms, &zone).unwrap_or_default();
         let mut notes: Vec<String> =
             notices.iter().map(|notice| notice.describe_with(&show_time, &calendar::show)).collect();
@@ -165,6 +162,7 @@ impl RecordJob {
         if notes.is_empty() {
             notes.extend(unused_words_note(&total, &words));
         }
+        notes.extend(silence.and_then(|silence| silence.note(&days, &show_time)));
         match total.invalid {
             0 => {}
             1 => notes.push("1 invalid value is left out".to_owned()),

@@ -6,7 +6,7 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{AlarmSpan, RecordEvent, RecordGap, RuleConditions, TileAlarms};
 use gatewayd_gateway::Gateway;
 use gatewayd_series::Condition;
-use gatewayd_series::captions::field_key;
+use gatewayd_series::captions::{field_key, is_same_field};
 use gatewayd_series::history::{History, time_in_service};
 
 use crate::Point;
@@ -50,13 +50,11 @@ pub(super) fn mention_other_field(gap: &mut RecordGap, others: &[OtherField]) {
 /// Whether an alarm may be about a field. Silence is about all, and so is a rule that is gone.
 fn concerns(alarm: &AlarmSpan, field: &str, rules: &[RuleConditions]) -> bool {
     if let Some(own) = &alarm.field {
-        return field_key(own) == field;
+        return is_same_field(&field_key(own), field);
     }
     let rule = rules.iter().find(|rule| rule.rule == alarm.rule && alarm.state == "raised");
     let raise = rule.and_then(|rule| Condition::parse(rule.raise.as_ref()?).ok());
-    raise.is_none_or(|raise| {
-        raise.field_refs().iter().flat_map(gatewayd_series::FieldRef::keys).any(|key| key == field)
-    })
+    raise.is_none_or(|raise| raise.field_refs().iter().any(|named| is_same_field(&named.key(), field)))
 }
 
 /// The alarms that each sensor had while it measured the point, and the limits of the present one.

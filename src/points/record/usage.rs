@@ -152,6 +152,43 @@ pub fn unused_words_note(month: &RecordDay, words: &BTreeMap<String, String>) ->
     })
 }
 
+/// The days on which a state has had no reading. Its device may have failed, or may report only changes.
+pub struct Silence {
+    /// For each day of the record.
+    is_silent: Vec<bool>,
+    last_reading_ms: i64,
+}
+
+impl Silence {
+    /// `days` do not have their [`Usage`] yet, so only a summary with readings has marked one as archived.
+    pub fn of(days: &[RecordDay], daily: &DailyQuery, last_reading_ms: i64) -> Self {
+        let is_silent = |(day, span): (&RecordDay, Range<i64>)| {
+            // Today's reading may still come.
+            let is_due = span == daily.calendar.window(DAY_MS, span.start)
+                || span.end.saturating_sub(last_reading_ms) > DAY_MS;
+            is_due && day.readings == 0 && !day.archived
+        };
+        Self { is_silent: days.iter().zip(daily.days()).map(is_silent).collect(), last_reading_ms }
+    }
+
+    /// The note for a month whose figures rest on such days.
+    pub fn note(&self, days: &[RecordDay], show_time: &dyn Fn(i64) -> String) -> Option<String> {
+        let count = days
+            .iter()
+            .zip(&self.is_silent)
+            .filter(|(day, is_silent)| **is_silent && day.has_values())
+            .count();
+        (count > 0).then(|| {
+            format!(
+                "the state is assumed to have held through {count} day{} without a reading; as of this month, it \
+                 last reported at {}; a no-data limit ends the state of a dead device (gatewayd point set --no-data)",
+                if count == 1 { "" } else { "s" },
+                show_time(self.last_reading_ms)
+            )
+        })
+    }
+}
+
 /// The query of one field of a tile, day by day.
 pub struct DailyQuery {
     pub history_of: HistoryOf,
@@ -203,7 +240,7 @@ pub(crate) fn decimal_sum(one: f64, other: f64) -> f64 {
 
 /// The figures of all days together.
 #[must_use]
-pub fn month_total(month: &str, days: &[RecordDay]) -> RecordDay {
+pub fn month_total(month: &str, days: &[RecordDay], time_avg: Option<f64>) -> RecordDay {
     let all = |member: fn(&RecordDay) -> Option<f64>| days.iter().filter_map(member);
     let weight = |day: &RecordDay| f64::from(u32::try_from(day.readings).unwrap_or(u32::MAX));
     let weights: f64 = days.iter().filter(|day| day.mean.is_some()).map(weight).sum();
@@ -238,5 +275,7 @@ pub fn month_total(month: &str, days: &[RecordDay]) -> RecordDay {
         covered_ms: timed().map(|day| day.covered_ms).sum(),
         invalid: days.iter().map(|day| day.invalid).fold(0, u64::saturating_add),
         time_mean_approximate: days.iter().any(|day| day.time_mean_approximate),
+        time_avg,
+        time_avg_approximate: days.iter().any(|day| day.time_avg_approximate),
     }
 }

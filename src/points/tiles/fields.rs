@@ -32,7 +32,7 @@ pub fn caption_with_sent_units(entry: &Entry, recent: &Recent) -> SeriesCaption 
 }
 
 fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileValue> {
-    let (value, time_ms) = recent.fields.values.get(key)?;
+    let (value, time_ms) = recent.fields.get(key)?;
     let field = caption.field(key);
     let seems_counter = match &field.unit {
         Some(unit) => COUNTER_UNITS.contains(&unit.as_str()),
@@ -112,7 +112,7 @@ pub fn field_in_alarm(
         });
         (!is_beyond, main.as_ref() != Some(*key), own().next().is_none())
     };
-    let known = fields.iter().filter(|key| recent.fields.values.contains_key(*key));
+    let known = fields.iter().filter(|key| recent.fields.get(key).is_some());
     known.min_by_key(rank).filter(|key| main.as_ref() != Some(*key)).cloned()
 }
 

@@ -50,7 +50,7 @@ impl LineSource {
         };
 
         let key = field_key(&value.field);
-        let history = history_of(wanted, &FieldRef::of_listed(&key));
+        let history = history_of(wanted, &FieldRef::of_key(&key));
         Some(Self { history, function, state, meter: wanted.entry.caption.meter(&key) })
     }
 }

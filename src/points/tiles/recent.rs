@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gatewayd_base::hash_map::fingerprint;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_series::captions::{SentField, is_named_like_counter};
+use gatewayd_series::captions::{SentField, has_other_spellings, is_named_like_counter};
 use gatewayd_series::document::Payload;
 use gatewayd_series::{
-    Allowed, Gaps, KeptValues, LastFields, Member, Origin, Query, QueryError, Scan, SnapshotSource, Source,
-    sparkplug,
+    Allowed, Gaps, KeptValues, LastFields, Member, Origin, Query, QueryError, Scan, SnapshotSource,
+    SoughtFields, Source, sparkplug,
 };
 
 use super::fields::chosen_value;
@@ -63,6 +64,8 @@ pub struct Recent {
     pub(super) counter_keys: Vec<String>,
     /// The fields that have been searched for.
     searched: Vec<String>,
+    /// A fingerprint of the declared keys that decide under which name a value is listed, or whether it is.
+    spellings: u64,
     /// Of a Sparkplug node: the time of its last birth, and the units that it names.
     birth_ms: Option<i64>,
     pub(super) birth_units: BTreeMap<String, String>,
@@ -141,20 +144,32 @@ impl Recent {
         wanted: &Wanted,
         now_ms: i64,
     ) -> Result<(), QueryError> {
+        // A value under a key that is no longer looked up would never be renewed.
+        let caption = &wanted.entry.caption;
+        let keys: Vec<&str> =
+            caption.declared_keys().into_iter().filter(|key| has_other_spellings(key)).collect();
+        let spellings = fingerprint(keys);
+        if std::mem::replace(&mut self.spellings, spellings) != spellings {
+            self.fields = LastFields::default();
+        }
         if let Some(field) = self.unsearched(wanted) {
-            if !self.fields.values.contains_key(field) {
+            if self.fields.get(field).is_none() {
                 self.fields = LastFields::default();
             }
             self.searched.push(field.to_owned());
         }
         self.fields.expect_beside(birth);
         match own {
-            Some(own) => self.fields.refresh(scan, own, &self.searched, now_ms)?,
+            Some(own) => {
+                self.fields.refresh(scan, own, &SoughtFields::new(caption, &self.searched), now_ms)?
+            }
             None => self.fields = LastFields::default(),
         }
         // The tile of a node that has sent no data yet is that of its birth.
         let is_birth = wanted.entry.origin.topic.contains("BIRTH/");
-        birth.or_else(|| own.filter(|_| is_birth)).map_or(Ok(()), |birth| self.read_birth(scan, birth))
+        birth
+            .or_else(|| own.filter(|_| is_birth))
+            .map_or(Ok(()), |birth| self.read_birth(scan, birth, wanted))
     }
 
     /// Adds the values that have outlived their readings. While a device reports, a field that it has given up must
@@ -168,18 +183,23 @@ impl Recent {
             self.searched.iter().any(|one| one == key)
                 || (is_declared || wanted.alarm_since_ms.is_some()) && !is_renamed
         };
-        self.fields.note_kept(kept, &wanted.entry.origin, &self.searched, &is_shown);
+        self.fields.note_kept(
+            kept,
+            &wanted.entry.origin,
+            &SoughtFields::new(caption, &self.searched),
+            &is_shown,
+        );
     }
 
     /// A birth has the units, and the values that have not changed since.
-    fn read_birth(&mut self, scan: &mut Scan<'_>, birth: &Member) -> Result<(), QueryError> {
+    fn read_birth(&mut self, scan: &mut Scan<'_>, birth: &Member, wanted: &Wanted) -> Result<(), QueryError> {
         scan.readings(&[birth], &Query { newest_first: true, ..Query::default() }, &mut |item| {
             let Payload::Object(json) = Payload::of(item.payload) else { return false };
             if self.birth_ms.replace(item.time) != Some(item.time) {
                 self.birth_units = sparkplug::units_in(json).collect_tree();
             }
             // A refresh drops the values from before the first data reading, so a known birth is merged again.
-            self.fields.note_beside(item, &self.searched);
+            self.fields.note_beside(item, &SoughtFields::new(&wanted.entry.caption, &self.searched));
             false
         })
     }

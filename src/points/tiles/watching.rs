@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{Tile, TileUnwatched, TileWatcher};
 use gatewayd_rules::{Rules, Watcher, unwatched_tiles, watchers, withheld};
-use gatewayd_series::captions::{Unwatched, UnwatchedCause, can_compare, has_range};
+use gatewayd_series::captions::{Unwatched, UnwatchedCause, can_compare, has_range, is_same_field};
 
 use super::index::{Entry, Index};
 use super::recent::Recent;
@@ -58,9 +58,11 @@ pub fn with_watchers(tile: Tile, rules: &Rules, entry: &Entry, recent: &Recent) 
             Watcher::Limits { .. } => {
                 (None, own_fields(&has_low_or_high), !own_fields(&has_limits).is_empty())
             }
-            Watcher::Rule { rule, fields } => {
-                (Some(rule.to_owned()), own_fields(&|key| fields.contains(key)), fields.is_empty())
-            }
+            Watcher::Rule { rule, fields } => (
+                Some(rule.to_owned()),
+                own_fields(&|key| fields.iter().any(|field| is_same_field(field, key))),
+                fields.is_empty(),
+            ),
         };
         if (watches_silence || !fields.is_empty()) && watched_by.iter().all(|known| known.rule != rule) {
             watched_by.push(TileWatcher { rule, fields });

@@ -72,6 +72,7 @@ impl Channel {
             name
         };
         let created = context.broker.create_queue(context.now, &name, options, transport.peer.id);
+        crate::client_error::note_refused_queue(context.denials, &created);
         let (index, _) = created.map_err(|refused| cannot_declare("queue", &name, refused))?;
         context.streams.note_queue(context.broker, &name);
         self.declared(transport, context, index, &name, declare.no_wait);

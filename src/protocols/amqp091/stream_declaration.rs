@@ -124,6 +124,7 @@ fn create_stream(
     let limits = limits_of(name, declare)?;
     let arguments = Bytes::copy_from_slice(declare.arguments.as_bytes());
     let created = context.broker.create_stream(context.now, name, limits, arguments);
+    crate::client_error::note_refused_queue(context.denials, &created);
     created.map(|(index, _)| index).map_err(|refused| cannot_declare("queue", name, refused))
 }
 

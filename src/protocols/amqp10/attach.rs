@@ -351,6 +351,7 @@ impl Attachment<'_, '_> {
         let options = QueueOptions { exclusive: true, ..QueueOptions::default() };
         let created =
             self.context.broker.create_queue(self.context.now, &name, options, self.transport.peer.id);
+        crate::client_error::note_refused_queue(self.context.denials, &created);
         let (queue, _) = created.map_err(|refused| {
             Fault::new(condition::RESOURCE_LIMIT_EXCEEDED, format!("cannot make a queue: {refused}"))
         })?;

@@ -80,7 +80,7 @@ const WILL_TOO_LARGE: Refusal = Refusal {
 const TOO_MANY_SESSIONS: Refusal = Refusal {
     code: ConnectReturnCode::ServerUnavailable,
     reason: ReasonCode::ServerBusy,
-    text: "sessions_max is reached",
+    text: crate::client_error::SESSIONS_FULL,
 };
 
 const OTHER_USERS_SESSION: Refusal = Refusal {

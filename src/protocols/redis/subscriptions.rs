@@ -238,7 +238,10 @@ impl Connection {
         let client = (name.as_str(), self.peer.user.as_deref());
         let opened =
             context.broker.open_session_as(context.now, client, SessionTerms::clean(true), self.peer.id);
-        let session = opened.map_err(|_| NO_SESSION)?.queue;
+        let Ok(session) = opened.map(|opened| opened.queue) else {
+            gatewayd_auth::SharedLimit::Sessions.note_refusal(context.denials);
+            return Err(NO_SESSION);
+        };
         // Deliveries at most once need no credit.
         context.broker.attach(context.now, session, self.peer.id, 0);
         self.subscriptions.session = Some(session);

@@ -60,7 +60,7 @@ use extractors::Extractors;
 pub(crate) use forgetting::Subject;
 use hours::WeeklyHours;
 pub(crate) use mutes::{Mute, Mutes};
-pub(crate) use points::{FIELD_TAG, comparisons, field_of, sensor_and_field, series_of};
+pub(crate) use points::{FIELD_TAG, comparisons, sensor_and_field, series_of};
 use review::Review;
 pub(crate) use sentence::name_of;
 pub(crate) use survey::{Survey, SurveyJob, SurveyPage};

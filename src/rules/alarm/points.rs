@@ -126,7 +126,7 @@ impl Extractor {
     pub fn new(caption: &SeriesCaption, key: String) -> Self {
         // The point's shared limits check the valid range, so sensors that differ in it can share an extractor.
         let sampler = Sampler { offsets: caption.offsets(&key).to_vec(), ..Sampler::default() };
-        Self { field: field_of(&key), sampler, key }
+        Self { field: FieldRef::of_key(&key), sampler, key }
     }
 
     /// The series of its point on this sensor.
@@ -162,16 +162,6 @@ impl Extractor {
         }
         Some(object.into_string())
     }
-}
-
-/// A key has no quotes, so `params.temperature:0.tC` may be one member or a path through such names.
-pub(crate) fn field_of(key: &str) -> FieldRef {
-    let mut field = FieldRef::of_listed(key);
-    if let FieldRef::Field(paths) = &mut field {
-        let quoted = Path::parse(&format!("\"{}\"", key.replace('.', "\".\"")));
-        paths.extend(quoted.filter(|path| !paths.contains(path)));
-    }
-    field
 }
 
 impl Alarms {
@@ -284,7 +274,8 @@ impl Alarms {
         if plan.collections_storing(topic) == 0
             && plan.captions.exact_for(topic).any(|written| has_limits(&written.tags))
         {
-            step.counters.note_fault(format!("the limits of {topic:.80} cannot apply: add a route for it"));
+            step.counters
+                .note_lasting_fault(format!("the limits of {topic:.80} cannot apply: add a route for it"));
         }
         for point in expected_points(plan, topic) {
             if !self.has_row(plan, &point) && !self.survey.is_forgotten(&point) {

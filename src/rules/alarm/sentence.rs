@@ -3,7 +3,7 @@
 use gatewayd_base::text::{is_invisible, shortened};
 use gatewayd_base::time::calendar;
 use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_key, with_decimals};
-use gatewayd_series::{Origin, Value};
+use gatewayd_series::{FieldRef, Origin, Value};
 use jiff::Timestamp;
 
 use super::known::{Known, words_of};
@@ -38,7 +38,7 @@ impl<'w> Wording<'w> {
 
         let field = match (point, &plan.condition_fields[..]) {
             (Some(point), _) => Some(point.to_owned()),
-            (None, [(_, field)]) => Some(field.key_in(&caption)),
+            (None, [(_, field)]) => Some(shown_key(&caption, field)),
             (None, _) => None,
         };
         let name = name_of(&caption, sensor, plan.tagging.own_tags(sensor), field.as_deref());
@@ -165,7 +165,7 @@ impl<'w> Wording<'w> {
     /// The key of the field that has this name among the known values.
     fn key_of(&self, name: &str) -> String {
         let named = self.plan.condition_fields.iter().find(|(known, _)| known == name);
-        named.map_or_else(|| field_key(name), |(_, field)| field.key_in(&self.caption))
+        named.map_or_else(|| field_key(name), |(_, field)| shown_key(&self.caption, field))
     }
 
     fn only_value<'k>(&self, known: &'k Known) -> Option<(&str, &'k Value)> {
@@ -189,13 +189,13 @@ impl<'w> Wording<'w> {
             return comparisons(&limits.values).collect();
         }
         let all = self.plan.settings.raise.iter().flat_map(|raise| raise.value.limits());
-        let own = all.filter(|(limited, ..)| limited.key_in(&self.caption) == field);
+        let own = all.filter(|(limited, ..)| shown_key(&self.caption, limited) == field);
         own.map(|(_, operator, limit)| (operator, limit)).collect()
     }
 
     fn first_limit(&self) -> Option<String> {
         let (field, _, limit) = *self.plan.settings.raise.as_ref()?.value.limits().first()?;
-        Some(self.with_unit(&field.key_in(&self.caption), &words_of(&Value::Number(limit))))
+        Some(self.with_unit(&shown_key(&self.caption, field), &words_of(&Value::Number(limit))))
     }
 
     /// Such as "above" and "-10 °C".
@@ -284,4 +284,9 @@ pub(super) fn printable(text: &str) -> String {
     let is_unfit =
         |c| is_invisible(c) && !matches!(c, '\u{200c}' | '\u{200d}') || matches!(c, '\u{2066}'..='\u{2069}');
     text.replace(is_unfit, " ")
+}
+
+/// A field as its caption spells it, or else as a column's heading does.
+fn shown_key(caption: &SeriesCaption, field: &FieldRef) -> String {
+    caption.declared_key(&field.key()).map_or_else(|| field_key(&field.to_string()), str::to_owned)
 }

@@ -10,7 +10,6 @@ use gatewayd_series::document::Payload;
 use gatewayd_series::{FieldRef, Item, Origin, Path, Value, members};
 
 use super::state::Source;
-use crate::alarm::field_of;
 use crate::plan::{Plan, millis};
 use crate::step::Moment;
 use crate::tagging::Tag;
@@ -86,7 +85,7 @@ impl Selector {
             checksum: crc32fast::hash(identity.join("\0").as_bytes()),
             since_ms,
             levels,
-            field: field_of(&settings.field),
+            field: FieldRef::of_key(&settings.field),
             settings: settings.clone(),
         }
     }
@@ -131,7 +130,7 @@ impl Selector {
         let named = self.settings.field.as_str();
         let of_named = || point_value(&caption, named, &self.field, item);
         let Some(key) = caption.stand_in(named) else { return of_named() };
-        let of_stand_in = || point_value(&caption, key, &field_of(key), item);
+        let of_stand_in = || point_value(&caption, key, &FieldRef::of_key(key), item);
 
         // A pattern may also cover devices that do send the named field.
         let is_own =

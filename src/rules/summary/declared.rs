@@ -7,9 +7,10 @@ use std::ops::Range;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::FieldCaption;
 use gatewayd_documents::json::Object;
-use gatewayd_series::captions::{DEFAULT_FIELD, PointKind};
+use gatewayd_series::captions::{PointKind, Sampler, is_same_field};
+use gatewayd_series::history::Counted;
 use gatewayd_series::{
-    Aggregate, DIGESTS, FieldRef, Function, KeptValues, Member, Origin, Path, Query, QueryError, Scan, Value,
+    Aggregate, DIGESTS, FieldRef, Function, KeptValues, Member, Origin, Query, QueryError, Scan, Value,
     history,
 };
 
@@ -23,6 +24,7 @@ pub(crate) struct DeclaredPoint {
     pub key: String,
     pub kind: PointKind,
     no_data_ms: Option<i64>,
+    sampler: Sampler,
 }
 
 impl DeclaredPoint {
@@ -39,12 +41,13 @@ impl DeclaredPoint {
             key: key.to_owned(),
             kind: caption.kind(key),
             no_data_ms: caption.no_data_ms(key),
+            sampler: caption.sampler(key),
         });
         points.filter(|point| point.kind != PointKind::Gauge).collect()
     }
 
     pub fn field(&self) -> FieldRef {
-        field_named(&self.key)
+        FieldRef::of_key(&self.key)
     }
 
     /// `None` unless it is a state.
@@ -57,9 +60,44 @@ impl DeclaredPoint {
     pub fn increase(&self) -> Option<Aggregate> {
         (self.kind == PointKind::Counter).then(|| Aggregate::of(Function::Increase, Some(self.field())))
     }
+
+    /// If it is a counter, calls `each` with what its valid totals have counted in the windows of `query`.
+    pub fn count(
+        &self,
+        scan: &mut Scan<'_>,
+        member: &Member,
+        query: &Query,
+        each: &mut dyn FnMut(Range<i64>, Counted) -> bool,
+    ) -> Result<(), QueryError> {
+        if self.kind != PointKind::Counter {
+            return Ok(());
+        }
+        Counted::read(scan, member, query, (&self.field(), &self.sampler), each)
+    }
 }
 
 impl Windows {
+    /// The end of the windows of `query` that depend on the totals before `changed_end_ms`. Those reach to the next
+    /// valid total of each counter, and after a drop-out until it counts again.
+    pub(super) fn end_of_counted(
+        &self,
+        scan: &mut Scan<'_>,
+        member: &Member,
+        query: &Query,
+        changed_end_ms: i64,
+    ) -> Result<i64, QueryError> {
+        let mut end_ms = changed_end_ms;
+        for point in &self.points {
+            let mut is_irregular = false;
+            point.count(scan, member, query, &mut |window, counted| {
+                end_ms = end_ms.max(window.end);
+                is_irregular |= counted.irregular.is_some();
+                window.start < changed_end_ms || is_irregular && counted.increase == 0.0
+            })?;
+        }
+        Ok(end_ms)
+    }
+
     pub(super) const fn has_held_fields(&self) -> bool {
         !self.held.is_empty()
     }
@@ -115,8 +153,8 @@ impl Windows {
     }
 }
 
-/// The digests of a series' declared states and of those `numbers` that have any declaration, by the start of their
-/// window.
+/// The digests of a series' declared fields, by the start of their window. One that is not among the `numbers` of the
+/// summaries is archived by its digest alone.
 pub(super) fn digests(
     plan: &Plan,
     scan: &mut Scan<'_>,
@@ -129,20 +167,19 @@ pub(super) fn digests(
         return Ok(BTreeMap::new());
     }
     let caption = plan.captions.of(origin);
-    let numbers =
-        numbers.iter().map(String::as_str).filter(|key| caption.field(key) != FieldCaption::default());
-    let states = caption.keys_with_kind().filter(|key| caption.kind(key) == PointKind::State);
-    let mut keys: Vec<&str> = numbers.chain(states).collect();
+    let is_listed = |key: &str| numbers.contains(key) || numbers.iter().any(|name| is_same_field(name, key));
+    let declared = caption.declared_keys();
+    // A number may also have an implied unit, or the limits of its quantity in a group.
+    let others = numbers
+        .iter()
+        .map(String::as_str)
+        .filter(|name| !declared.iter().any(|key| is_same_field(key, name)));
+    let mut keys: Vec<&str> = declared.iter().copied().chain(others).collect();
+    keys.retain(|key| !is_listed(key) || caption.field(key) != FieldCaption::default());
     keys.compact_sort();
-    keys.dedup();
-    history::digests(scan, member, query, &caption, &keys, usize::MAX)
+    history::digests(scan, member, query, &caption, &keys, &is_listed, usize::MAX)
 }
 
 pub(super) fn is_default_archive(plan: &Plan) -> bool {
     plan.settings.keep.is_some() && plan.settings.fields.is_empty()
-}
-
-/// The field that a list of fields has under this name.
-pub(super) fn field_named(name: &str) -> FieldRef {
-    if name == DEFAULT_FIELD { FieldRef::default_field() } else { FieldRef::Field(vec![Path::name(name)]) }
 }

@@ -9,14 +9,16 @@ use bytes::Bytes;
 use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
 use gatewayd_documents::json::Object;
+use gatewayd_series::captions::is_same_field;
 use gatewayd_series::history::{INCREASE_ENDING, LEFT_OUT, STATES_ENDING, states_json};
 use gatewayd_series::{
-    Aggregate, CounterReport, Expiry, FieldRef, FieldType, Function, Gaps, KeptValues, Member, MeteredSource,
-    Origin, Query, QueryError, Scan, SeriesGap, Snapshot, Source, Value, field_types,
+    Aggregate, CounterReport, FieldRef, FieldType, Function, Gaps, KeptValues, Member, MeteredSource, Origin,
+    Query, QueryError, Scan, SeriesGap, Snapshot, Source, Value, field_types,
 };
 
 use super::calculated::Members;
-use super::declared::{DeclaredPoint, digests, field_named, is_default_archive};
+use super::cut::Cut;
+use super::declared::{DeclaredPoint, digests, is_default_archive};
 use super::kept::{self, KeptSummaries};
 use super::provisional::{Made, Provisional, Review};
 use super::windows::Windows;
@@ -26,7 +28,7 @@ use crate::step::Output;
 
 /// The most summaries that one job makes.
 const SUMMARIES_MAX: usize = 1024;
-/// The most numbers of one series that a rule without `fields` summarises.
+/// The most numbers of one series that a rule without `fields` summarises. An archive adds the declared ones.
 const NUMBERS_MAX: usize = 64;
 /// The aggregates of each number, by the ending of their names. The mean has the number's own name, so a
 /// query for raw readings works on their summaries too.
@@ -114,7 +116,7 @@ pub(crate) struct SummaryJob {
     pub(crate) scope: Scope,
     /// 0 for the first summary of a window.
     pub(crate) revision: u64,
-    /// The wall clock, which tells what retention has cut.
+    /// The wall clock, which tells what is older than the retention.
     pub(crate) now_ms: i64,
     pub(crate) meters: DeclaredMeters,
 }
@@ -162,15 +164,14 @@ impl SummaryJob {
         }
 
         // Earlier windows lack what was removed for its age or for room. A summary of their rest would be wrong.
-        let oldest_ms =
-            snapshot.retention_ms(&settings.collection).map(|age_ms| self.now_ms.saturating_sub(age_ms));
-        let expiry = Expiry::of(&snapshot);
+        let cut = Cut::of(&snapshot, &settings.collection, self.now_ms);
+        let oldest_ms = cut.oldest_ms();
         let needs_kept = self.revision > 0
             && settings.keep.is_some()
-            && (expiry.is_some() || !windows.counters.is_empty() || is_default_archive(&self.plan));
+            && (cut.expiry.is_some() || !windows.counters.is_empty() || is_default_archive(&self.plan));
         let of_kept = Query { collection: self.plan.name.as_str().into(), ..Query::default() };
         let kept_snapshot = if needs_kept { source.snapshot(&of_kept)? } else { None };
-        let kept = kept_snapshot.as_ref().map(|all| KeptSummaries::new(all, expiry));
+        let kept = kept_snapshot.as_ref().map(|all| KeptSummaries::new(all, &self.plan, cut));
 
         let mut scan = Scan::new(&snapshot, source);
         for (origin, member) in members {
@@ -187,7 +188,7 @@ impl SummaryJob {
             let spans = self.scope.spans(origin);
             let known = self.scope.provisional(origin).filter(|_| !spans.is_empty());
             let mut made = Made::default();
-            for span in spans {
+            'spans: for span in spans {
                 if !matches!(self.scope, Scope::Revision(..)) && span.start < first_whole_ms {
                     query.since = Some(span.start);
                     query.until = Some(span.end.min(first_whole_ms));
@@ -199,25 +200,31 @@ impl SummaryJob {
                 let since_ms = windows.containing(span.start).start.max(done_ms);
                 done_ms =
                     self.end_of(&mut scan, member, &mut query, since_ms, windows.containing(span.end - 1))?;
-                query.since = Some(since_ms);
-                query.until = Some(done_ms);
-                let count_before = page.summaries.len();
-                CounterReport::take(&mut scan);
-                let states = KeptValues::of(&snapshot, &settings.collection, origin)
-                    .and_then(|values| windows.expired_states(origin, values, since_ms));
-                let series = (origin, member, states.as_ref());
-                self.summarise(&mut scan, &gaps, kept.as_ref(), series, &mut query, &mut page)?;
-                if let Some(last) = page.summaries[count_before..].last() {
-                    made.add(since_ms..last.end_ms, CounterReport::take(&mut scan).provisional_from_ms);
-                }
-                if page.summaries.len() >= SUMMARIES_MAX {
-                    break;
+                for Range { start: since_ms, end } in
+                    cut.parts(&mut scan, member, &windows, since_ms..done_ms)?
+                {
+                    (query.since, query.until) = (Some(since_ms), Some(end));
+                    let count_before = page.summaries.len();
+                    CounterReport::take(&mut scan);
+                    let states = KeptValues::of(&snapshot, &settings.collection, origin)
+                        .and_then(|values| windows.expired_states(origin, values, since_ms));
+                    let series = (origin, member, states.as_ref());
+                    self.summarise(&mut scan, &gaps, kept.as_ref(), series, &mut query, &mut page)?;
+                    if let Some(last) = page.summaries[count_before..].last() {
+                        made.add(since_ms..last.end_ms, CounterReport::take(&mut scan).provisional_from_ms);
+                    }
+                    if page.summaries.len() >= SUMMARIES_MAX {
+                        break 'spans;
+                    }
                 }
             }
 
-            // A state may hold beyond the marked windows. Those that the page has no room for need marks of their own.
+            // A state or a total may reach beyond the marked windows. Those that the page has no room for need marks.
             let is_cut = matches!(self.scope, Scope::Revision(..)) && page.summaries.len() >= SUMMARIES_MAX;
-            let rest = page.summaries.last().filter(|_| is_cut && windows.has_held_fields());
+            let rest = page
+                .summaries
+                .last()
+                .filter(|_| is_cut && (windows.has_held_fields() || !windows.points.is_empty()));
             let rest = rest.map(|last| last.end_ms..done_ms);
             if known.is_some() || made.provisional_from_ms.is_some() || rest.is_some() {
                 // Once its readings begin to go, a span's digest would differ for that reason.
@@ -340,6 +347,8 @@ impl SummaryJob {
                     })?;
                 }
             }
+            query.since = Some(since_ms);
+            end_ms = end_ms.max(windows.end_of_counted(scan, member, query, last.start)?);
         }
         Ok(end_ms)
     }
@@ -367,10 +376,15 @@ impl SummaryJob {
         let mut irreplaceable = Vec::new();
         let mut flagged = BTreeSet::new();
         if let (Some(kept), Some(since_ms), Some(until_ms)) = (kept, query.since, query.until) {
-            if let Some(expiry) = kept.expiry {
+            if let Some(expiry) = kept.cut.expiry {
                 let intact_ms = self.first_intact_ms(scan, member, query, expiry.last_ms)?;
-                irreplaceable =
-                    kept.irreplaceable(scan, &own, &windows, since_ms..until_ms.min(intact_ms))?;
+                irreplaceable = kept.irreplaceable(
+                    scan,
+                    &own,
+                    (member, query),
+                    &windows,
+                    since_ms..until_ms.min(intact_ms),
+                )?;
             }
             if !windows.counters.is_empty() {
                 flagged = kept.flagged(scan, &own, &self.left_out_name(), since_ms..until_ms)?;
@@ -498,6 +512,9 @@ impl SummaryJob {
         let mut window = i64::MIN..i64::MIN;
         let mut numbers = BTreeSet::new();
         let mut previous = Vec::new();
+        let archived = member.origin().filter(|_| is_default_archive(&self.plan));
+        let caption = archived.map(|origin| self.plan.captions.of(origin)).unwrap_or_default();
+        let declared = caption.declared_keys();
         scan.readings(&[member], query, &mut |item| {
             if item.time >= window.end {
                 // A window that gets no summary takes no room.
@@ -515,11 +532,11 @@ impl SummaryJob {
                         || numbers.contains(name)
                         || self.plan.time_fields.iter().any(|time| time == name)
                         || (kind == FieldType::NumberInText
-                            && is_hex_code(&FieldRef::of_listed(name).value(item)))
+                            && is_hex_code(&FieldRef::of_key(name).value(item)))
                     {
                         return;
                     }
-                    if numbers.len() < NUMBERS_MAX {
+                    if numbers.len() < NUMBERS_MAX || declared.iter().any(|key| is_same_field(key, name)) {
                         numbers.insert(name.to_owned());
                     } else {
                         let topic = &item.origin.topic;
@@ -578,7 +595,7 @@ impl SummaryJob {
 fn default_fields(numbers: &BTreeSet<String>, points: &[DeclaredPoint]) -> Vec<(String, Aggregate)> {
     let mut taken: BTreeSet<String> =
         [SUMMARY_TIME, SUMMARY_REVISION, SUMMARY_TAGS, COUNT].map(str::to_owned).into();
-    let counters = points.iter().filter(|point| numbers.contains(&point.key));
+    let counters = points.iter().filter(|point| numbers.iter().any(|name| is_same_field(name, &point.key)));
     let increases: Vec<_> = counters
         .filter_map(|point| Some((format!("{}{INCREASE_ENDING}", point.key), point.increase()?)))
         .collect();
@@ -586,7 +603,7 @@ fn default_fields(numbers: &BTreeSet<String>, points: &[DeclaredPoint]) -> Vec<(
 
     let levels = numbers.iter().flat_map(|number| {
         DEFAULT_AGGREGATES.map(|(ending, function)| {
-            (format!("{number}{ending}"), Aggregate::of(function, Some(field_named(number))))
+            (format!("{number}{ending}"), Aggregate::of(function, Some(FieldRef::of_key(number))))
         })
     });
     let states =

@@ -7,12 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use gatewayd_base::sort::CollectTree;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_series::{
-    Expiry, FieldRef, Member, Origin, Query, QueryError, Scan, Snapshot, Value, times_stored_before,
+    Aggregate, FieldRef, Function, Member, Origin, Query, QueryError, Scan, Snapshot, Value,
+    times_stored_before,
 };
 
+use super::cut::Cut;
+use super::job::COUNT;
 use super::windows::Windows;
+use crate::plan::Plan;
 
 /// The summaries that are looked up at once.
 const PAGE_SUMMARIES: usize = 4096;
@@ -20,14 +24,22 @@ const PAGE_SUMMARIES: usize = 4096;
 /// The collection that a rule's `keep` has made.
 pub(super) struct KeptSummaries<'k> {
     members: BTreeMap<&'k Origin, &'k Member>,
-    /// Of the collection that the rule reads.
-    pub expiry: Option<Expiry>,
+    /// The member of a summary that counts its readings, and how it does.
+    count: Option<(FieldRef, Aggregate)>,
+    pub cut: Cut,
 }
 
 impl<'k> KeptSummaries<'k> {
-    pub fn new(snapshot: &'k Snapshot, expiry: Option<Expiry>) -> Self {
+    pub fn new(snapshot: &'k Snapshot, plan: &Plan, cut: Cut) -> Self {
         let members = snapshot.members().iter().filter_map(|member| Some((member.origin()?, member)));
-        Self { members: members.collect_tree(), expiry }
+        let fields = &plan.settings.aggregates;
+        let count = if fields.is_empty() {
+            Some((FieldRef::of_listed(COUNT), Aggregate::of(Function::Count, None)))
+        } else {
+            let own = fields.iter().find(|(_, aggregate)| aggregate.function == Function::Count);
+            own.map(|(name, aggregate)| (FieldRef::of_listed(name), aggregate.clone()))
+        };
+        Self { members: members.collect_tree(), count, cut }
     }
 
     /// The starts of the first windows within `span` in whose summaries a field is true.
@@ -48,33 +60,71 @@ impl<'k> KeptSummaries<'k> {
         Ok(starts)
     }
 
-    /// The windows within `span` whose summaries are older than the removal, as ascending spans.
+    /// The windows within `span` whose summaries may know of readings that have expired, as ascending spans.
+    /// `readings` are the series and the query from which new ones would be made.
     pub fn irreplaceable(
         &self,
         scan: &mut Scan<'_>,
         origin: &Origin,
+        readings: (&Member, &Query),
         windows: &Windows,
         span: Range<i64>,
     ) -> Result<Vec<Range<i64>>, QueryError> {
         let mut spans: Vec<Range<i64>> = Vec::new();
-        let Some((member, expiry)) = self.members.get(origin).zip(self.expiry) else { return Ok(spans) };
+        let Some((member, expiry)) = self.members.get(origin).zip(self.cut.expiry) else { return Ok(spans) };
         let mut query = Query { since: Some(span.start), until: Some(span.end), ..Query::default() };
         let mut charge = scan.charge();
         while query.since < query.until {
-            let times = times_stored_before(scan, member, &query, expiry.removed_at_ms, PAGE_SUMMARIES)?;
+            let all = times_stored_before(scan, member, &query, i64::MAX, PAGE_SUMMARIES)?;
+            let Some(end_ms) = all.last().map(|last_ms| windows.containing(*last_ms).end) else { break };
+            let mut page = Query { until: Some(end_ms), ..query.clone() };
+            let mut times = times_stored_before(scan, member, &page, expiry.removed_at_ms, PAGE_SUMMARIES)?;
+
+            // Retention dates a removal by a clock of its own, which lags after a leap. So a summary that seems to be
+            // newer may not be.
+            if times.len() < all.len() {
+                times.extend(all.iter().filter(|time_ms| Some(**time_ms) < self.cut.overdue_until_ms));
+                page.until = Some(end_ms.min(windows.containing(expiry.last_ms).end));
+                times.extend(self.with_more_readings(scan, member, &page, readings)?);
+                times.compact_sort();
+            }
+
             for window in times.iter().map(|time_ms| windows.containing(*time_ms)) {
-                query.since = Some(window.end);
                 match spans.last_mut().filter(|last| last.end >= window.start) {
                     Some(last) => last.end = window.end,
                     None => spans.push(window),
                 }
             }
             charge.set(size_of_val(&*spans))?;
-            if times.len() < PAGE_SUMMARIES {
-                break;
-            }
+            query.since = Some(end_ms);
         }
         Ok(spans)
+    }
+
+    /// The times of the summaries in `page` that count more readings than are stored.
+    fn with_more_readings(
+        &self,
+        scan: &mut Scan<'_>,
+        summaries: &Member,
+        page: &Query,
+        (readings, query): (&Member, &Query),
+    ) -> Result<Vec<i64>, QueryError> {
+        let Some((field, count)) = self.count.clone().filter(|_| page.since < page.until) else {
+            return Ok(Vec::new());
+        };
+        let mut missing = BTreeMap::new();
+        scan.fields(&[summaries], page, &[field], &mut |item, values| {
+            missing.extend(values[0].number().map(|count| (item.time, count)));
+            true
+        })?;
+        let stored = Query { since: page.since, until: page.until, aggregates: vec![count], ..query.clone() };
+        scan.buckets(&[readings], &stored, &mut |bucket| {
+            if let Some(count) = bucket.start.and_then(|start_ms| missing.get_mut(&start_ms)) {
+                *count -= bucket.values[0].number().unwrap_or_default();
+            }
+            true
+        })?;
+        Ok(missing.into_iter().filter(|(_, count)| *count > 0.0).map(|(time_ms, _)| time_ms).collect())
     }
 }
 

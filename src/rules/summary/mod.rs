@@ -4,9 +4,13 @@
 //! A reading from before it marks its series and window, and marked windows are summarised again with a
 //! higher revision. So a clock that was set back closes nothing twice, and one that has leapt ahead and
 //! returned leaves no window out.
+//!
+//! A replay writes from snapshots of its own, so no revision runs beside it. What it overwrites or empties for lack of a
+//! late reading is still marked when it ends.
 
 mod calculated;
 mod causes;
+mod cut;
 mod declared;
 mod emptied;
 mod job;
@@ -149,6 +153,10 @@ enum Work {
     },
 }
 
+/// Holds a rule's revisions back until it is dropped, however its replay ends. The rules' next turn sees that.
+#[derive(Debug, Default)]
+pub struct RevisionHold(Arc<()>);
+
 /// The state of a rule with `every`.
 #[derive(Debug)]
 pub(crate) struct Summaries {
@@ -161,6 +169,11 @@ pub(crate) struct Summaries {
     /// The end of the oldest window that waits for a revision.
     marked_end_ms: Option<i64>,
     is_revising: bool,
+    /// Shared with each replay under way.
+    hold: RevisionHold,
+    /// What a job has last left out. It stays until a pass through all series finds no fault.
+    fault: Option<String>,
+    has_pass_fault: bool,
     /// The ticket of its last job.
     pub last_ticket: u64,
     work: Work,
@@ -171,6 +184,9 @@ impl Summaries {
         let is_revising = table.rows_from(0).any(|(.., marked)| !marked.revising.0.is_empty());
         Self {
             is_revising,
+            hold: RevisionHold::default(),
+            fault: None,
+            has_pass_fault: false,
             table,
             progress,
             windows: Windows::default(),
@@ -187,6 +203,7 @@ impl Summaries {
         self.windows = Windows::of(plan);
         self.wait_ms = millis(plan.settings.wait);
         self.work = Work::Idle;
+        self.fault = None;
         let Some(old_ms) = self.progress.next_ms else { return };
         let next_ms = self.set_next(old_ms);
         if next_ms != old_ms {
@@ -252,6 +269,11 @@ impl Summaries {
         self.progress.pass.is_some() || self.is_revising
     }
 
+    /// The end of the oldest marked window, unless a replay is under way.
+    fn revisable_end_ms(&self) -> Option<i64> {
+        self.marked_end_ms.filter(|_| Arc::strong_count(&self.hold.0) == 1)
+    }
+
     /// When [`Summaries::close_windows`] has something to do, on the clock of the timers.
     pub fn due_ms(&self, now: Moment) -> Option<i64> {
         if let Work::Paused(until_ms) = self.work {
@@ -264,7 +286,7 @@ impl Summaries {
         let due = |end_ms: i64| {
             end_ms.saturating_add(self.wait_ms).saturating_sub(now.wall_ms).saturating_add(now.listened_ms)
         };
-        let revision = self.marked_end_ms.map(|end_ms| due(end_ms).max(self.progress.revise_from_ms));
+        let revision = self.revisable_end_ms().map(|end_ms| due(end_ms).max(self.progress.revise_from_ms));
         revision.into_iter().chain([due(next_end_ms)]).min()
     }
 
@@ -288,7 +310,7 @@ impl Summaries {
             self.set_next(border_ms);
             self.progress.pass = Some(Pass { span: next_ms..border_ms, after: None });
         }
-        let has_marks = self.marked_end_ms.is_some_and(|end_ms| end_ms <= border_ms);
+        let has_marks = self.revisable_end_ms().is_some_and(|end_ms| end_ms <= border_ms);
         if has_marks && now.listened_ms >= self.progress.revise_from_ms {
             self.progress.revision += 1;
             self.progress.revise_from_ms = now.listened_ms + REVISION_INTERVAL_MS;
@@ -300,10 +322,18 @@ impl Summaries {
 
     /// A number for a replay of stored windows, and the border before which it must stay. `None` before the
     /// clock was first trusted.
-    pub fn reserve_revision(&mut self) -> Option<(u64, i64)> {
+    pub fn begin_replay(&mut self) -> Option<(u64, i64, RevisionHold)> {
         let next_ms = self.progress.next_ms?;
+        // The replay does not wait for a revision under way. The rest of that follows it, with a higher number.
+        if std::mem::take(&mut self.is_revising) {
+            self.change_marks(|marked| marked.revising.0.drain(..).for_each(|span| marked.waiting.add(span)));
+            self.find_oldest_mark();
+            if self.progress.pass.is_none() {
+                self.work = Work::Idle;
+            }
+        }
         self.progress.revision += 1;
-        Some((self.progress.revision, next_ms))
+        Some((self.progress.revision, next_ms, RevisionHold(Arc::clone(&self.hold.0))))
     }
 
     pub const fn is_running(&self) -> bool {
@@ -359,8 +389,16 @@ impl Summaries {
                 Work::Paused(listened_ms + RETRY_PAUSE_MS)
             }
             Ok(page) => {
-                counters.fault = None;
-                page.fault.into_iter().for_each(|fault| counters.note_fault(fault));
+                let is_pass = self.progress.pass.is_some();
+                if let Some(fault) = page.fault {
+                    counters.note_fault(fault.clone());
+                    self.fault = Some(fault);
+                    self.has_pass_fault |= is_pass;
+                }
+                if is_pass && page.is_last && !std::mem::take(&mut self.has_pass_fault) {
+                    self.fault = None;
+                }
+                counters.fault.clone_from(&self.fault);
                 Work::Publishing {
                     reviews: page.reviews,
                     summaries: page.summaries.into_iter(),

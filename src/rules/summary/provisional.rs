@@ -39,16 +39,30 @@ impl Provisional {
         Some(Self { span: read_signed(reader)?..read_signed(reader)?, digest: reader.integer()? })
     }
 
-    fn of(scan: &mut Scan<'_>, member: &Member, query: &Query, span: Range<i64>) -> Result<Self, QueryError> {
+    fn of(
+        scan: &mut Scan<'_>,
+        member: &Member,
+        (query, windows): (&Query, &Windows),
+        span: Range<i64>,
+    ) -> Result<Self, QueryError> {
         let query = Query { since: Some(span.start), until: Some(span.end), ..query.clone() };
         let mut digest: u64 = 1;
+        let mut add = |byte: u8| digest = (digest ^ u64::from(byte)).wrapping_mul(DIGEST_FACTOR);
         CounterReport::buckets(scan, &[member], &query, &mut |bucket, has_left_out| {
             let numbers = bucket.values.iter().flat_map(|value| value.number().unwrap_or(0.0).to_le_bytes());
-            for byte in numbers.chain(has_left_out.then_some(1)) {
-                digest = (digest ^ u64::from(byte)).wrapping_mul(DIGEST_FACTOR);
-            }
+            numbers.chain(has_left_out.then_some(1)).for_each(&mut add);
             true
         })?;
+
+        // The verdict on the valid totals may change while the published one stays.
+        for point in &windows.points {
+            point.count(scan, member, &query, &mut |_, counted| {
+                let irregular_ms = counted.irregular.into_iter().flat_map(<[i64; 2]>::from);
+                let times_ms = irregular_ms.chain(counted.jump.map(|jump| jump.at_ms));
+                times_ms.flat_map(i64::to_le_bytes).chain(counted.increase.to_le_bytes()).for_each(&mut add);
+                true
+            })?;
+        }
         Ok(Self { span, digest })
     }
 }
@@ -73,7 +87,7 @@ impl Review {
         let mut from_ms = made.provisional_from_ms;
         if let Some(known) = known {
             CounterReport::take(scan);
-            let has_changed = Provisional::of(scan, member, &query, known.span.clone())? != *known;
+            let has_changed = Provisional::of(scan, member, (&query, windows), known.span.clone())? != *known;
             if has_changed && !made.spans.covers(&known.span) {
                 review.outdated = Some(known.span.clone());
             }
@@ -84,7 +98,7 @@ impl Review {
         let end_ms = known.map(|known| known.span.end).max(made.spans.0.last().map(|span| span.end));
         if let Some((from_ms, end_ms)) = from_ms.zip(end_ms) {
             let span = windows.containing(from_ms).start..end_ms;
-            review.provisional = Some(Provisional::of(scan, member, &query, span)?);
+            review.provisional = Some(Provisional::of(scan, member, (&query, windows), span)?);
         }
         Ok(review)
     }

@@ -76,8 +76,8 @@ impl CsvCaptions {
         let Some(field) = aggregate.field_ref() else {
             return prefix + &function;
         };
-        let fields = || self.series.values().map(|(_, caption)| caption.field(&field.key_in(caption)));
-        let name = common(fields().map(|field| field.name)).unwrap_or_else(|| field.heading_key());
+        let fields = || self.series.values().map(|(_, caption)| caption.field(&field.key()));
+        let name = common(fields().map(|field| field.name)).unwrap_or_else(|| field_key(&field.to_string()));
         let unit = common(fields().map(|field| field.unit)).and_then(|unit| match aggregate.function {
             // The unit of an integral is that of its field times a time, which only the user can name.
             Function::Count | Function::CountDistinct | Function::Starts | Function::Integral => None,

@@ -30,6 +30,8 @@ const COUNTER_COLUMNS: [&str; 1] = ["consumption"];
 const STATE_COLUMNS: [&str; 4] = ["state", "hours", "starts", "other_hours"];
 const REPORT_COLUMNS: [&str; 2] = ["group", "alarms"];
 const TOTAL_COLUMNS: [&str; 1] = ["declared_consumption"];
+/// They come last in a report too.
+const LATER_GAUGE_COLUMNS: [&str; 2] = ["time_avg", "time_avg_approximate"];
 const MEAN_DECIMALS_MIN: u8 = 3;
 /// Enough to tell single seconds apart.
 const HOURS_DECIMALS: u8 = 4;
@@ -42,7 +44,7 @@ type Cell = (&'static str, Option<String>);
 pub fn record_csv(record: &MonthlyRecord, zone: &TimeZone, dialect: Dialect) -> String {
     let kind = PointKind::of_name(&record.kind);
     let own_columns: &[&str] = match kind {
-        PointKind::Gauge => &GAUGE_COLUMNS,
+        PointKind::Gauge => &[&GAUGE_COLUMNS[..], &LATER_GAUGE_COLUMNS].concat(),
         PointKind::Counter | PointKind::Amount => &COUNTER_COLUMNS,
         PointKind::State => &STATE_COLUMNS,
     };
@@ -64,8 +66,16 @@ impl ReportCsv {
     #[must_use]
     pub fn new(zone: &TimeZone, dialect: Dialect) -> Self {
         Self(Table::new(
-            [&COLUMNS[..], &COUNTER_COLUMNS, &STATE_COLUMNS, &REPORT_COLUMNS, &GAUGE_COLUMNS, &TOTAL_COLUMNS]
-                .concat(),
+            [
+                &COLUMNS[..],
+                &COUNTER_COLUMNS,
+                &STATE_COLUMNS,
+                &REPORT_COLUMNS,
+                &GAUGE_COLUMNS,
+                &TOTAL_COLUMNS,
+                &LATER_GAUGE_COLUMNS,
+            ]
+            .concat(),
             zone,
             dialect,
         ))
@@ -212,6 +222,8 @@ impl Table {
             ("mean", period.mean.map(rounded)),
             ("time_mean", period.time_mean.map(rounded)),
             ("time_mean_approximate", period.time_mean.map(|_| period.time_mean_approximate.to_string())),
+            ("time_avg", period.time_avg.map(rounded)),
+            ("time_avg_approximate", period.time_avg.map(|_| period.time_avg_approximate.to_string())),
             ("invalid", Some(period.invalid.to_string())),
             self.number("max", period.max),
             ("unit", record.unit.clone()),

@@ -4,6 +4,7 @@ use crate::query::Query;
 use crate::query::calculation::Calculation;
 use crate::query::condition::FieldRef;
 use crate::query::states::State;
+use crate::terms::captions::is_same_field;
 
 /// An aggregate function.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -116,7 +117,18 @@ impl Aggregate {
         if let Argument::State(state) = &self.argument { Some(state) } else { None }
     }
 
-    pub(crate) fn is_of_default_field(&self) -> bool {
+    /// Whether both compute the same, however they spell their field.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        let key_of = |one: &Self| one.field_ref().map(|field| field.key()).unwrap_or_default();
+        (self.function, &self.argument, self.gap_max_ms)
+            == (other.function, &other.argument, other.gap_max_ms)
+            && is_same_field(&key_of(self), &key_of(other))
+    }
+
+    /// Whether it needs a field, and names none.
+    #[must_use]
+    pub fn is_of_default_field(&self) -> bool {
         self.field.is_none() && !matches!(self.function, Function::Count | Function::Calculation)
     }
 

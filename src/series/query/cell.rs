@@ -217,6 +217,12 @@ impl Cell {
         statistics.counted = Some((begin.min(from), end.max(to)));
     }
 
+    /// A counter's increase, and the times between which it was counted.
+    pub fn counted(&self) -> Option<(f64, (i64, i64))> {
+        let statistics = self.statistics.as_ref()?;
+        Some((statistics.increase(), statistics.counted?))
+    }
+
     pub fn mark_left_out(&mut self) {
         self.statistics.get_or_insert_default().has_left_out = true;
     }

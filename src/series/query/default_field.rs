@@ -8,7 +8,6 @@ use crate::query::condition::FieldRef;
 use crate::query::snapshot::Member;
 use crate::query::{Query, QueryError, Scan, Source};
 use crate::terms::fields::{FieldType, field_types};
-use crate::terms::path::Path;
 
 /// Readings at each end of the span from which the fields of a series are learnt.
 const SAMPLED_READINGS: usize = 16;
@@ -120,11 +119,7 @@ impl Found {
                     || matches!(function, Function::First | Function::Last)
                     || function.is_of_states())
         };
-        let of = |name: &String| {
-            let parsed = if name.contains('"') { None } else { Path::parse(name) };
-            let path = parsed.unwrap_or_else(|| Path::name(name));
-            Aggregate { field: Some(FieldRef::of_path(path)), ..aggregate.clone() }
-        };
+        let of = |name: &String| Aggregate { field: Some(FieldRef::of_key(name)), ..aggregate.clone() };
         let mut all: Vec<_> =
             self.others.iter().filter(|(_, found)| fits(**found)).map(|(name, _)| of(name)).collect();
         if self.has_value || all.is_empty() {

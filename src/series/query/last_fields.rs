@@ -12,13 +12,15 @@ use crate::query::{Query, QueryError, Scan, uploads};
 use crate::storage::kept::KeptValues;
 use crate::storage::last_live;
 use crate::storage::registry::Extent;
-use crate::terms::captions::{SentField, SeriesCaption, field_key, ranked_keys};
+use crate::terms::captions::{
+    SentField, SeriesCaption, field_key, has_other_spellings, is_same_field, ranked_keys,
+};
 use crate::terms::document::Payload;
-use crate::terms::fields::{LongArrays, each_listed_field};
+use crate::terms::fields::{FieldKey, each_value, parse_value};
 use crate::terms::origin::Origin;
 use crate::terms::path::Kind;
 use crate::terms::reading::Item;
-use crate::terms::value::{Value, number_in};
+use crate::terms::value::Value;
 
 const FIELDS_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 256;
@@ -41,7 +43,7 @@ const INTERVAL_AGE_MS_MAX: u64 = 60_000;
 /// The last value of each field, with the time of its reading.
 #[derive(Clone, Debug, Default)]
 pub struct LastFields {
-    /// By [`field_key`]. Names that begin with `_` are the gateway's own, and are left out.
+    /// By [`field_key`]. Names that begin with `_` are the gateway's own, and are left out unless they are sought.
     pub values: BTreeMap<String, (Value, i64)>,
     /// The fields that a reading has since named without a value: as `null`, or among the `_errors` of a poll.
     pub failed: BTreeSet<String>,
@@ -58,6 +60,28 @@ pub struct LastFields {
     /// The time of the reading for [`Self::note_beside`]. A search goes on until there, since that may have the only
     /// value of a field.
     beside_ms: Option<i64>,
+}
+
+/// The fields that [`LastFields`] must not leave out, wherever they stand in a payload.
+#[derive(Debug, Default)]
+pub struct SoughtFields<'k> {
+    declared: Vec<FieldKey<'k>>,
+    wanted: Vec<FieldKey<'k>>,
+}
+
+impl<'k> SoughtFields<'k> {
+    /// The declared fields of a series and the `wanted` ones. Only for those does a search go beyond the last readings.
+    #[must_use]
+    pub fn new(caption: &'k SeriesCaption, wanted: &'k [String]) -> Self {
+        Self {
+            declared: caption.declared_keys().into_iter().map(FieldKey::new).collect(),
+            wanted: wanted.iter().map(|key| FieldKey::new(key)).collect(),
+        }
+    }
+
+    fn has(&self, key: &str) -> bool {
+        self.declared.iter().chain(&self.wanted).any(|one| one.written == key)
+    }
 }
 
 /// How far a search goes on behind a reading.
@@ -117,7 +141,7 @@ impl LastFields {
         }
     }
 
-    /// Takes the readings that have come since the last call. `wanted` are the fields that must not be left out.
+    /// Takes the readings that have come since the last call.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -125,20 +149,20 @@ impl LastFields {
         &mut self,
         scan: &mut Scan<'_>,
         member: &Member,
-        wanted: &[String],
+        sought: &SoughtFields<'_>,
         now_ms: i64,
     ) -> Result<(), QueryError> {
         let before = std::mem::take(self);
         let live = before.live.refreshed(scan, member);
         // The newest reading is known without a chunk, and most devices send all fields in each.
         let mut query = Query { newest_first: true, until: live.until_ms, ..Query::default() };
-        self.note_first(scan, member, &query, wanted)?;
+        self.note_first(scan, member, &query, sought)?;
         // A reading from the future must not hide the live ones that have arrived since.
         let present_ms = now_ms.saturating_add(AHEAD_MS_MAX);
         if self.newest_ms.is_some_and(|newest_ms| newest_ms > present_ms) && !live.came_last {
             let ahead = std::mem::take(self);
             query.until = Some(present_ms);
-            self.note_first(scan, member, &query, wanted)?;
+            self.note_first(scan, member, &query, sought)?;
             if self.newest_ms.is_none() {
                 *self = ahead;
                 query.until = live.until_ms;
@@ -151,7 +175,7 @@ impl LastFields {
         let since = before.newest_ms.filter(|before_ms| *before_ms <= newest_ms);
         let repeats_all = || before.values.keys().all(|key| self.values.contains_key(key));
         let is_whole = since.is_some_and(|since_ms| since_ms == newest_ms || repeats_all())
-            || self.look_back(scan, member, &Query { since, ..query.clone() }, wanted)?;
+            || self.look_back(scan, member, &Query { since, ..query.clone() }, sought)?;
         if since.is_some() {
             before.failed.into_iter().for_each(|key| self.add_failed(key));
             let first_ms = member.extent().first;
@@ -159,9 +183,9 @@ impl LastFields {
             for (key, value) in kept {
                 // A value from beside may be newer than the newest reading.
                 if value.1 <= present_ms {
-                    self.add_if_newer(key, value, wanted);
+                    self.add_if_newer(key, value, sought);
                 } else {
-                    self.add(key, value, wanted);
+                    self.add(key, value, sought);
                 }
             }
         }
@@ -183,11 +207,20 @@ impl LastFields {
         ranked_keys(&self.values, self.newest_ms, origin, main, &caption.point_keys())
     }
 
+    /// The last value of a field and its time, by any spelling of its key.
+    #[must_use]
+    pub fn get(&self, key: &str) -> Option<&(Value, i64)> {
+        self.values.get(key).or_else(|| {
+            let mut all = has_other_spellings(key).then(|| self.values.iter())?;
+            all.find(|(known, _)| is_same_field(known, key)).map(|(_, value)| value)
+        })
+    }
+
     /// The last values of some fields, in the order of `keys`.
     #[must_use]
     pub fn sent(&self, keys: &[String]) -> Vec<SentField> {
         let sent = |key: &String| {
-            let (value, time_ms) = self.values.get(key)?.clone();
+            let (value, time_ms) = self.get(key)?.clone();
             Some(SentField { key: key.clone(), value, time_ms })
         };
         keys.iter().filter_map(sent).collect()
@@ -228,10 +261,10 @@ impl LastFields {
         scan: &mut Scan<'_>,
         member: &Member,
         query: &Query,
-        wanted: &[String],
+        sought: &SoughtFields<'_>,
     ) -> Result<(), QueryError> {
         scan.readings(&[member], query, &mut |item| {
-            self.note(item, wanted);
+            self.note(item, sought);
             false
         })
     }
@@ -242,14 +275,14 @@ impl LastFields {
         scan: &mut Scan<'_>,
         member: &Member,
         query: &Query,
-        wanted: &[String],
+        sought: &SoughtFields<'_>,
     ) -> Result<bool, QueryError> {
         let (mut readings, mut bytes, mut goes_on) = (0, 0, true);
         scan.readings(&[member], query, &mut |item| {
-            self.note(item, wanted);
+            self.note(item, sought);
             readings += 1;
             bytes += item.payload.len();
-            let has_wanted = wanted.iter().all(|key| self.values.contains_key(key))
+            let has_wanted = sought.wanted.iter().all(|key| self.get(key.written).is_some())
                 && self.beside_ms.is_none_or(|beside_ms| item.time < beside_ms);
             goes_on = bytes < BYTES_MAX && readings < if has_wanted { READINGS_MAX } else { SEARCHED_MAX };
             goes_on
@@ -258,14 +291,14 @@ impl LastFields {
     }
 
     /// Takes a reading of another series of the same device, unless a reading that was not looked at may be newer.
-    pub fn note_beside(&mut self, item: &Item<'_>, wanted: &[String]) {
+    pub fn note_beside(&mut self, item: &Item<'_>, sought: &SoughtFields<'_>) {
         if item.time < self.whole_since_ms {
             return;
         }
         let mut beside = Self::default();
-        beside.note(item, wanted);
+        beside.note(item, sought);
         for (key, value) in beside.values {
-            self.add_if_newer(key, value, wanted);
+            self.add_if_newer(key, value, sought);
         }
     }
 
@@ -275,12 +308,12 @@ impl LastFields {
         &mut self,
         kept: &KeptValues,
         origin: &Origin,
-        wanted: &[String],
+        sought: &SoughtFields<'_>,
         is_shown: &dyn Fn(&str) -> bool,
     ) {
         let mut expired = Self::default();
         for item in kept.items(origin) {
-            expired.note(&item, wanted);
+            expired.note(&item, sought);
         }
         if self.newest_ms.is_none() {
             *self = Self { whole_since_ms: i64::MIN, ..expired };
@@ -291,42 +324,57 @@ impl LastFields {
             let is_last =
                 self.values.get(&key).map_or(value.1 >= self.whole_since_ms, |known| known.1 < value.1);
             if is_last && is_shown(&key) {
-                self.add_if_newer(key, value, wanted);
+                self.add_if_newer(key, value, sought);
             }
         }
     }
 
-    fn add_if_newer(&mut self, key: String, value: (Value, i64), wanted: &[String]) {
+    fn add_if_newer(&mut self, key: String, value: (Value, i64), sought: &SoughtFields<'_>) {
         match self.values.get_mut(&key) {
             Some(known) if known.1 < value.1 => *known = value,
-            _ => self.add(key, value, wanted),
+            _ => self.add(key, value, sought),
         }
     }
 
     /// Takes the fields of a reading that no newer one has had.
-    fn note(&mut self, item: &Item<'_>, wanted: &[String]) {
+    fn note(&mut self, item: &Item<'_>, sought: &SoughtFields<'_>) {
         self.newest_ms.get_or_insert(item.time);
         self.whole_since_ms = item.time;
-        if matches!(Payload::of(item.payload), Payload::Binary(_)) {
+        each_value(item.payload, &sought.declared, &mut |name, kind, text| {
+            self.note_value(name, (kind, text), item.time, sought);
+        });
+        // A request may name a field that is neither declared nor listed.
+        for key in &sought.wanted {
+            if self.get(key.written).is_none()
+                && let Payload::Object(json) | Payload::Json(json) = Payload::of(item.payload)
+                && let Some((kind, text)) = key.look_up(json)
+            {
+                self.note_value(key.written, (kind, &text), item.time, sought);
+            }
+        }
+    }
+
+    fn note_value(
+        &mut self,
+        name: &str,
+        (kind, text): (Kind, &str),
+        time_ms: i64,
+        sought: &SoughtFields<'_>,
+    ) {
+        if let Some(failed) = name.strip_prefix("_errors.") {
+            return self.add_failed(field_key(failed));
+        }
+        let is_internal = name.starts_with('_') && !sought.has(name);
+        if is_internal || name.len() > NAME_BYTES_MAX || self.values.contains_key(name) {
             return;
         }
-        each_listed_field(item.payload, LongArrays::Cut, &mut |name, kind, text| {
-            let is_null = kind == Kind::Word && text == "null";
-            if let Some(failed) = name.strip_prefix("_errors.").or_else(|| is_null.then_some(name)) {
-                return self.add_failed(field_key(failed));
-            }
-            if name.starts_with('_') || name.len() > NAME_BYTES_MAX || self.values.contains_key(name) {
-                return;
-            }
-            let value = match (kind, number_in(text)) {
-                (Kind::Number, Some(number)) => Value::Number(number),
-                (Kind::String, Some(number)) if !is_code(text) => Value::Number(number),
-                (Kind::String, _) => Value::Text(shortened(text, TEXT_CHARS_MAX).into()),
-                (Kind::Word, _) => Value::Truth(text == "true"),
-                _ => return,
-            };
-            self.add(field_key(name), (value, item.time), wanted);
-        });
+        let value = match parse_value(kind, text) {
+            Value::Missing => return,
+            Value::Null => return self.add_failed(field_key(name)),
+            Value::Text(_) => Value::Text(shortened(text, TEXT_CHARS_MAX).into()),
+            other => other,
+        };
+        self.add(field_key(name), (value, time_ms), sought);
     }
 
     fn add_failed(&mut self, key: String) {
@@ -335,28 +383,22 @@ impl LastFields {
         }
     }
 
-    fn add(&mut self, key: String, value: (Value, i64), wanted: &[String]) {
+    fn add(&mut self, key: String, value: (Value, i64), sought: &SoughtFields<'_>) {
         // The nested metadata of an envelope, such as a LoRaWAN uplink, must not crowd out the values that follow it.
         let is_nested = |key: &str| key.contains(['.', '[']);
         if self.values.len() >= FIELDS_MAX
             && !is_nested(&key)
             && !self.values.contains_key(&key)
             && let Some(nested) =
-                self.values.keys().rfind(|known| is_nested(known) && !wanted.contains(known)).cloned()
+                self.values.keys().rfind(|known| is_nested(known) && !sought.has(known)).cloned()
         {
             self.values.remove(&nested);
         }
 
-        if self.values.len() < FIELDS_MAX || wanted.contains(&key) {
+        if self.values.len() < FIELDS_MAX || sought.has(&key) {
             self.values.entry(key).or_insert(value);
         }
     }
-}
-
-/// Whether a text has only digits, some of which a number would lose: leading zeros, or the end of a long code.
-fn is_code(text: &str) -> bool {
-    let loses_digits = text.len() > f64::DIGITS as usize || text.len() > 1 && text.starts_with('0');
-    loses_digits && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// See [`LastFields::interval_ms`]. `query` selects the readings, the newest first.

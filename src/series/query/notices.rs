@@ -26,9 +26,9 @@ pub(super) struct Notice {
     /// `None` for any series.
     origin: Option<Origin>,
     /// Its first and its last millisecond.
-    times: (i64, i64),
+    pub times: (i64, i64),
     /// The largest jump within these times.
-    jump: Option<CounterJump>,
+    pub jump: Option<CounterJump>,
     /// Why results have no value, or are 0.
     reason: Option<String>,
 }

@@ -39,10 +39,16 @@ impl<'s> Change<'s> {
     pub fn keep_bounds(&mut self, rows: &mut Rows<'_>, now_ms: Option<i64>) -> Result<(), StoreError> {
         let mut left = CHUNKS_MAX;
         self.keep_retention(rows, now_ms, &mut left)?;
+
+        // What this loop removes is listed apart.
+        let earlier = std::mem::take(&mut self.outcome.removals.others);
         for (name, bytes) in self.collection_bytes() {
             let bytes_max = self.limits.in_force(name).bytes_max;
             self.keep_bytes(rows, [(name, bytes)].into(), bytes_max, &mut left)?;
         }
+        let removals = &mut self.outcome.removals;
+        removals.for_own_size.extend(std::mem::replace(&mut removals.others, earlier));
+
         let mut bytes_max = self.usable_bytes.saturating_sub(self.log.bytes());
         if let Some(hold) = self.hold {
             bytes_max = bytes_max.min(hold.chunk_limit_bytes(self.registry, self.staged_bytes_change));

@@ -18,7 +18,7 @@ use crate::storage::limits::Limits;
 use crate::storage::names::{Deletion, NameRecords};
 use crate::storage::offsets::{Marks, Offsets};
 use crate::storage::registry::{Extent, Registry, SeriesId, SeriesState, put_name};
-use crate::storage::retention::{Cause, Removal};
+use crate::storage::retention::{Cause, Removal, Removals};
 use crate::storage::staging::{LogChange, StagingLog};
 use crate::storage::store::{FILE_BYTES_MIN, Hold, SeriesCounters, accepts};
 use crate::storage::tail::Tail;
@@ -39,7 +39,7 @@ pub(crate) struct Outcome {
     /// For each series that has lost chunks for lack of room, the newest time in them.
     pub evicted_ms: BTreeMap<SeriesId, i64>,
     pub marks: BTreeMap<Box<str>, Marks>,
-    pub removals: Vec<Removal>,
+    pub removals: Removals,
     /// Series whose records were removed because they hold nothing.
     pub removed: BTreeSet<SeriesId>,
     /// All gaps of each series whose gaps have changed.
@@ -350,7 +350,7 @@ impl Change<'_> {
             first_ms,
             last_ms,
         }
-        .add_to(&mut self.outcome.removals);
+        .add_to(&mut self.outcome.removals.others);
     }
 
     pub fn remove_chunk(

@@ -122,6 +122,21 @@ impl Removal {
     }
 }
 
+/// Removals, with those apart that were for a collection's own `bytes_max`. [`Cause`] is frozen, and cannot tell them
+/// from those for a full file.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Removals {
+    pub for_own_size: Vec<Removal>,
+    pub others: Vec<Removal>,
+}
+
+impl Removals {
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.for_own_size.is_empty() && self.others.is_empty()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

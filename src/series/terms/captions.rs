@@ -2,6 +2,7 @@
 
 mod coverage;
 mod entities;
+mod keys;
 mod kinds;
 mod limits;
 mod meters;
@@ -23,6 +24,7 @@ use crate::terms::origin::{MEASUREMENT_TAG, Origin};
 use crate::terms::path::Path;
 use entities::Entity;
 
+pub use crate::terms::path::spelling::{has_other_spellings, is_same_field};
 pub use coverage::{SentField, Unwatched, UnwatchedCause};
 pub use gatewayd_documents::PointLimits;
 pub use kinds::PointKind;
@@ -88,7 +90,7 @@ pub fn parse_field(text: &str) -> Result<String, String> {
     Ok(key)
 }
 
-/// The one name under which captions know a field, however a query or a rule writes it.
+/// The name of a field as captions store it. Compare two with [`is_same_field`].
 #[must_use]
 pub fn field_key(field: &str) -> String {
     if field == "payload" { DEFAULT_FIELD.to_owned() } else { field.replace('"', "") }
@@ -414,7 +416,7 @@ impl SeriesCaption {
     pub fn field(&self, field: &str) -> FieldCaption {
         let key = field_key(field);
         let mut merged = FieldCaption::default();
-        for layer in self.layers.iter().filter_map(|caption| caption.fields.get(&key)) {
+        for layer in self.settings_of(&key) {
             fill_field(&mut merged, layer, &FieldCaption::default());
         }
         let unit = match merged.unit {

@@ -4,8 +4,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use crate::terms::document::{Payload, unescape};
-use crate::terms::path::{JsonSpan, Kind, elements, find, leaves};
-use crate::terms::value::number_in;
+use crate::terms::path::spelling::canonical;
+use crate::terms::path::{JsonSpan, Kind, Path, elements, find, leaves};
+use crate::terms::value::{Value, number_in};
 
 /// Elements of an array that are listed, and arrays within each other.
 const ELEMENTS_MAX: usize = 16;
@@ -65,6 +66,66 @@ pub fn field_types(payload: &[u8], each: &mut dyn FnMut(&str, FieldType)) {
             each(name, found);
         }
     });
+}
+
+/// The key of a declared field, parsed once for many readings.
+#[derive(Clone, Debug)]
+pub(crate) struct FieldKey<'k> {
+    pub written: &'k str,
+    pub path: Path,
+}
+
+impl<'k> FieldKey<'k> {
+    pub fn new(written: &'k str) -> Self {
+        Self { written, path: Path::of_key(written) }
+    }
+
+    /// The kind and the text of its value in a valid JSON text; `None` for an object or an array.
+    pub fn look_up(&self, json: &str) -> Option<(Kind, String)> {
+        let found = self.path.find_in(json.as_bytes())?;
+        (!matches!(found.kind, Kind::Object | Kind::Array)).then(|| (found.kind, value_text(json, found)))
+    }
+}
+
+/// Calls `each` with the name, kind and text of each single value of a payload. The `declared` fields are looked up as
+/// a query does it, and keep their spelling. The others are listed.
+pub(crate) fn each_value(payload: &[u8], declared: &[FieldKey<'_>], each: &mut dyn FnMut(&str, Kind, &str)) {
+    let mut looked_up = Vec::new();
+    match Payload::of(payload) {
+        Payload::Binary(_) => return,
+        Payload::Text(..) => {}
+        Payload::Object(json) | Payload::Json(json) => {
+            // The list has every plain member under its only name, so those need no pass of their own.
+            for key in declared.iter().filter(|key| key.path.listed_name().is_some()) {
+                if let Some((kind, text)) = key.look_up(json) {
+                    each(key.written, kind, &text);
+                    looked_up.push(canonical(key.written));
+                }
+            }
+        }
+    }
+    each_listed_field(payload, LongArrays::Cut, &mut |name, kind, text| {
+        if kind != Kind::Array && (looked_up.is_empty() || !looked_up.contains(&canonical(name))) {
+            each(name, kind, text);
+        }
+    });
+}
+
+/// What [`each_value`] has found. A text that holds a number is that number, unless it is a code.
+pub(crate) fn parse_value(kind: Kind, text: &str) -> Value {
+    match (kind, number_in(text)) {
+        (Kind::Word, _) if text == "null" => Value::Null,
+        (Kind::Word, _) => Value::Truth(text == "true"),
+        (_, Some(number)) if kind == Kind::Number || !is_code(text) => Value::Number(number),
+        (Kind::String, _) => Value::Text(text.into()),
+        _ => Value::Missing,
+    }
+}
+
+/// Whether a text has only digits, some of which a number would lose: leading zeros, or the end of a long code.
+fn is_code(text: &str) -> bool {
+    let loses_digits = text.len() > f64::DIGITS as usize || text.len() > 1 && text.starts_with('0');
+    loses_digits && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// As [`each_field`], under the names that InfluxQL lists, and with the elements of arrays as fields.

@@ -8,6 +8,7 @@
 //! path lead nowhere, its text is looked for as such a listed name.
 
 mod listed;
+pub(crate) mod spelling;
 
 use std::fmt;
 
@@ -82,6 +83,14 @@ impl Path {
     #[must_use]
     pub fn name(name: &str) -> Self {
         Self::of(vec![Segment::Name(name.into())], name)
+    }
+
+    /// The path of a field that a caption or a list of fields names. A key that is no path is one member's name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_key(key: &str) -> Self {
+        // Keys are never quoted, so a quote is a part of the name.
+        Self::parse(key).filter(|_| !key.contains('"')).unwrap_or_else(|| Self::name(key))
     }
 
     fn of(segments: Vec<Segment>, listed: &str) -> Self {

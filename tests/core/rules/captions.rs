@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use gatewayd_documents::{Caption, Display, FieldCaption};
 use gatewayd_gateway::{DisplayChoice, NotKept, ServiceContext, Services};
-use gatewayd_series::{LastFields, Origin, Query, Scan, Source};
+use gatewayd_series::{LastFields, Origin, Query, Scan, SoughtFields, Source};
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::Seeds;
@@ -83,7 +83,14 @@ fn the_interval_of_a_logger_is_that_of_its_uploads() {
         let snapshot =
             source.snapshot(&Query { collection: "readings".into(), ..Query::default() }).unwrap().unwrap();
         let mut fields = LastFields::default();
-        fields.refresh(&mut Scan::new(&snapshot, source), &snapshot.members()[0], &[], now_ms).unwrap();
+        fields
+            .refresh(
+                &mut Scan::new(&snapshot, source),
+                &snapshot.members()[0],
+                &SoughtFields::default(),
+                now_ms,
+            )
+            .unwrap();
         assert_eq!(fields.interval_ms.unwrap() / 60_000, expected, "after {minutes} minutes");
     }
 }

@@ -1,6 +1,6 @@
 //! The value that a tile shows beside an alarm.
 
-use gatewayd_series::{LastFields, Query, Scan, Source};
+use gatewayd_series::{LastFields, Query, Scan, SoughtFields, Source};
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::Seeds;
@@ -15,7 +15,7 @@ impl Site {
         let snapshot = source.snapshot(&query).unwrap().unwrap();
         let mut fields = LastFields::default();
         let scan = &mut Scan::new(&snapshot, source);
-        fields.refresh(scan, &snapshot.members()[0], &[], self.now_ms()).unwrap();
+        fields.refresh(scan, &snapshot.members()[0], &SoughtFields::default(), self.now_ms()).unwrap();
         fields.values[field].0.number().unwrap()
     }
 }
@@ -51,7 +51,14 @@ fn a_tile_has_the_last_live_value_after_a_clock_was_set_back() {
             let source: &mut dyn Source = &mut site.world.workers.series_store();
             let query = Query { collection: "readings".into(), ..Query::default() };
             let snapshot = source.snapshot(&query).unwrap().unwrap();
-            fields.refresh(&mut Scan::new(&snapshot, source), &snapshot.members()[0], &[], now_ms).unwrap();
+            fields
+                .refresh(
+                    &mut Scan::new(&snapshot, source),
+                    &snapshot.members()[0],
+                    &SoughtFields::default(),
+                    now_ms,
+                )
+                .unwrap();
             assert_eq!(fields.values["value"].0.number(), Some(f64::from(value)), "seed {seed}");
         }
     });

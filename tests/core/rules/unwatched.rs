@@ -341,3 +341,26 @@ fn a_form_is_stored_whole_or_not_at_all() {
     site.power_off(0);
     assert!(site.texts()[0].starts_with("Milk is 5 K, above 4 K"));
 }
+
+#[test]
+fn limits_without_a_route_stay_a_fault_for_longer_than_a_day() {
+    let mut site = Site::new("[ingest.other]\ncollection = 'readings'\ntopics = ['elsewhere/#']\n");
+    site.caption("topic=elsewhere/a&field=value&high=5");
+    site.reload("");
+    for _ in 0..3 {
+        site.world.pass(24 * HOUR);
+        site.world.gateway.review_problems(site.world.now);
+    }
+    let warnings = site.world.gateway.view().status(site.world.now).warnings;
+    assert!(warnings.concat().contains("elsewhere/a cannot apply"), "{warnings:?}");
+}
+
+#[test]
+fn the_suggested_replacement_quotes_the_topic() {
+    let mut site = Site::new("[rule.warm]\ntopics = 'sensors/a'\nraise = 'value > 5'\n");
+    site.publish("sensors/a", "1");
+    site.caption("topic=sensors/a&name=Oven");
+    site.publish("sensors/baker's", "1");
+    let warning = site.caption("topic=sensors/baker%27s&name=Oven");
+    assert!(warning.ends_with(r"--with 'sensors/baker'\''s'"), "{warning}");
+}

@@ -42,6 +42,7 @@ async function kinds(page) {
     await press(page, "Monthly record");
     await lastMonth(page);
     await see(page, "#record-sheet", heading);
+    if (kind === "Gauge") await see(page, "#record-sheet", /GapsMean through gaps.*A no-data limit/s);
     await inspect(page, `record-${kind}`);
     await page.click("#record-close");
     await press(page, "Close");

@@ -1,6 +1,7 @@
 //! Small and old devices get in, and one that cannot leaves a line that its owner can act on.
 
 mod old_firmware;
+mod refusals;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

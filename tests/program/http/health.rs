@@ -127,5 +127,6 @@ fn a_full_collection_is_advised_to_raise_its_own_bound() {
     daemon.terminate();
     daemon.start_listening();
     let advice = problems(&daemon)[0]["advice"].clone();
-    assert_eq!(advice, "raise collection.plant.bytes_max; then gatewayd losses ack");
+    let hint = r#"with health.minor_losses = "warning", such a loss needs no acknowledgement"#;
+    assert_eq!(advice, format!("raise collection.plant.bytes_max; then gatewayd losses ack; {hint}"));
 }

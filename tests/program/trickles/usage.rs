@@ -87,10 +87,11 @@ fn a_meter_has_its_consumption_and_a_pump_its_run_hours() {
 
     // A gauge's table and CSV have no row for the month.
     verb(&daemon, "caption set --topic sensors/ps1 --field kwh --counter no");
-    has(record("--field kwh"), &["gaps source time mean covered\n"]);
+    has(record("--field kwh"), &["gaps source time mean covered time avg\n"]);
     let csv = record("--field kwh --format csv");
     assert!(
-        csv.contains(",note,zone,time_mean,invalid,time_mean_approximate\r\n") && !csv.contains(",month,"),
+        csv.contains(",note,zone,time_mean,invalid,time_mean_approximate,time_avg,time_avg_approximate\r\n")
+            && !csv.contains(",month,"),
         "{csv}"
     );
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gatewayd_base::time::calendar;
 use gatewayd_documents::{Completeness, UplinkStatus};
+use gatewayd_gateway::SiteCommands;
 use gatewayd_series::Query;
 use gatewayd_test_support::disk::SimDisk;
 use gatewayd_test_support::driver::World;
@@ -351,4 +352,83 @@ fn a_backfill_that_the_remote_broker_discards_leaves_the_loss() {
         sense(&mut site, 0..30);
         assert_eq!((recover(&mut site).missing.len(), receipts(&site)), expected);
     }
+}
+
+const TOLERANT: &str = "[health]\nminor_losses = 'warning'\npublish = 'health/{problem}'";
+
+/// Whether there is a warning, and how many lost messages need a person.
+fn grades(site: &Site) -> (bool, u64) {
+    (site.problem("minor_loss").is_some(), site.world.figure("lost.unacknowledged"))
+}
+
+#[test]
+fn a_debt_is_a_warning_until_it_is_settled_and_serious_as_soon_as_it_cannot_be() {
+    let spoilers: [fn(&mut Site); 2] = [
+        |site| _ = send(site, "other/a", "#", 0..11),
+        |site| site.reload(&config("", TOLERANT).replace("backfill = true", "")),
+    ];
+    for (spoil, lost) in spoilers.into_iter().zip([51, 40]) {
+        let mut site = small("", TOLERANT);
+        sense(&mut site, 0..50);
+        site.restart(World::cut_power);
+        site.world.pass(Duration::from_hours(100));
+        assert_eq!(grades(&site), (true, 0));
+        assert!(!site.world.gateway.view().status(site.world.now).incidents[0].critical);
+        recover(&mut site);
+        assert_eq!(grades(&site), (false, 0));
+        assert!(reports(&site).iter().all(|report| report["lost_unacknowledged"] == 0));
+
+        go_offline(&mut site);
+        sense(&mut site, 50..100);
+        assert_eq!(grades(&site), (true, 0));
+        spoil(&mut site);
+        assert_eq!(grades(&site), (false, lost));
+    }
+}
+
+#[test]
+fn a_debt_is_serious_during_the_outage_once_retention_has_taken_its_readings() {
+    let mut site = small("", &format!("{TOLERANT}\n[collection.readings]\nretention = '2h'"));
+    sense(&mut site, 0..50);
+    site.restart(World::stop);
+    assert_eq!(grades(&site), (true, 0));
+    site.world.pass(Duration::from_hours(20));
+    sense(&mut site, 50..51);
+    site.restart(World::stop);
+    assert_eq!(grades(&site), (false, 41));
+}
+
+#[test]
+fn a_healed_outage_does_not_bring_back_the_loss_that_a_centre_has_acknowledged() {
+    let (mut site, mut centre) = (small("", TOLERANT), centre(""));
+    for (topic, unacknowledged) in [("other/a", 20), ("sensors/a", 0), ("other/a", 20)] {
+        send(&mut site, topic, r#"{"n":#}"#, 0..30);
+        recover(&mut site);
+        deliver(&mut centre, &reports(&site).pop().unwrap());
+        assert_eq!(list(&mut centre).sites[0].lost_unacknowledged, unacknowledged, "{topic}");
+        centre.world.gateway.with_services(centre.world.now, |services, context| {
+            services.acknowledge_site(context, "gw").unwrap();
+        });
+        go_offline(&mut site);
+    }
+}
+
+#[test]
+fn a_parked_loss_report_is_no_problem_after_its_loss_but_any_other_message_is() {
+    let mut site = small("", "");
+    let is_bound = |key: &str| key.starts_with("sensors.") || key.ends_with("status");
+    site.cloud.answer =
+        Box::new(move |arrival| if is_bound(&arrival.key) { Answer::Confirm } else { Answer::Return });
+    sense(&mut site, 0..50);
+    recover(&mut site);
+    site.pass(600);
+    site.restart(World::stop);
+    site.settle();
+    assert_eq!((status(&site).parked_waiting, site.problem("messages_parked")), (1, None));
+
+    send(&mut site, "other/a", "#", 0..1);
+    site.pass(1);
+    sense(&mut site, 50..51);
+    site.pass(600);
+    assert!(site.problem("messages_parked").is_some());
 }

@@ -35,6 +35,7 @@ fn placeholders_are_filled_and_a_value_stays_inside_its_text() {
             "1",
             r#""{gw} north sensors/a gw/sensors/a""#,
         ),
+        ("json.a = '{SDS0X1.PM2.5} {p.1}'", r#"{"SDS0X1":{"PM2.5":30},"p":[1,2]}"#, r#""30 2""#),
         ("json.a = '{text}'", "hot \"", r#""sensors/a: hot \"""#),
         (
             "json.a = ['{r:json}', '{none:json}', '{_payload:json}']",

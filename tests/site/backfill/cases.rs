@@ -274,3 +274,12 @@ fn a_receiver_that_would_take_old_readings_for_news_gets_no_backfill() {
         assert!(refusal.contains(why), "{refusal}");
     }
 }
+
+#[test]
+fn the_suggested_replay_quotes_the_collection() {
+    let route = "[ingest.home]\ntopics = ['sensors/#']\ncollection = 'Home Assistant'\n";
+    let mut site = Site::of(&format!("[gateway]\nid = 'site'\n{route}{}", keys("")));
+    site.outage(40);
+    let commands = site.suggested_replays();
+    assert!(commands[0].starts_with("gatewayd replay 'Home Assistant' --from "), "{commands:?}");
+}

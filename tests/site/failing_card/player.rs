@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gatewayd_config::ListenerProtocol;
-use gatewayd_series::{LastFields, Query, Scan, Source};
+use gatewayd_series::{LastFields, Query, Scan, SoughtFields, Source};
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::packet;
 use gatewayd_test_support::plant::Plant;
@@ -246,7 +246,7 @@ impl<'a> Player<'a> {
         let member = snapshot.members().first()?;
         let mut fields = LastFields::default();
         let now_ms = self.near.now.wall.0.cast_signed();
-        fields.refresh(&mut Scan::new(&snapshot, source), member, &[], now_ms).ok()?;
+        fields.refresh(&mut Scan::new(&snapshot, source), member, &SoughtFields::default(), now_ms).ok()?;
         fields.values.get("value")?.0.number()
     }
 

@@ -80,6 +80,23 @@ impl LossSpans {
         }
     }
 
+    /// The unacknowledged messages of a receipt that a backfill can still settle.
+    pub(crate) fn owed(&self, receipt: &LossReceipt) -> u64 {
+        if !self.account.doubts.has_backfill() || self.account.is_suspended {
+            return 0;
+        }
+        let is_provable = |span: &LossSpan| span.debt.is_provable && span.debt.unsendable == 0;
+        let spans = self.open.iter().chain(&self.backfilled).filter(|span| match span.cause {
+            SpanCause::Size => is_provable(span),
+            // The backfill reads these again.
+            SpanCause::Replay => self.backfilled.as_ref().is_some_and(is_provable),
+            SpanCause::Other => false,
+        });
+        let shares = spans.flat_map(|span| &span.debt.shares.0);
+        let own = shares.filter(|share| share.queue == receipt.queue && share.reason == receipt.reason);
+        own.map(|share| share.messages).fold(0, u64::saturating_add)
+    }
+
     /// Messages of backfills that have ended without proof, until an operator acknowledges the loss.
     #[must_use]
     pub const fn unproven(&self) -> u64 {
@@ -112,9 +129,21 @@ impl LossSpans {
         }
     }
 
+    /// Notes that the message that was parked last is a loss report.
+    pub const fn note_parked_report(&mut self) {
+        self.account.parked_reports = self.account.parked_reports.saturating_add(1);
+    }
+
+    /// True if the `waiting` messages of the parking queue are known to be loss reports.
+    #[must_use]
+    pub fn are_parked_reports(&self, waiting: u64) -> bool {
+        self.account.parked_reports >= self.account.parked_messages.max(waiting)
+    }
+
     /// Notes that a parked message is in the spool again.
     pub fn note_unparked(&mut self) {
         self.account.parked_messages = self.account.parked_messages.saturating_sub(1);
+        self.account.parked_reports = self.account.parked_reports.saturating_sub(1);
         if self.account.parked_messages == 0 {
             self.account.parked = ArrivalSet::default();
         }
@@ -136,6 +165,21 @@ impl LossSpans {
         }
         let mut has_changed = self.account.doubts.add(first, last);
         for span in self.spans_mut().filter(|span| span.first <= last && span.last >= first) {
+            has_changed |= std::mem::take(&mut span.debt.is_provable);
+        }
+        has_changed
+    }
+
+    /// A collection has removed readings up to this time, so the backfill of an older span would skip some. The running
+    /// one may have passed them. True if the record must be written.
+    pub(crate) fn doubt_removed(&mut self, collection: &str, last: Wall) -> bool {
+        if self.account.doubts.coverage.is_none() || !self.account.doubts.relies_on(collection) {
+            return false;
+        }
+        // The account has true times, while those of a span may be estimates.
+        let is_reached = |debt: &Debt| debt.arrivals.ranges().first().is_some_and(|(first, _)| *first < last);
+        let mut has_changed = false;
+        for span in self.open.iter_mut().filter(|span| span.first < last && is_reached(&span.debt)) {
             has_changed |= std::mem::take(&mut span.debt.is_provable);
         }
         has_changed

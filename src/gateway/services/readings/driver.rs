@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use gatewayd_base::time::{Now, Wall};
-use gatewayd_broker::{LossReason, Service, take_recovered_readings};
+use gatewayd_broker::{LossGrades, LossReason, Service, take_recovered_readings};
 use gatewayd_protocols::stream::has_consumers;
-use gatewayd_series::{Cause, ReadingsLost, Removal};
+use gatewayd_series::{Cause, ReadingsLost, Removal, Removals};
 
 use super::{SeriesBatch, SeriesRequest, unflushed};
 use crate::{Gateway, SeriesWorker};
@@ -121,6 +121,18 @@ impl Gateway {
         self.services.readings.is_damaged = is_damaged;
     }
 
+    pub(crate) fn report_all_removals(&mut self, now: Now, removals: &Removals) {
+        for removal in &removals.for_own_size {
+            self.broker.report_trimming(
+                now,
+                &removal.collection,
+                (removal.readings, removal.bytes),
+                times_of(removal),
+            );
+        }
+        self.report_removals(now, &removals.others);
+    }
+
     /// Retention has removed stored readings: each collection's receipt counts them.
     pub fn report_removals(&mut self, now: Now, removals: &[Removal]) {
         for removal in removals {
@@ -128,13 +140,12 @@ impl Gateway {
                 Cause::Age => LossReason::Expired,
                 Cause::Room => LossReason::FlashQuota,
             };
-            let times = [removal.first_ms, removal.last_ms].map(|time| Wall(time.max(0).cast_unsigned()));
             self.broker.report_removal(
                 now,
                 &removal.collection,
                 reason,
                 (removal.readings, removal.bytes),
-                times,
+                times_of(removal),
             );
         }
     }
@@ -167,4 +178,8 @@ impl Gateway {
         let readings = &self.services.readings;
         readings.flushing.is_some() || readings.wanted
     }
+}
+
+fn times_of(removal: &Removal) -> [Wall; 2] {
+    [removal.first_ms, removal.last_ms].map(|time| Wall(time.max(0).cast_unsigned()))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gatewayd_base::text::shell_command;
 use gatewayd_base::time::{Mono, Now, calendar};
 use gatewayd_base::units::show_duration;
 use gatewayd_broker::{Broker, MemoOwner, MemoSpace};
@@ -123,11 +124,11 @@ impl Entry {
     fn lost_unacknowledged(&self) -> u64 {
         self.summary
             .lost_unacknowledged
-            .min(self.summary.lost_messages.saturating_sub(self.lost_acknowledged))
+            .min(losses_to_acknowledge(&self.summary).saturating_sub(self.lost_acknowledged))
     }
 
-    pub const fn acknowledge_losses(&mut self) {
-        self.lost_acknowledged = self.summary.lost_messages;
+    pub fn acknowledge_losses(&mut self) {
+        self.lost_acknowledged = losses_to_acknowledge(&self.summary);
     }
 
     /// What decides the site's problems. A change of it is saved at once, so that a restart neither ends an incident
@@ -179,7 +180,7 @@ impl Entry {
             Sighting::Return if report.run != self.summary.run => return true,
             Sighting::NewRun | Sighting::SameRun | Sighting::Return => {}
         }
-        if report.lost_messages < self.summary.lost_messages {
+        if losses_to_acknowledge(&report) < losses_to_acknowledge(&self.summary) {
             // The site counts anew, as on a new card.
             self.lost_acknowledged = 0;
         }
@@ -256,14 +257,14 @@ impl Entry {
     /// Every viewer sees problems, so they quote nothing of a report but the id and numbers.
     pub fn add_problems(&self, problems: &mut Vec<Problem>) {
         let id = self.id();
+        let command = |verb| shell_command(&["gatewayd", "site", verb, id]);
         if self.is_dark() {
             let what = format!(
                 "site {id} is dark: it reports every {}, and was last heard at {}",
                 show_duration(self.interval()),
                 calendar::show((self.last_contact_ms / 1000 * 1000).cast_signed())
             );
-            let advice =
-                format!("check its power and its WAN link; if it is retired, gatewayd site forget {id}");
+            let advice = format!("check its power and its WAN link; if it is retired, {}", command("forget"));
             problems.push(with_remedies(ProblemKind::SiteDark.about(id, what, &advice), &["forget_site"]));
         }
         if self.runs.is_cloned() {
@@ -275,10 +276,14 @@ impl Entry {
         if let lost @ 1.. = self.lost_unacknowledged() {
             let noun = if lost == 1 { "message" } else { "messages" };
             let what = format!("site {id} has dropped {lost} {noun}");
-            let advice =
-                format!("see why with gatewayd losses ls at the site; then gatewayd site ack {id} here");
+            let advice = format!("see why with gatewayd losses ls at the site; then {} here", command("ack"));
             problems
                 .push(with_remedies(ProblemKind::SiteLoss.about(id, what, &advice), &["acknowledge_site"]));
         }
     }
+}
+
+/// The total that `site ack` covers. It leaves out minor losses, which would bring back an acknowledged serious one.
+fn losses_to_acknowledge(report: &SiteReport) -> u64 {
+    report.lost_messages.saturating_sub(report.lost_minor.unwrap_or(0))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gatewayd_base::time::Now;
-use gatewayd_broker::{LossReason, LossReceipt};
+use gatewayd_broker::{LossGrades, LossReason, LossReceipt};
 use gatewayd_documents::{
     Alarm, Problem, ReportedAlarm, ReportedProblem, ReportedTrial, ReportedUplink, Selection, SiteReport,
     UplinkStatus,
@@ -119,7 +119,12 @@ impl View<'_> {
             spool_bytes: uplinks.iter().map(|uplink| uplink.waiting_bytes).sum(),
             spool_fill: uplinks.iter().map(|uplink| uplink.fill).fold(0.0, f64::max),
             lost_messages: self.broker.loss_receipts().map(lost_messages).sum(),
-            lost_unacknowledged: self.broker.loss_receipts().map(|receipt| receipt.unacknowledged).sum(),
+            lost_unacknowledged: self.unacknowledged_losses(),
+            lost_minor: self
+                .insight
+                .losses
+                .tolerates_minor()
+                .then(|| self.broker.graded_losses().map(|loss| loss.not_serious_total()).sum()),
             problems: problems().take(ENTRIES_MAX).cloned().map(reported_problem).collect(),
             alarms: alarms.rows.into_iter().map(reported_alarm).collect(),
             uplinks: uplinks.into_iter().map(reported_uplink).collect(),

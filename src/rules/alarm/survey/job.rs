@@ -9,7 +9,9 @@ use gatewayd_documents::PointLimits;
 use gatewayd_series::captions::{
     SentField, SeriesCaption, can_compare, has_valid_range, is_beyond, is_valid,
 };
-use gatewayd_series::{Item, LastFields, LookBack, Member, Origin, Query, QueryError, Scan, Source};
+use gatewayd_series::{
+    Item, LastFields, LookBack, Member, Origin, Query, QueryError, Scan, SoughtFields, Source,
+};
 
 use crate::alarm::points::{Extractor, is_sensor};
 use crate::plan::Plan;
@@ -213,7 +215,7 @@ impl SurveyJob {
         if !plan.captions.unwatched(&caption, &[], &applies).is_empty() {
             let data = members.iter().find(|member| member.origin() == Some(origin)).unwrap_or(&members[0]);
             let mut last = LastFields::default();
-            last.refresh(scan, data, &[], self.now_ms)?;
+            last.refresh(scan, data, &SoughtFields::new(&caption, &[]), self.now_ms)?;
             fields = last.sent(&last.ranked_keys(origin, &caption, caption.main()));
         }
         Ok(Some(Finding::Sensor(SurveyedSensor { origin: origin.clone(), points, fields })))

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use crate::encoding::chunk::within;
-use crate::terms::captions::{SeriesCaption, field_key};
+use crate::terms::captions::field_key;
 use crate::terms::origin::Origin;
 use crate::terms::path::Path;
 use crate::terms::reading::Item;
@@ -45,6 +45,13 @@ impl FieldRef {
         if is_default(&path) { Self::default_field() } else { Self::Field(vec![path]) }
     }
 
+    /// The field that has this key in captions, tiles and summaries.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_key(key: &str) -> Self {
+        Self::of_path(Path::of_key(key))
+    }
+
     /// The field of the payload that a list of fields calls `name`: a path, else the name of one member.
     #[doc(hidden)]
     #[must_use]
@@ -69,30 +76,7 @@ impl FieldRef {
             // Only the heading has `a[n=x]` for `a[n = 'x']`.
             path.listed_name().filter(|name| !(path.selects() && name.contains(['\'', ' '])))
         });
-        listed.map_or_else(|| self.heading_key(), field_key)
-    }
-
-    /// Its [key](Self::key), and then its heading if that differs. Settings may name the field by either.
-    #[must_use]
-    pub fn keys(&self) -> Vec<String> {
-        let mut keys = vec![self.key(), self.heading_key()];
-        keys.dedup();
-        keys
-    }
-
-    /// Its key if a caption declares that, or else its heading.
-    #[must_use]
-    pub fn key_in(&self, caption: &SeriesCaption) -> String {
-        let key = self.key();
-        let is_declared =
-            caption.main() == Some(key.as_str()) || caption.field_keys().any(|known| known == key);
-        if is_declared { key } else { self.heading_key() }
-    }
-
-    /// Its key as a column's heading spells it.
-    #[must_use]
-    pub fn heading_key(&self) -> String {
-        field_key(&self.to_string())
+        listed.map_or_else(|| field_key(&self.to_string()), field_key)
     }
 
     /// Its value, if the origin alone determines it.

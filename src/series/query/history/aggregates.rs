@@ -36,17 +36,40 @@ pub enum Reach {
     Stored,
     /// Its collection has the summaries of a rule without `fields`, in which a number's own name is its mean.
     Summaries,
-    Point(HistoryOf),
+    Point {
+        history_of: HistoryOf,
+        /// The query's aggregates that name no field, each for the point's main field.
+        of_main: Vec<Aggregate>,
+    },
 }
 
 impl Reach {
-    /// As [`Query::with_found_fields`]. A span that lies in a point's archive has no reading to learn the fields from.
+    /// As [`Query::with_found_fields`]. A point's main field comes last if the sampled readings lack it.
     ///
     /// # Errors
     /// See [`QueryError`].
     pub fn find_fields(&self, query: Query, source: &mut dyn Source) -> Result<Option<Query>, QueryError> {
+        let of_main = match self {
+            Self::Point { of_main, .. } if !of_main.is_empty() => of_main,
+            _ => return self.sample_fields(query, source),
+        };
+        let mut query = self.sample_fields(query.clone(), source)?.unwrap_or_else(|| {
+            // The device has too many fields for a column each.
+            let named = query.aggregates.into_iter().filter(|one| !one.is_of_default_field());
+            Query { aggregates: named.collect(), ..query }
+        });
+        for aggregate in of_main {
+            if !query.aggregates.iter().any(|known| known.is_same(aggregate)) {
+                query.aggregates.push(aggregate.clone());
+            }
+        }
+        Ok(Some(query))
+    }
+
+    /// A span that lies in a point's archive has no reading to learn the fields from.
+    fn sample_fields(&self, query: Query, source: &mut dyn Source) -> Result<Option<Query>, QueryError> {
         let Some(query) = query.with_found_fields(source)? else { return Ok(None) };
-        let Self::Point(history_of) = self else { return Ok(Some(query)) };
+        let Self::Point { history_of, .. } = self else { return Ok(Some(query)) };
         let has_states = query.aggregates.iter().any(|aggregate| aggregate.function.is_of_states());
         if !has_states
             && history_of(&FieldRef::ReceivedAt).sensors.iter().all(|(_, archives)| archives.is_empty())
@@ -72,7 +95,7 @@ impl Reach {
         Ok(match self {
             Self::Stored => Some(query),
             Self::Summaries => Some(with_true_extremes(query)),
-            Self::Point(history_of) => {
+            Self::Point { history_of, .. } => {
                 report_invalid(history_of, &query, source, gaps)?;
                 answer_point(history_of, query, source, gaps, &mut |bucket| sink.bucket(bucket))?
             }
@@ -315,8 +338,10 @@ fn has_archived_numbers(segments: &Segments<'_>, source: &mut dyn Source) -> Res
     for tier in &segments.tiers {
         let Some([_, means, ..]) = tier.archive.map(|archive| &archive.columns) else { continue };
         let newest = Query { newest_first: true, ..tier.query(&ALL_TIME) };
-        tier.runs(source, &newest, std::slice::from_ref(means), &mut |_, columns, rows| {
-            is_found |= columns[0].first_scalar(rows).is_some();
+        // A declared field that summaries do not list has only its digest.
+        let fields: Vec<_> = Digest::fields_of(&tier.field.key(), &["sum"]).chain([means.clone()]).collect();
+        tier.runs(source, &newest, &fields, &mut |_, columns, rows| {
+            is_found |= columns.iter().any(|values| values.first_scalar(rows.clone()).is_some());
             !is_found
         })?;
     }

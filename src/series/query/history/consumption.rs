@@ -1,14 +1,18 @@
 //! A counter's consumption in the summaries of an archive.
 //!
-//! A summary of a declared counter has the increase that its readings gave. For any other it is estimated from the
-//! maxima, to which the rules for counters apply as they do to readings. That increase has counted invalid values,
-//! and lacks the step from a reading that had expired. In both cases the digests have the totals to count from.
+//! The digest of a declared counter has what its valid totals have [`Counted`]. That lacks only the step from a total
+//! that had expired, which the summary before has.
+//!
+//! All else here serves summaries that are older than a declaration, or from 0.8.0 or before. Their published increase
+//! has counted invalid values, so it is checked against their valid totals. Without one it is estimated from the
+//! maxima, to which the rules for counters apply as they do to readings.
 
 use std::ops::Range;
 
 use gatewayd_documents::ReadingsNotice;
 
-use super::digest::{Estimated, Numbers};
+use super::counted::{self, Counted, changes_between};
+use super::digest::{Digest, Estimated, Numbers};
 use super::segments::Segments;
 use super::tier::{Summary, Tier};
 use super::{Archive, INCREASE_ENDING, LEFT_OUT, Totals, time_in_service};
@@ -32,8 +36,28 @@ struct Row {
     extremes: [Option<f64>; 2],
     has_invalid: bool,
     is_estimate: bool,
+    has_other_range: bool,
+    counted: Option<Counted>,
+    /// These two are published, and come from all totals, valid or not.
     increase: Option<f64>,
     has_left_out: bool,
+}
+
+impl Row {
+    /// Takes on the faults of a later summary without a valid total.
+    const fn extend(&mut self, later: &Self) {
+        self.has_invalid |= later.has_invalid;
+        self.is_estimate |= later.is_estimate;
+        self.has_other_range |= later.has_other_range;
+    }
+
+    /// Whether all up to its last total is counted, and no more.
+    fn ends_at_level(&self, totals: &Numbers) -> bool {
+        let is_highest = totals.last >= totals.max;
+        self.counted.as_ref().map_or(is_highest && !self.has_left_out, |counted| {
+            (is_highest || counted.changes > 0.0) && counted.irregular.is_none()
+        })
+    }
 }
 
 /// The summaries of one sensor's counter in one archive.
@@ -70,14 +94,20 @@ impl<'t> ArchivedCounter<'t> {
             }
             let Some(totals) = row.totals else {
                 if let Some(previous) = &mut previous {
-                    previous.has_invalid |= row.has_invalid;
-                    previous.is_estimate |= row.is_estimate;
+                    previous.extend(&row);
                 }
                 return true;
             };
             let mut previous = previous.replace(row.clone());
             // In the window of a replacement, the new sensor may have only totals from the shelf.
             previous.take_if(|previous| previous.totals.is_some_and(|totals| Some(totals.to_ms) < since_ms));
+            if let Some(increase) = self.counted_increase(previous.as_ref(), &totals, &row) {
+                return each(row.window.start, increase);
+            }
+
+            if self.may_be_misled(previous.as_ref(), &totals, &row) {
+                self.tell_approximate(&row.window);
+            }
             // A summary from before the replacement was recorded does not tell.
             if previous
                 .as_ref()
@@ -133,6 +163,88 @@ impl<'t> ArchivedCounter<'t> {
         to_estimate.iter().try_for_each(|run| self.estimate(source, run, each))
     }
 
+    /// The increase in a summary's digest, whose doubts it tells. `None` if it has none that still holds.
+    fn counted_increase(&self, previous: Option<&Row>, totals: &Numbers, row: &Row) -> Option<f64> {
+        let counted = row.counted.as_ref().filter(|_| previous.is_none_or(|one| !one.has_other_range))?;
+        if !self.still_holds(counted, previous, totals, &row.window) {
+            self.tell_approximate(&row.window);
+            return None;
+        }
+
+        if counted.irregular.is_some() && counted.valid != self.tier.sampler.valid {
+            self.tell_approximate(&row.window);
+        }
+
+        let mut in_service = time_in_service(self.tier.sensor);
+        let increase = match (counted.since_ms, previous) {
+            (None, Some(previous)) => {
+                // Only of an older summary is the time of the last total unknown.
+                if previous.counted.is_none() && Some(previous.window.start) < self.tier.sensor.since_ms {
+                    self.tell_approximate(&row.window);
+                }
+                with_offset(counted.increase, self.step(previous, totals.from_ms, totals.first))
+            }
+            // The first step of a new sensor has begun at a total from the shelf, or from another place.
+            (Some(since_ms), _) if since_ms < in_service.start => {
+                in_service.start = in_service.start.max(totals.from_ms.saturating_add(1));
+                let spread = with_offset(totals.max, -totals.min);
+                if counted.increase < spread || !only_rises(totals.first, totals) {
+                    self.tell_approximate(&row.window);
+                }
+                counted.increase.min(spread)
+            }
+            _ => counted.increase,
+        };
+        self.tell_doubts(counted, &in_service);
+        Some(increase)
+    }
+
+    /// A meter change or a rate may have been declared when the readings were gone. And if the last total before was
+    /// deleted but its summary was not, both have counted the same rise.
+    fn still_holds(
+        &self,
+        counted: &Counted,
+        previous: Option<&Row>,
+        totals: &Numbers,
+        window: &Range<i64>,
+    ) -> bool {
+        let from_ms = counted.since_ms.unwrap_or(totals.from_ms);
+        let duration_ms = window.end.abs_diff(previous.map_or(i64::MIN, |previous| previous.window.start));
+        let before =
+            previous.filter(|previous| previous.counted.is_some()).and_then(|previous| previous.totals);
+        changes_between(&self.meter, from_ms, totals.to_ms) <= counted.changes
+            && (counted.rate_max == self.meter.rate_max || self.meter.allows(counted.increase, duration_ms))
+            && before.is_none_or(|before| before.to_ms <= from_ms)
+    }
+
+    /// Gives the notices that the readings within these times gave.
+    fn tell_doubts(&self, counted: &Counted, times: &Range<i64>) {
+        let (origin, watchers) = (&self.tier.sensor.origin, &self.tier.snapshot.file.watchers);
+        let is_settled_by_rate = self.meter.rate_max.is_some() && counted.rate_max.is_none();
+        if let Some(jump) =
+            counted.jump.as_ref().filter(|jump| times.contains(&jump.at_ms) && !is_settled_by_rate)
+        {
+            Notice::counter_jump(origin, jump.clone()).tell(watchers);
+        }
+        if let Some(irregular) =
+            counted.irregular.filter(|(first_ms, last_ms)| *first_ms < times.end && *last_ms >= times.start)
+        {
+            Notice::irregular_counter(origin, irregular).tell(watchers);
+        }
+    }
+
+    /// Whether the published increase has left out a rise of the valid totals. An invalid one in any other window may
+    /// have made them look like a drop-out.
+    fn may_be_misled(&self, previous: Option<&Row>, totals: &Numbers, row: &Row) -> bool {
+        let before = previous.and_then(|previous| previous.totals);
+        let (from_ms, from) =
+            before.map_or((totals.from_ms, totals.first), |before| (before.to_ms, before.last));
+        row.has_left_out && self.tier.sampler.valid.is_declared() && {
+            let rise = with_offset(totals.last, -from);
+            row.increase < Some(rise) && can_count(&self.meter, rise, from_ms, totals.to_ms)
+        }
+    }
+
     /// The last summary with a valid total that begins before a time. It takes on the invalid values since.
     fn last_row(&self, source: &mut dyn Source, until_ms: i64) -> Result<Option<Row>, QueryError> {
         let since_ms =
@@ -151,8 +263,7 @@ impl<'t> ArchivedCounter<'t> {
             if row.totals.is_some() {
                 last = Some(row);
             } else if let Some(last) = &mut last {
-                last.has_invalid |= row.has_invalid;
-                last.is_estimate |= row.is_estimate;
+                last.extend(&row);
             }
             true
         })?;
@@ -213,8 +324,7 @@ impl<'t> ArchivedCounter<'t> {
         let Some(before) = &previous.totals else { return 0.0 };
         let rise = with_offset(total, -before.last);
         // Only the readings could tell a reset or a drop-out, and what follows from it.
-        let is_regular = rise == 0.0
-            || rise > 0.0 && before.last > 0.0 && before.last >= before.max && !previous.has_left_out;
+        let is_regular = rise == 0.0 || rise > 0.0 && before.last > 0.0 && previous.ends_at_level(before);
         if previous.is_estimate
             || !is_regular && time_ms.saturating_sub(before.to_ms) > self.tier.retention_ms()
         {
@@ -313,7 +423,9 @@ impl<'t> ArchivedCounter<'t> {
         each: &mut dyn FnMut(Row) -> bool,
     ) -> Result<(), QueryError> {
         let member = |name: &str| FieldRef::Field(vec![Path::name(name)]);
-        let mut fields = vec![member(LEFT_OUT)];
+        let mut fields: Vec<FieldRef> =
+            Digest::fields_of(&self.tier.field.key(), &counted::MEMBERS).collect();
+        fields.push(member(LEFT_OUT));
         fields.extend_from_slice(&self.archive.columns[2..]);
         match &self.archive.totals {
             Totals::Default(key) => {
@@ -324,7 +436,9 @@ impl<'t> ArchivedCounter<'t> {
         }
 
         self.tier.summaries(source, query, i64::MAX, &fields, &mut |Summary { window, digest, members }| {
-            let (Some(digest), [left_out, lowest, highest, increases @ ..]) = (digest, &members[..]) else {
+            let (Some(digest), Some((counted, [left_out, lowest, highest, increases @ ..]))) =
+                (digest, members.split_first_chunk())
+            else {
                 return true;
             };
             let increase = match increases {
@@ -335,6 +449,8 @@ impl<'t> ArchivedCounter<'t> {
                 chosen => chosen.first().and_then(Value::number),
             };
             each(Row {
+                counted: Counted::of_members(counted, window.start).filter(|_| !digest.has_other_range),
+                has_other_range: digest.has_other_range,
                 window,
                 totals: digest.numbers,
                 extremes: [lowest.number(), highest.number()],

@@ -11,12 +11,12 @@ use super::digest::{Digest, Estimated, without_noise};
 use super::segments::{Segment, Segments};
 use super::tier::{Summary, Tier};
 use super::timeline::{Cuts, HeldNumber, Levels};
-use super::{History, intersection, states};
+use super::{History, intersection, states, time_in_service};
 use crate::query::gaps::{Gaps, SeriesGap};
 use crate::query::states::{STATES_MAX, State};
 use crate::query::window::Alignment;
 use crate::query::{Query, QueryError, Source};
-use crate::storage::retention::DAY_MS;
+use crate::storage::retention::{DAY_MS, HOUR_MS};
 use crate::terms::captions::PointKind;
 use crate::terms::value::Value;
 
@@ -27,6 +27,10 @@ pub struct DailyFigures {
     pub gaps: Vec<RecordGap>,
     /// The first [`STATES_MAX`] values of a point that was read as a state.
     pub states: Vec<State>,
+    /// The `time_avg` of all days together.
+    pub time_avg: Option<f64>,
+    /// The last valid reading before the end of the span, of a state that no limit ends.
+    pub last_reading_ms: Option<i64>,
 }
 
 #[derive(Default)]
@@ -35,12 +39,26 @@ struct Day {
     readings: f64,
     invalid: f64,
     levels: Levels,
+    /// The times for which numbers have held that `time_mean` leaves out.
+    in_gaps: Levels,
     is_archived: bool,
     is_approximate: bool,
     is_time_mean_approximate: bool,
+    holds_estimate: bool,
+}
+
+/// The point's no-data limit, if it declares that silences of more than an hour are normal.
+fn long_limit_ms(history: &History) -> Option<i64> {
+    history.declared.no_data_ms.filter(|limit_ms| *limit_ms > HOUR_MS)
 }
 
 impl DailyFigures {
+    /// The longest pause that is no gap, unless a request chooses another.
+    #[must_use]
+    pub fn default_pause_ms(history: &History) -> i64 {
+        long_limit_ms(history).unwrap_or(HOUR_MS)
+    }
+
     /// Reads the days of `span` in `zone`. A time of more than `pause_ms_max` without a valid value is a gap, except
     /// while a state is known. Of a state that is no number, texts and booleans are values too.
     ///
@@ -70,7 +88,8 @@ impl DailyFigures {
         let segments = Segments::plan_as(history, read_as, &(from_ms..span.end), source)?;
         segments.report_losses(&Query { since: Some(span.start), until: Some(span.end), ..Query::default() });
 
-        let mut tally = Tally { kind, days, pause_ms_max, ..Tally::default() };
+        let holds_until_limit = long_limit_ms(history).is_some();
+        let mut tally = Tally { kind, days, pause_ms_max, holds_until_limit, ..Tally::default() };
         if read_as == PointKind::Gauge {
             let windows = Query { every_ms: Some(DAY_MS), alignment: calendar, ..Query::default() };
             tally.add_numbers(
@@ -86,6 +105,9 @@ impl DailyFigures {
         }
         let Tally { days, covered, mut invalid, before_invalid, states, .. } = tally;
 
+        let holds_for_ever = kind == PointKind::State && history.declared.no_data_ms.is_none();
+        let mut last_reading_ms = covered.iter().map(|run| run.end - 1).max().filter(|_| holds_for_ever);
+
         invalid.extend_from_slice(&covered);
         let silences = pauses(invalid, span, pause_ms_max);
         let mut pauses = pauses(covered, span, pause_ms_max);
@@ -97,10 +119,46 @@ impl DailyFigures {
         if kind == PointKind::State {
             pauses = while_unknown(history, &pauses, source)?;
         }
+        // A state that was never known needs no note, and the search would read its whole archive.
+        if holds_for_ever && last_reading_ms.is_none() && pauses.first() != Some(span) {
+            last_reading_ms = last_reading_before(&segments, span.start, source)?;
+        }
         let damaged: Vec<Range<i64>> = damage.list().iter().map(SeriesGap::span).collect();
         let gaps = explain(&pauses, &silences, &damaged, &segments, span);
-        Ok(Self { days: days.iter().map(|day| day.document(kind, zone, &gaps)).collect(), gaps, states })
+        let time_avg = time_avg(&days, kind);
+        let days = days.iter().map(|day| day.document(kind, holds_until_limit, zone, &gaps)).collect();
+        Ok(Self { days, gaps, states, time_avg, last_reading_ms })
     }
+}
+
+/// A gauge's mean over all the time for which its numbers have held on some days.
+fn time_avg(days: &[Day], kind: PointKind) -> Option<f64> {
+    let mut all = Levels::default();
+    for levels in days.iter().flat_map(|day| [&day.levels, &day.in_gaps]) {
+        all.area.add(levels.area.total());
+        all.covered_ms = all.covered_ms.saturating_add(levels.covered_ms);
+    }
+    let mean = all.time_mean().or_else(|| days.iter().find_map(|day| day.levels.mean()));
+    mean.filter(|_| kind == PointKind::Gauge).map(without_noise)
+}
+
+/// The time of a state's last reading before `until_ms`.
+fn last_reading_before(
+    segments: &Segments<'_>,
+    until_ms: i64,
+    source: &mut dyn Source,
+) -> Result<Option<i64>, QueryError> {
+    // The stored or kept value spares a search through all the summaries of a long silence.
+    let is_current =
+        |tier: &&Tier<'_>| tier.archive.is_none() && time_in_service(tier.sensor).contains(&until_ms);
+    if let Some(tier) = segments.tiers.iter().rfind(is_current)
+        && let Some((time_ms, _)) = states::last_before(tier, source, until_ms)?
+        && time_ms < until_ms
+    {
+        return Ok(Some(time_ms));
+    }
+    let last = segments.last_digest(source, &(i64::MIN..until_ms), |digest| !digest.times.is_empty())?;
+    Ok(last.map(|digest| digest.times.end - 1))
 }
 
 /// What the segments have given so far.
@@ -109,6 +167,8 @@ struct Tally {
     kind: PointKind,
     days: Vec<Day>,
     pause_ms_max: i64,
+    /// A number counts in `time_mean` up to the no-data limit, also if a gap follows it.
+    holds_until_limit: bool,
     /// The stretches of time in which no pause between valid values is too long.
     covered: Vec<Range<i64>>,
     /// The same for invalid values.
@@ -120,7 +180,10 @@ struct Tally {
 
 /// Adds times to the last run, or begins a new one after a long pause.
 fn extend_runs(runs: &mut Vec<Range<i64>>, times: Range<i64>, pause_ms_max: i64) {
-    match runs.last_mut().filter(|run| (run.start..run.end + pause_ms_max).contains(&times.start)) {
+    match runs
+        .last_mut()
+        .filter(|run| (run.start..run.end.saturating_add(pause_ms_max)).contains(&times.start))
+    {
         Some(run) => run.end = run.end.max(times.end),
         None => runs.push(times),
     }
@@ -191,17 +254,17 @@ impl Tally {
         Ok(())
     }
 
-    /// Counts the time of a number within `span`, which ends at the next one, unless that time is a gap. `invalid_ms`
+    /// Counts the time of a number within `span`, which ends at the next one, apart if that time is a gap. `invalid_ms`
     /// is the time of the first invalid value since.
     fn add_held(&mut self, held: Option<HeldNumber>, invalid_ms: Option<i64>, span: &Range<i64>) {
         let Some(held) = held else { return };
         let pause = span.start.max(held.times.start + 1)..span.end;
+        let mut is_left_out = false;
         if pause.end - pause.start >= self.pause_ms_max {
-            let Some(invalid_ms) = invalid_ms.filter(|time_ms| time_ms - pause.start < self.pause_ms_max)
-            else {
-                return;
-            };
-            self.before_invalid.push(pause.start..invalid_ms);
+            match invalid_ms.filter(|time_ms| time_ms - pause.start < self.pause_ms_max) {
+                Some(invalid_ms) => self.before_invalid.push(pause.start..invalid_ms),
+                None => is_left_out = !self.holds_until_limit,
+            }
         }
 
         let times = intersection(&held.times, span);
@@ -209,8 +272,10 @@ impl Tally {
             return;
         }
         for day in self.days_of(&times) {
-            day.levels.add_held(held.number, &intersection(&times, &day.span));
-            day.is_time_mean_approximate |= held.is_estimate;
+            let levels = if is_left_out { &mut day.in_gaps } else { &mut day.levels };
+            levels.add_held(held.number, &intersection(&times, &day.span));
+            day.is_time_mean_approximate |= held.is_estimate && !is_left_out;
+            day.holds_estimate |= held.is_estimate;
         }
     }
 
@@ -308,7 +373,13 @@ fn overlaps(spans: &[Range<i64>], times: &Range<i64>) -> bool {
 }
 
 impl Day {
-    fn document(&self, kind: PointKind, zone: &TimeZone, gaps: &[RecordGap]) -> RecordDay {
+    fn document(
+        &self,
+        kind: PointKind,
+        holds_until_limit: bool,
+        zone: &TimeZone,
+        gaps: &[RecordGap],
+    ) -> RecordDay {
         let start = Timestamp::from_millisecond(self.span.start).unwrap_or_default();
         let missing = gaps.iter().map(|gap| intersection(&(gap.since_ms..gap.until_ms), &self.span));
         #[expect(
@@ -317,13 +388,19 @@ impl Day {
             reason = "they are sums of counts"
         )]
         let (readings, invalid) = (self.readings as u64, self.invalid as u64);
-        let time_mean = self.levels.time_mean().filter(|_| kind == PointKind::Gauge && readings > 0);
+        let time_mean = self
+            .levels
+            .time_mean()
+            .filter(|_| kind == PointKind::Gauge && (readings > 0 || holds_until_limit));
+        let time_mean_approximate =
+            kind == PointKind::Gauge && (self.is_approximate || self.is_time_mean_approximate);
         RecordDay {
             date: zone.to_datetime(start).date().to_string(),
             min: self.levels.extremes.map(|(min, _)| min),
             mean: self.levels.mean(),
             max: self.levels.extremes.map(|(_, max)| max),
             time_mean: time_mean.map(without_noise),
+            time_avg: time_avg(std::slice::from_ref(self), kind),
             // A reading between two gaps covers its own millisecond.
             covered_ms: time_mean.map_or(0, |_| self.levels.covered_ms.max(readings.cast_signed())),
             invalid,
@@ -331,8 +408,8 @@ impl Day {
             missing_ms: missing.map(|times| (times.end - times.start).max(0)).sum(),
             archived: self.is_archived,
             approximate: self.is_approximate,
-            time_mean_approximate: kind == PointKind::Gauge
-                && (self.is_approximate || self.is_time_mean_approximate),
+            time_mean_approximate,
+            time_avg_approximate: time_mean_approximate || self.holds_estimate,
             ..RecordDay::default()
         }
     }

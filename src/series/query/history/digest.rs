@@ -7,12 +7,15 @@
 //! ```text
 //! "_points":{"flow":{"count":4,"first":10,"last":12,"from":0,"to":2700000,"integral":27000,"pause":900000}}
 //! ```
+//!
+//! That of a declared counter also has the members of [`Counted`].
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use gatewayd_documents::json::Object;
 
+use super::counted::Counted;
 use crate::query::batch::{Projection, Values};
 use crate::query::cell::Sum;
 use crate::query::condition::FieldRef;
@@ -99,6 +102,8 @@ pub(super) struct Digest {
     below: Option<f64>,
     above: Option<f64>,
     pub estimated: Estimated,
+    /// It was stored under another valid range, which has admitted other numbers of its window.
+    pub has_other_range: bool,
 }
 
 impl Digest {
@@ -189,8 +194,9 @@ impl Digest {
         }
     }
 
-    /// Its stored form, in a window that begins at `start_ms`.
-    fn json(&self, start_ms: i64, limit_ms: i64) -> String {
+    /// Its stored form, in a window that begins at `start_ms`. With `is_listed`, the summary has the raw mean and
+    /// extremes of the field.
+    fn json(&self, start_ms: i64, limit_ms: i64, is_listed: bool, counted: Option<&Counted>) -> String {
         let mut object = Object::default();
         let mut put = |name: &str, number: f64| object.raw(name, &Value::of(number).json());
         let relative = |time_ms: i64| time_ms.saturating_sub(start_ms) as f64;
@@ -214,7 +220,7 @@ impl Digest {
             if let Some(ended_ms) = numbers.ended_ms {
                 put("ended", relative(ended_ms));
             }
-            if self.invalid > 0.0 {
+            if self.invalid > 0.0 || !is_listed {
                 put("sum", without_noise(numbers.sum.total()));
                 put("min", numbers.min);
                 put("max", numbers.max);
@@ -238,13 +244,21 @@ impl Digest {
                 put(name, nearest);
             }
         }
+        if let Some(counted) = counted {
+            counted.put(&mut object, start_ms);
+        }
         object.into_string()
     }
 
     /// The fields of a summary that [`Self::of_summary`] takes after the archive's own columns.
     pub fn stored_fields(key: &str) -> impl Iterator<Item = FieldRef> {
+        Self::fields_of(key, &MEMBERS)
+    }
+
+    /// The fields of a summary that have these members of a digest.
+    pub fn fields_of(key: &str, members: &'static [&str]) -> impl Iterator<Item = FieldRef> {
         let path = move |name| Path::parse(&format!("{DIGESTS}.\"{key}\".{name}"));
-        MEMBERS.iter().map(move |name| FieldRef::Field(path(name).into_iter().collect()))
+        members.iter().map(move |name| FieldRef::Field(path(name).into_iter().collect()))
     }
 
     /// What a summary says under the present declarations; `None` if it has nothing of the field.
@@ -265,15 +279,19 @@ impl Digest {
             Self::of_members(std::array::from_fn(|at| stored[at].number(row)), levels, limit_ms, &window)
         });
 
+        let stored_invalid = digest.as_ref().map(|digest| digest.invalid);
         let mut digest = match digest {
-            // The valid range has grown. The summary's own members have the values that the digest left out.
+            // The valid range has grown. The summary's own members, if any, have the values that the digest left out.
             Some(digest) if digest.below.is_some_and(is_valid) || digest.above.is_some_and(is_valid) => {
-                Self::of_levels(levels, limit_ms, &window)?
+                Self::of_levels(levels, limit_ms, &window)
+                    .unwrap_or(Self { estimated: Estimated::All, ..digest })
             }
             Some(digest) => digest,
             None => Self::of_levels(levels, limit_ms, &window)?,
         };
         digest.drop_invalid_extremes(sampler, window.start);
+        digest.has_other_range = stored_invalid
+            .is_some_and(|invalid| invalid < digest.invalid || digest.estimated >= Estimated::AllButLevels);
         digest.window = Some(window);
         Some(digest)
     }
@@ -390,7 +408,7 @@ pub(super) fn without_noise(number: f64) -> f64 {
 }
 
 /// The stored digests of the fields with these keys, by the start of their window. It reads the first `windows_max`
-/// windows of `query` that have any.
+/// windows of `query` that have any. `is_listed` says whether the summaries have the mean and the extremes of a field.
 ///
 /// # Errors
 /// See [`QueryError`].
@@ -400,13 +418,15 @@ pub fn digests(
     query: &Query,
     caption: &SeriesCaption,
     keys: &[&str],
+    is_listed: &dyn Fn(&str) -> bool,
     windows_max: usize,
 ) -> Result<BTreeMap<i64, String>, QueryError> {
     let mut stored = BTreeMap::new();
     if keys.is_empty() {
         return Ok(stored);
     }
-    let fields: Vec<FieldRef> = keys.iter().map(|key| FieldRef::of_path(Path::name(key))).collect();
+    let fields: Vec<FieldRef> = keys.iter().map(|key| FieldRef::of_key(key)).collect();
+    let listed: Vec<bool> = keys.iter().map(|key| is_listed(key)).collect();
     let settings: Vec<(Sampler, i64, bool)> = keys
         .iter()
         .map(|key| {
@@ -417,13 +437,25 @@ pub fn digests(
             )
         })
         .collect();
+    let mut increases = BTreeMap::new();
+    for (at, _) in keys.iter().enumerate().filter(|(_, key)| caption.kind(key) == PointKind::Counter) {
+        Counted::read(scan, member, query, (&fields[at], &settings[at].0), &mut |window, counted| {
+            increases.insert((at, window.start), counted);
+            true
+        })?;
+    }
+
     let mut close = |start_ms: i64, open: &mut [Digest]| {
         let mut object = None;
-        for ((key, (_, limit_ms, is_state)), digest) in keys.iter().zip(&settings).zip(open) {
+        for (at, ((key, (_, limit_ms, is_state)), digest)) in keys.iter().zip(&settings).zip(open).enumerate()
+        {
             let digest = std::mem::take(digest);
+            // A field that has only texts, such as a version, has no figures.
+            let has_figures = listed[at] || digest.numbers.is_some() || digest.invalid > 0.0;
             // Nothing else in a summary shows that its readings have lacked a state.
-            if !digest.times.is_empty() || *is_state && start_ms > i64::MIN {
-                object.get_or_insert_with(Object::default).raw(key, &digest.json(start_ms, *limit_ms));
+            if has_figures && !digest.times.is_empty() || *is_state && start_ms > i64::MIN {
+                let json = digest.json(start_ms, *limit_ms, listed[at], increases.get(&(at, start_ms)));
+                object.get_or_insert_with(Object::default).raw(key, &json);
             }
         }
         if let Some(object) = object {

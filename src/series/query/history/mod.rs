@@ -6,6 +6,7 @@
 
 mod aggregates;
 mod consumption;
+mod counted;
 mod days;
 mod digest;
 mod page;
@@ -22,6 +23,7 @@ use crate::terms::captions::{Declarations, Sampler, Sensor};
 use crate::terms::origin::Origin;
 
 pub use aggregates::{HistoryOf, Reach, point_buckets};
+pub use counted::Counted;
 pub use days::DailyFigures;
 pub use digest::digests;
 pub use states::{STATES_ENDING, states_json};

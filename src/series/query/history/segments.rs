@@ -109,7 +109,7 @@ impl<'h> Segments<'h> {
         for finer in finer {
             let mut complete_ms = finer.complete_from_ms(archive);
             if self.kind != PointKind::Gauge {
-                complete_ms = complete_ms.max(finer.follows_removed_until_ms(source, tier)?);
+                complete_ms = complete_ms.max(finer.follows_removed_until_ms(source, tier, self.kind)?);
             }
             border_ms = border_ms.min(complete_ms);
         }

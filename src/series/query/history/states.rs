@@ -16,6 +16,7 @@ use crate::query::notices::Notice;
 use crate::query::snapshot::Member;
 use crate::query::states::{STATES_MAX, State, StateTotal};
 use crate::query::{Query, QueryError, Scan, Source};
+use crate::terms::captions::is_same_field;
 use crate::terms::path::members;
 use crate::terms::value::Value;
 
@@ -39,9 +40,10 @@ pub fn states_json(result: &Value) -> String {
 fn totals_in(summary: &[u8], archive: &Archive) -> Option<Vec<StateTotal>> {
     let Totals::Default(key) = &archive.totals else { return None };
     let wanted = format!("{key}{STATES_ENDING}");
+    let is_wanted = |name: &str| is_same_field(name, &wanted);
     // It has `_` in front if a number of the device has its name. No other member with such a name is an object.
     let mut named = members(str::from_utf8(summary).ok()?)?
-        .filter(|(name, _)| *name == wanted || name.strip_prefix('_') == Some(&wanted));
+        .filter(|(name, _)| is_wanted(name) || name.strip_prefix('_').is_some_and(is_wanted));
     let states = named.find_map(|(_, json)| members(json))?;
 
     let total = |(state, json): (String, &str)| {
@@ -208,7 +210,7 @@ pub(super) fn read(
 }
 
 /// Calls `each` with the times within `span` that have no summary although a declared state went on, and with that
-/// state. A rule makes no summaries for windows that are older than the retention when it gets to them.
+/// state. A rule may skip windows without readings that are older than the retention when it gets to them.
 pub(super) fn silences(
     tier: &Tier<'_>,
     segment: &Segment,
@@ -298,12 +300,7 @@ pub(super) fn known_times(
             continue;
         }
 
-        let mut last = tier.kept_state();
-        let earlier = Query { newest_first: true, ..tier.query(&(i64::MIN..span.start)) };
-        tier.values(source, &earlier, &mut |time_ms, value| {
-            last = Some((time_ms, value));
-            false
-        })?;
+        let mut last = last_before(tier, source, span.start)?;
         let mut advance = |next_ms: i64, next: Value| {
             if let Some((time_ms, value)) = last.replace((next_ms, next))
                 && tier.sampler.is_valid(time_ms, &value)
@@ -316,4 +313,19 @@ pub(super) fn known_times(
         advance(span.end, Value::Null);
     }
     Ok(())
+}
+
+/// The last raw value before a time, or else the kept one.
+pub(super) fn last_before(
+    tier: &Tier<'_>,
+    source: &mut dyn Source,
+    until_ms: i64,
+) -> Result<Option<(i64, Value)>, QueryError> {
+    let mut last = tier.kept_state();
+    let earlier = Query { newest_first: true, ..tier.query(&(i64::MIN..until_ms)) };
+    tier.values(source, &earlier, &mut |time_ms, value| {
+        last = Some((time_ms, value));
+        false
+    })?;
+    Ok(last)
 }

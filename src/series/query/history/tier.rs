@@ -12,7 +12,7 @@ use crate::query::snapshot::{Member, Snapshot};
 use crate::query::{Query, QueryError, Scan, Source, ordered};
 use crate::storage::kept::KeptValues;
 use crate::storage::retention::Expiry;
-use crate::terms::captions::{Sampler, Sensor};
+use crate::terms::captions::{PointKind, Sampler, Sensor};
 use crate::terms::value::Value;
 
 /// Takes the times and the columns of a batch, and some of its rows. It returns false to stop.
@@ -195,12 +195,27 @@ impl<'h> Tier<'h> {
         &self,
         source: &mut dyn Source,
         coarser: &Self,
+        kind: PointKind,
     ) -> Result<i64, QueryError> {
         let Some(archive) = coarser.archive.filter(|_| self.archive.is_none()) else { return Ok(i64::MIN) };
         let first_ms = self.first_value_ms(source)?;
         let window = first_ms.map_or(i64::MAX..i64::MAX, |first_ms| archive.window(first_ms));
         // A deletion leaves no trace but the earlier summaries.
-        let has_earlier = coarser.first_ms().is_some_and(|first_ms| first_ms < window.start);
+        let mut has_earlier = coarser.first_ms().is_some_and(|first_ms| first_ms < window.start);
+        // Where both begin together, those may only be of the error codes before a counter's first total.
+        let raw_from_ms = self.first_ms().map(|first_ms| archive.window(first_ms).start);
+        if has_earlier && kind == PointKind::Counter && raw_from_ms == coarser.first_ms() {
+            coarser.summaries(
+                source,
+                &coarser.query(&(i64::MIN..window.start)),
+                i64::MAX,
+                &[],
+                &mut |summary| {
+                    has_earlier = summary.digest.is_some_and(|digest| digest.numbers.is_some());
+                    !has_earlier
+                },
+            )?;
+        }
         Ok(if has_earlier { window.end } else { i64::MIN })
     }
 

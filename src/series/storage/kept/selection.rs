@@ -10,10 +10,10 @@ use super::KeptReading;
 use crate::encoding::chunk::Chunk;
 use crate::terms::captions::{PointKind, PointLimits, SeriesCaption, field_key, is_valid};
 use crate::terms::document::Payload;
-use crate::terms::fields::{LongArrays, each_listed_field};
+use crate::terms::fields::{FieldKey, each_value, parse_value};
 use crate::terms::path::Kind;
 use crate::terms::time::ExactTime;
-use crate::terms::value::{Value, number_in};
+use crate::terms::value::Value;
 
 /// A field is left out if the names and values of its series would exceed these. So the nested metadata of an
 /// envelope does not crowd out plain fields, and neither crowds out those that a caption mentions.
@@ -36,6 +36,7 @@ struct Search {
 /// Takes readings, the newest first.
 pub(super) struct Selection<'c> {
     caption: &'c SeriesCaption,
+    declared: Vec<FieldKey<'c>>,
     /// By [`field_key`].
     searches: BTreeMap<String, Search>,
     bytes: usize,
@@ -43,8 +44,9 @@ pub(super) struct Selection<'c> {
 }
 
 impl<'c> Selection<'c> {
-    pub const fn new(caption: &'c SeriesCaption) -> Self {
-        Self { caption, searches: BTreeMap::new(), bytes: 0, readings: Vec::new() }
+    pub fn new(caption: &'c SeriesCaption) -> Self {
+        let declared = caption.declared_keys().into_iter().map(FieldKey::new).collect();
+        Self { caption, declared, searches: BTreeMap::new(), bytes: 0, readings: Vec::new() }
     }
 
     /// Readings of one shape have the same fields, so mostly the last of each shape is enough.
@@ -69,13 +71,18 @@ impl<'c> Selection<'c> {
         let mut object = Object::default();
         let bytes_before = self.bytes;
         let mut depth = 0;
-        if !matches!(form, Payload::Binary(_)) {
-            each_listed_field(payload, LongArrays::Cut, &mut |name, kind, text| {
-                if !name.starts_with('_') && kind != Kind::Array {
-                    depth = depth.max(self.take_field(&mut object, time.ms, name, kind, text));
-                }
-            });
+        let declared = std::mem::take(&mut self.declared);
+        each_value(payload, &declared, &mut |name, kind, text| {
+            if !name.starts_with('_') || declared.iter().any(|key| key.written == name) {
+                depth = depth.max(self.take_field(&mut object, time.ms, name, kind, text));
+            }
+        });
+        // A selector depends on values, so another reading of this shape may have its field.
+        let is_open = |key: &str| self.searches.get(key).is_none_or(|search| !search.has_usable);
+        if declared.iter().any(|key| key.path.selects() && is_open(key.written)) {
+            depth = usize::MAX;
         }
+        self.declared = declared;
 
         // The newest reading stays even without a field, since it tells when the series has last reported.
         if self.bytes > bytes_before || self.readings.is_empty() {
@@ -106,12 +113,8 @@ impl<'c> Selection<'c> {
             return 0;
         }
 
-        let value = match (kind, number_in(text)) {
-            (Kind::Word, _) if text == "null" => Value::Null,
-            (Kind::Word, _) => Value::Truth(text == "true"),
-            (_, Some(number)) => Value::Number(caption.calibrated(&key, number, time_ms)),
-            (_, None) => Value::Text(text.into()),
-        };
+        let value = parse_value(kind, text);
+        let value = value.number().map_or(value, |raw| Value::Number(caption.calibrated(&key, raw, time_ms)));
         search.has_usable = search.is_usable(&value);
         if search.has_usable || !search.has_last {
             search.has_last = true;
@@ -151,7 +154,7 @@ impl Search {
     }
 
     fn is_usable(&self, value: &Value) -> bool {
-        let has_type = if self.is_counter { value.number().is_some() } else { *value != Value::Null };
+        let has_type = if self.is_counter { value.number().is_some() } else { value.is_scalar() };
         has_type && self.limits.as_ref().is_none_or(|limits| is_valid(limits, value))
     }
 }

@@ -45,7 +45,7 @@ use crate::storage::offsets::{OFFSET_FIRST, Offsets};
 use crate::storage::packing::TAKEN_MAX;
 use crate::storage::registry::{Extent, Registry, Series, SeriesId};
 use crate::storage::repeats::Repeats;
-use crate::storage::retention::{Removal, RetentionClock};
+use crate::storage::retention::{Removal, Removals, RetentionClock};
 use crate::storage::revisions::TakenOver;
 use crate::storage::staging::StagingLog;
 use crate::storage::tail::{Pending, Tail};
@@ -187,13 +187,20 @@ pub struct SeriesStore {
     pub(super) limits: Limits,
     pub(super) taken_over: TakenOver,
     /// Removals that are not reported yet.
-    pub(super) removals: Vec<Removal>,
+    pub(super) removals: Removals,
     /// By collection, readings that were removed for lack of room since the start.
     evicted: BTreeMap<Box<str>, u64>,
     /// The migration, while chunks of format 1 are left.
     pub(super) migration: Option<Migration>,
     /// A copy that is under way.
     pub(super) copying: Option<Copying>,
+}
+
+impl Removals {
+    /// What the store has removed since the last call.
+    pub fn take(store: &mut SeriesStore) -> Self {
+        std::mem::take(&mut store.removals)
+    }
 }
 
 impl SeriesStore {
@@ -259,7 +266,7 @@ impl SeriesStore {
             retention: RetentionClock::default(),
             kept: Kept::default(),
             taken_over: TakenOver::default(),
-            removals: Vec::new(),
+            removals: Removals::default(),
             evicted: BTreeMap::new(),
             migration: None,
         }
@@ -389,7 +396,9 @@ impl SeriesStore {
 
     /// The removals because of age or lack of room since the last call.
     pub fn take_removals(&mut self) -> Vec<Removal> {
-        std::mem::take(&mut self.removals)
+        let Removals { for_own_size, mut others } = Removals::take(self);
+        for_own_size.into_iter().for_each(|removal| removal.add_to(&mut others));
+        others
     }
 
     /// The readings that a collection has lost for lack of room since the start.

@@ -185,11 +185,17 @@ impl SeriesCaption {
     /// The effective limits of a field that is to be watched.
     #[must_use]
     pub fn active_limits(&self, key: &str) -> Option<PointLimits> {
-        self.limits_of(key).filter(|limits| !self.is_retired && is_active(limits))
+        // An alarm is named by the spelling of its limits, so another spelling must not raise it a second time.
+        self.limits_as_spelled(key).filter(|limits| !self.is_retired && is_active(limits))
+    }
+
+    /// The limits of a field, however they spell it.
+    pub(super) fn limits_of(&self, key: &str) -> Option<PointLimits> {
+        self.spellings(key).find_map(|key| self.limits_as_spelled(key))
     }
 
     /// Each setting is the point's own, or else its group's, or else a pattern's.
-    pub(super) fn limits_of(&self, key: &str) -> Option<PointLimits> {
+    fn limits_as_spelled(&self, key: &str) -> Option<PointLimits> {
         if self.has_stand_in(key) {
             return None;
         }

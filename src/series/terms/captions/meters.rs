@@ -8,7 +8,7 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_base::units::{parse_duration, show_duration};
 use gatewayd_documents::MeterChange;
 
-use super::{SeriesCaption, field_key};
+use super::{SeriesCaption, field_key, is_same_field};
 
 /// The most that a counter counts within a period, in its own unit.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -90,12 +90,13 @@ impl SeriesCaption {
     #[must_use]
     pub fn meter(&self, field: &str) -> Meter {
         let key = field_key(field);
-        let mut fields = self.layers.iter().filter_map(|caption| caption.fields.get(&key));
+        let mut fields = self.settings_of(&key).into_iter();
         let rate_max = fields.find_map(|field| RateMax::parse(field.rate_max.as_ref()?).ok());
 
         // Changes add up, so that recording one does not hide those of the configuration.
         let changes = self.own_layers().flat_map(|caption| &caption.meter_changes);
-        let is_of_field = |change: &&MeterChange| change.field.as_ref().is_none_or(|field| *field == key);
+        let is_of_field =
+            |change: &&MeterChange| change.field.as_ref().is_none_or(|field| is_same_field(field, &key));
         let mut times_ms: Vec<i64> = changes.filter(is_of_field).map(|change| change.at_ms).collect();
         times_ms.compact_sort();
         Meter { rate_max, changes_ms: times_ms.into_iter().map(|at_ms| at_ms..at_ms).collect() }

@@ -192,7 +192,7 @@ impl SeriesCaption {
     #[must_use]
     pub fn offsets(&self, field: &str) -> &[Calibration] {
         let key = field_key(field);
-        let mut all = self.layers.iter().filter_map(|caption| caption.fields.get(&key));
+        let mut all = self.settings_of(&key).into_iter();
         all.find(|field| !field.offsets.is_empty()).map_or(&[], |field| &field.offsets)
     }
 
@@ -210,7 +210,7 @@ impl SeriesCaption {
     #[must_use]
     pub fn state_word(&self, field: &str, value: &Value) -> Option<&str> {
         let key = field_key(field);
-        let mut all = self.layers.iter().filter_map(|caption| caption.fields.get(&key));
+        let mut all = self.settings_of(&key).into_iter();
         all.find(|field| !field.states.is_empty())?.states.get(&value.to_string()).map(String::as_str)
     }
 

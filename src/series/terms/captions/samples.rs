@@ -18,8 +18,8 @@ pub enum Sample {
 /// The calibrated numbers that are measurements. With any other value a sensor reports its fault.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct ValidRange {
-    min: Option<f64>,
-    max: Option<f64>,
+    pub(crate) min: Option<f64>,
+    pub(crate) max: Option<f64>,
 }
 
 impl ValidRange {

@@ -1,16 +1,25 @@
 //! Finds a field by the name that lists give it, such as `SDS0X1.PM2.5` for `{"SDS0X1": {"PM2.5": 4}}`.
 
+use super::spelling::{canonical, has_other_spellings};
 use super::{JsonSpan, Walk, string_end};
 use crate::terms::document::unescape;
 
-/// The value with this name in a JSON text or a skeleton. Of several, the last counts.
+/// The value with this name in a JSON text or a skeleton. Of several, the last counts. Another spelling counts only
+/// if this one is missing, as when `p.0` is looked up in a summary with the member `p[0]`.
 pub(super) fn find(text: &[u8], name: &str) -> Option<JsonSpan> {
-    Walk { text, at: 0, slots: 0 }.listed(name)
+    let walk = || Walk { text, at: 0, slots: 0 };
+    let found = walk().listed(name, false);
+    if found.is_some() || !has_other_spellings(name) {
+        return found;
+    }
+    let name = canonical(name);
+    let in_array = name.strip_prefix('.').filter(|_| text.trim_ascii_start().starts_with(b"["));
+    walk().listed(in_array.unwrap_or(&name), true)
 }
 
 impl Walk<'_> {
     /// Steps over a value, and returns the value within it that has this name.
-    fn listed(&mut self, name: &str) -> Option<JsonSpan> {
+    fn listed(&mut self, name: &str, is_canonical: bool) -> Option<JsonSpan> {
         self.skip_white_space();
         let is_object = self.peek() == Some(b'{');
         if !is_object && self.peek() != Some(b'[') {
@@ -24,11 +33,16 @@ impl Walk<'_> {
             if matches!(self.peek(), None | Some(b'}' | b']')) {
                 break;
             }
-            let own = if is_object { self.key() } else { format!("[{position}]") };
+            let own = match (is_object, is_canonical) {
+                (true, false) => self.key(),
+                (true, true) => canonical(&self.key()).into_owned(),
+                (false, false) => format!("[{position}]"),
+                (false, true) => position.to_string(),
+            };
             let inner = match name.strip_prefix(&own) {
                 Some("") => self.value(&[]),
                 Some(rest) if rest.starts_with(['.', '[']) => {
-                    self.listed(rest.strip_prefix('.').unwrap_or(rest))
+                    self.listed(rest.strip_prefix('.').unwrap_or(rest), is_canonical)
                 }
                 _ => {
                     self.skip();
@@ -78,6 +92,16 @@ mod tests {
             count += 1;
         });
         assert_eq!(count, 11);
+    }
+
+    #[test]
+    fn another_spelling_counts_only_where_the_written_one_is_missing() {
+        let text = r#"{"p[0]": 1, "p.0": 2, "q[1]_min": 3, "a.b": [4], "s[n = 'x'].v": 5}"#;
+        let at = |key| Path::of_key(key).text_in(text).unwrap_or("none");
+        assert_eq!(
+            ["p[0]", "p.0", "q.1_min", "a.b.0", "s[n=x].v", "q.1"].map(at),
+            ["1", "2", "3", "4", "5", "none"]
+        );
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl Case {
     }
 
     /// Some members of the record's first day.
-    fn day<const N: usize>(&self, members: [&str; N]) -> [Option<f64>; N] {
+    pub fn day<const N: usize>(&self, members: [&str; N]) -> [Option<f64>; N] {
         let record = self.record();
         members.map(|member| rounded(&record["days"][0][member]))
     }
@@ -90,7 +90,7 @@ impl Case {
     }
 
     /// Checks the same before and after the readings expire.
-    fn always(&mut self, check: impl Fn(&Self)) {
+    pub fn always(&mut self, check: impl Fn(&Self)) {
         check(self);
         self.expire();
         check(self);

@@ -6,6 +6,7 @@ use gatewayd_documents::ReadingsNotice;
 use gatewayd_test_support::points;
 use serde_json::Value;
 
+use super::shapes::Shape;
 use super::story::{Declared, Story};
 use super::truth::{Figure, Kind, Point, overlap_ms};
 use super::{DAY_MS, HOUR_MS, RETENTION_MS, Site, utc};
@@ -113,24 +114,8 @@ impl Comparison<'_> {
                 is_undeclared
                     && (point.has_valid_range || story.has_partial_messages || point.kind == Kind::State)
             }
-            Figure::Increase if point.kind == Kind::Counter => is_undeclared || self.has_fault_at_break(span),
             _ => is_undeclared,
         }
-    }
-
-    /// Whether a span has a meter change or the end of the silence, with invalid totals in the summaries beside it.
-    /// Their increase is raw, and their valid extremes tell nothing across such a break.
-    fn has_fault_at_break(&self, span: &Range<i64>) -> bool {
-        let point = self.point;
-        self.story.meter_change_ms.into_iter().chain([self.story.periods[1].start]).any(|break_ms| {
-            let Some(next) = point.valid(&(break_ms..i64::MAX)).next().map(|next| next.time_ms) else {
-                return false;
-            };
-            let hour = hour_of(next);
-            let beside = self.last_hour_before(self.last_hour_before(break_ms).start).start..hour.end;
-            overlap_ms(span, &hour) > 0
-                && point.samples.iter().any(|sample| !sample.is_valid && beside.contains(&sample.time_ms))
-        })
     }
 
     /// The hour of the last valid sample before a time.
@@ -195,12 +180,19 @@ impl Comparison<'_> {
                 continue;
             }
             for (figure, ending) in members {
-                let sum = format!("sum({}_{ending})", point.fields[sensor]);
+                // Only the digest has the increase of a field that summaries do not list.
+                let field = point.fields[sensor];
+                if point.kind == Kind::Counter && matches!(field.shape, Shape::FarElement | Shape::Selected) {
+                    continue;
+                }
+                let sum = format!("sum(%22{}_{ending}%22)", field.in_edit().replace("%22", ""));
                 let selection =
                     format!("topic=hourly/timed/{sensor}&since={}&until={}", span.start, span.end);
                 let target = format!("collections/hourly/query?format=json&{selection}&agg={sum}");
                 let (rows, _) = points::query(&self.site.world, &target).unwrap();
-                self.compare("summaries", *figure, span, &rows[0][sum], false);
+                let column =
+                    rows[0].as_object().and_then(|row| row.iter().find(|(name, _)| name.starts_with("sum(")));
+                self.compare("summaries", *figure, span, column.map_or(&Value::Null, |(_, sum)| sum), false);
             }
         }
     }
@@ -224,14 +216,15 @@ impl Comparison<'_> {
     /// Returns the value of each figure in each window.
     fn query(&mut self, figures: &[Figure], every: &str, windows: &[Range<i64>]) -> Vec<Vec<Option<f64>>> {
         let span = windows[0].start..windows[windows.len() - 1].end;
-        let names: Vec<String> =
-            figures.iter().map(|figure| figure.aggregate(self.point.fields[1])).collect();
+        let field = self.point.fields[1];
+        let [asked, names] = [field.in_query(), field.heading()]
+            .map(|field| figures.iter().map(|figure| figure.aggregate(&field)).collect::<Vec<_>>());
         let target = format!(
             "collections/readings/query?format=json&tile={}&{ZONE}&since={}&until={}{every}&agg={}",
             self.point.name,
             span.start,
             span.end,
-            names.join(",").replace(' ', "")
+            asked.join(",").replace(' ', "")
         );
         let (rows, notices) = match points::query(&self.site.world, &target) {
             Ok(answer) => answer,
@@ -295,7 +288,9 @@ impl Comparison<'_> {
         let gaps = list(&record["gaps"]).iter();
         let gaps: Vec<_> =
             gaps.map(|gap| gap["since_ms"].as_i64().unwrap()..gap["until_ms"].as_i64().unwrap()).collect();
-        let has_note = !list(&record["notes"]).is_empty();
+        // The note on silent days excuses no figure.
+        let has_note =
+            list(&record["notes"]).iter().any(|note| !note.to_string().contains("without a reading"));
         for span in days {
             let date = story.date(span.start);
             let day = list(&record["days"]).iter().find(|day| day["date"] == date).unwrap();
@@ -350,8 +345,7 @@ impl Comparison<'_> {
             let is_marked = is_approximate || lacks_weights && matches!(figure, Figure::Count | Figure::Mean);
             self.compare(place, figure, span, found, is_marked || has_note && self.point.kind == Kind::State);
         }
-        let has_reason =
-            self.may_be_inexact(Figure::TimeMean, span) || self.may_be_inexact(Figure::Increase, span);
+        let has_reason = self.may_be_inexact(Figure::TimeMean, span);
         self.require(has_reason || !(is_approximate || lacks_weights), || format!("needless mark: {row}"));
 
         let has_expired = span.end < self.site.now_ms() - RETENTION_MS - DAY_MS && row["readings"] != 0;
@@ -365,6 +359,14 @@ impl Comparison<'_> {
         if point.kind != Kind::Gauge || day["approximate"] == true || day["time_mean_approximate"] == true {
             return;
         }
+        let held = point.figure(figure, span, &[]);
+        let is_right =
+            day["time_avg_approximate"] == true || are_equal(figure, day["time_avg"].as_f64(), held);
+        self.require(is_right, || format!("time_avg: {day} lacks {held:?}"));
+        if point.no_data_ms > Some(HOUR_MS) {
+            return self.require(day["time_mean"] == day["time_avg"], || format!("two means: {day}"));
+        }
+
         let right = point.figure(figure, span, gaps).filter(|_| point.valid(span).next().is_some());
         // A gap begins a millisecond after a reading. Whether that counts shows on a day with only seconds of values.
         let wider: Vec<_> = gaps.iter().map(|gap| gap.start - 1..gap.end).collect();
@@ -378,6 +380,7 @@ impl Comparison<'_> {
     fn gaps(&mut self, gaps: &[Range<i64>], month: &Range<i64>) {
         let point = self.point;
         let known_ms = if point.kind == Kind::State { point.no_data_ms } else { Some(0) };
+        let pause_max_ms = HOUR_MS.max(point.no_data_ms.unwrap_or_default());
         let times_ms: Vec<i64> = point.valid(month).map(|sample| sample.time_ms).collect();
         for pause in times_ms.windows(2).map(|pair| pair[0]..pair[1]) {
             if self.may_be_inexact(Figure::Count, &(pause.start..pause.end + 1)) {
@@ -387,9 +390,9 @@ impl Comparison<'_> {
             let hidden_ms = if self.may_be_archived(&pause) { 2 * HOUR_MS } else { 0 };
             let length_ms = pause.end - pause.start;
             let is_right = if gaps.iter().any(|gap| pause.contains(&gap.start)) {
-                length_ms > HOUR_MS.max(known_ms.unwrap_or_default())
+                length_ms > pause_max_ms
             } else {
-                known_ms.is_none_or(|known_ms| length_ms <= known_ms + HOUR_MS + hidden_ms)
+                known_ms.is_none_or(|known_ms| length_ms <= pause_max_ms.max(known_ms + HOUR_MS) + hidden_ms)
             };
             let is_right = is_right && !gaps.iter().any(|gap| gap.contains(&pause.start));
             self.require(is_right, || format!("gaps: {pause:?} from {} against {gaps:?}", utc(pause.start)));

@@ -2,12 +2,15 @@
 //!
 //! A story has a change of summer time, a replaced sensor with other field names, offsets, a meter change, invalid
 //! values, uneven and late messages, power cuts, and up to months of silence. It is compared while all readings are
-//! stored, when some have expired, when all have, and when the device is back.
+//! stored, when some have expired, when all have, and when the device is back. Each field has one of the [`shapes`].
 
 mod archive;
 mod cases;
 mod comparison;
+mod counters;
+mod fields;
 mod samples;
+mod shapes;
 mod story;
 mod truth;
 

@@ -5,6 +5,7 @@ use std::ops::Range;
 use gatewayd_base::random::Random;
 use serde_json::{Value, json};
 
+use super::shapes::{Field, Shape};
 use super::truth::{Kind, Point, Sample};
 use super::{DAY_MS, HOUR_MS, MINUTE_MS, utc};
 
@@ -48,11 +49,13 @@ pub struct Story {
     pub has_partial_messages: bool,
     /// Sensor 1 takes the place of sensor 0. Both also report while they are not in service.
     pub replaced_ms: Option<i64>,
-    pub meter_change_ms: Option<i64>,
+    meter_change_ms: Option<i64>,
     is_spring: bool,
     /// Only a change on the full hour leaves every summary whole.
     change_step_ms: i64,
     random: Random,
+    /// Draws the shapes of fields, so that a further shape changes nothing else in the story of a seed.
+    shape_random: Random,
 }
 
 impl Story {
@@ -69,6 +72,7 @@ impl Story {
             is_spring: seed.is_multiple_of(2),
             change_step_ms: HOUR_MS,
             random: Random::new(seed),
+            shape_random: Random::new(!seed),
         };
         let kinds = KINDS[usize::try_from(seed % 5).unwrap()];
         story.draw_outline(kinds);
@@ -134,6 +138,14 @@ impl Story {
         self.events.push((time_ms, Event::Edit(target)));
     }
 
+    fn draw_field(&mut self, name: &'static str) -> Field {
+        let mut below = |bound: usize| usize::try_from(self.shape_random.below(bound as u64)).unwrap();
+        // Summaries from before its declaration have nothing of an unlisted field.
+        let is_listed = self.declared == Declared::Late || below(2) == 0;
+        let shapes: &[Shape] = if is_listed { &Shape::LISTED } else { &Shape::UNLISTED };
+        Field { name, shape: shapes[below(shapes.len())], declared: below(2), asked: below(2) }
+    }
+
     /// The only point of a device has the device's tile.
     fn add_point(&mut self, kind: Kind, is_alone: bool) {
         let (name, [field, other_field], declaration) = match kind {
@@ -142,6 +154,7 @@ impl Story {
             Kind::State => ("Pump", ["running", "on"], "states=true%3Drunning,false%3Dstopped"),
             Kind::Amount => ("Rain", ["rain", "mm"], "unit=mm&amount=yes"),
         };
+        let [field, other_field] = [field, other_field].map(|name| self.draw_field(name));
         let is_renamed = self.replaced_ms.is_some() && self.one_in(2);
         let mut point = Point {
             name,
@@ -153,8 +166,11 @@ impl Story {
             samples: Vec::new(),
         };
 
+        let (shape, field) = (field.shape, field.in_edit());
         let naming = if is_alone { "name" } else { "name=Station&point" };
         let mut target = format!("captions?topic=timed/0&field={field}&{naming}={name}&{declaration}");
+        let has_rivals = [shape, point.fields[1].shape] != [Shape::Plain; 2];
+        target.extend((is_alone && has_rivals).then(|| format!("&main={field}")));
         target.extend(point.no_data_ms.map(|limit_ms| format!("&no_data={}m", limit_ms / MINUTE_MS)));
         target.extend(point.has_valid_range.then_some("&valid_min=-60&valid_max=900000"));
         self.edit(self.periods[0].start, target);
@@ -166,7 +182,7 @@ impl Story {
         for (time_ms, offset) in times_ms.into_iter().zip([0.5, -1.2, 0.3]) {
             let sensor = self.sensor_at(time_ms);
             point.offsets.push((sensor, time_ms, offset));
-            let subject = format!("topic=timed/{sensor}&field={}", point.fields[sensor]);
+            let subject = format!("topic=timed/{sensor}&field={}", point.fields[sensor].in_edit());
             // By then its first hour has a summary.
             self.edit(
                 time_ms + 2 * HOUR_MS,
@@ -179,12 +195,16 @@ impl Story {
     fn add_changes_of_hardware(&mut self) {
         let device = if let [only] = &self.points[..] { only.name } else { "Station" };
         let delay_ms = self.pick(&[1000, 1000, 90 * MINUTE_MS]);
+        // The new sensor needs its declarations before the first summary of an unlisted field.
+        let is_listed = self.points.iter().all(|point| Shape::LISTED.contains(&point.fields[1].shape));
+        let delay_ms = if is_listed { delay_ms } else { 1000 };
         if let Some(time_ms) = self.replaced_ms {
             self.edit(time_ms + delay_ms, format!("tiles/{device}/replace?with=timed/1&at={}", utc(time_ms)));
             let hours = time_ms / HOUR_MS * HOUR_MS..(time_ms + delay_ms) / HOUR_MS * HOUR_MS;
             self.undeclared = Some(hours).filter(|hours| !hours.is_empty());
             let fields: Vec<_> = self.points.iter().map(|point| point.fields).collect();
             for [old, new] in fields.into_iter().filter(|[old, new]| old != new) {
+                let (old, new) = (old.in_edit(), new.in_edit());
                 self.edit(time_ms + delay_ms, format!("captions?topic=timed/1&field={new}&stands_for={old}"));
             }
         }
@@ -200,7 +220,7 @@ impl Story {
         usize::from(self.replaced_ms.is_some_and(|replaced_ms| time_ms >= replaced_ms))
     }
 
-    /// The times of the reports: bursts, usual pauses and outages. Those marked true have a valid value of each point,
+    /// The times of the reports: bursts, usual pauses and outages. Those marked true have a value of each point,
     /// with the pump standing still, as when a fitter is there.
     fn report_times(&mut self) -> Vec<(i64, bool)> {
         let mut times = Vec::new();
@@ -231,7 +251,8 @@ impl Story {
             let mut payload = json!({"ts": time_ms, "battery": 90});
             for point in &mut points {
                 if is_attended || !self.has_partial_messages || !self.one_in(4) {
-                    payload[point.fields[sensor]] = self.measure(point, time_ms, is_attended);
+                    let value = self.measure(point, time_ms, is_attended);
+                    point.fields[sensor].put(&mut payload, value);
                 }
             }
 
@@ -248,13 +269,14 @@ impl Story {
             let time_ms = replaced_ms + minutes * MINUTE_MS;
             let mut payload = json!({"ts": time_ms, "battery": 90});
             for point in &self.points {
-                payload[point.fields[sensor]] = match point.kind {
+                let value = match point.kind {
                     Kind::State => json!(sensor == 0),
                     Kind::Counter => {
                         json!(self.meter_at(replaced_ms - minutes.signum()) + 40 * minutes.max(-1))
                     }
                     Kind::Gauge | Kind::Amount => json!(21),
                 };
+                point.fields[sensor].put(&mut payload, value);
             }
             self.events.push((time_ms, Event::Message { sensor, payload }));
         }
@@ -271,11 +293,17 @@ impl Story {
     fn measure(&mut self, point: &mut Point, time_ms: i64, is_attended: bool) -> Value {
         let has_failed = point.samples.last().is_some_and(|last| !last.is_valid);
         let is_failing = if has_failed { !self.one_in(3) } else { self.one_in(15) };
-        let is_valid = is_attended || !point.has_valid_range || !is_failing;
+        // A counter's code may also be its first value, or the first after a silence or a replacement.
+        let is_failing = match point.kind {
+            Kind::Counter if is_attended => self.one_in(2),
+            Kind::Counter if has_failed => is_failing || self.one_in(2),
+            _ => is_failing && !is_attended,
+        };
+        let is_valid = !point.has_valid_range || !is_failing;
         let previous = point.samples.iter().rfind(|sample| sample.is_valid);
 
         let (sent, rise) = match point.kind {
-            _ if !is_valid => (self.pick(&[-127.0, 999_999.0]), 0.0),
+            _ if !is_valid => (self.pick(&[-127.0, 999_999.0, 4_294_967_295.0]), 0.0),
             Kind::Gauge => ((self.below(200) - 220) as f64 / 10.0, 0.0),
             Kind::Amount => (self.below(30) as f64 / 10.0, 0.0),
             Kind::State => {

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::HOUR_MS;
+use super::shapes::Field;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
@@ -29,7 +30,7 @@ pub struct Point {
     pub name: &'static str,
     pub kind: Kind,
     /// Its field in each sensor.
-    pub fields: [&'static str; 2],
+    pub fields: [Field; 2],
     pub no_data_ms: Option<i64>,
     pub has_valid_range: bool,
     /// The sensor, the time and the offset, in the order of time.
