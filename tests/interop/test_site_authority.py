@@ -249,12 +249,14 @@ def test_the_end_of_a_device_s_certificate_is_a_problem_a_month_ahead(gateway):
 def test_the_ends_of_other_tools_certificates_are_problems_too(gateway):
     # The CAs hold for 30 days.
     gateway.secure()
-    Authority("far").issue("own", "-days 20")
+    Authority("far").issue("own", "-days 28")
     gateway.set("tls.cloud", ca="far.pem", cert="own.pem", key="own.key")
     gateway.set("uplink.cloud", url=f"amqps://{HOST}:{PORTS['wss']}", tls="cloud")
-    gateway.set("tls.unused", ca="own.pem").start()
+    gateway.set("tls.unused", ca="own.pem")
+    same(problems(gateway.start(ahead(20))), {})
+    gateway.stop().start(ahead(24))
     same(sorted(about for _, about in problems(gateway)), ["tls.cloud.ca", "tls.cloud.cert", "tls.server.client_ca"])
-    same(problems(gateway)["certificate_ending", "tls.cloud.cert"], "tls.cloud.cert: the certificate of own ends in 19 days")
+    same(problems(gateway)["certificate_ending", "tls.cloud.cert"], "tls.cloud.cert: the certificate of own ends in 3 days")
     # The same CA with a later end, beside the old one.
     longer = run(*"openssl req -x509 -key ca.key -subj /CN=ca -days 999".split())
     Path("ca.pem").write_text(Path("ca.pem").read_text() + longer)

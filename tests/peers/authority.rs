@@ -75,6 +75,18 @@ impl Authority {
         ]);
     }
 
+    /// Signs the request of `name` again, as if in 2020, so that `days` is the last part of a long lifetime.
+    pub fn backdate(&self, name: &str, days: &str) {
+        let config = "[ca]\ndefault_ca = own\n[own]\ndatabase = aged.txt\nserial = aged.srl\npolicy = any\n[any]\ncommonName = supplied\n";
+        fs::write(self.path("aged.cnf"), config).expect("the test's folder can be written");
+        fs::write(self.path("aged.txt"), "").expect("the test's folder can be written");
+        let command = format!(
+            "ca -batch -notext -config aged.cnf -cert ca.pem -keyfile ca.key -md sha256 -rand_serial -outdir . \
+             -startdate 20200101000000Z -days {days} -in {name}.csr -extfile {name}.ext -out {name}.pem"
+        );
+        self.openssl(&command.split(' ').collect::<Vec<_>>());
+    }
+
     pub fn path(&self, file: &str) -> PathBuf {
         self.folder.join(file)
     }

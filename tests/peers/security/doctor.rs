@@ -30,7 +30,12 @@ fn a_fresh_gateway_is_well() {
 
 #[test]
 fn a_certificate_that_ends_soon_is_told_everywhere() {
-    let secured = with_certificate("doctor-soon", "DNS:localhost,IP:127.0.0.1", "6");
+    let mut secured = Secured::new("doctor-soon", "");
+    secured.authority.issue("server", "/CN=gateway", "DNS:localhost,IP:127.0.0.1", "6");
+    secured.authority.backdate("server", "6");
+    secured.configure("");
+    secured.daemon.start_listening();
+
     let line = secured.daemon.wait_for_log("the certificate ends soon");
     assert!(line.contains("certificate=server") && line.contains("days=6"), "{line}");
     let (code, out) = doctor(&secured.daemon);

@@ -251,6 +251,7 @@ fn certificates_are_replaced_by_their_files_and_clients_of_a_former_authority_en
     // The certificate first and the key later: between the two the old pair stays in use.
     let alternative = format!("IP:{}", secured.mqtts.ip());
     authority.issue("next", "/CN=gateway", &alternative, "5");
+    authority.backdate("next", "5");
     fs::copy(authority.path("next.pem"), authority.path("server.pem")).expect("it can be copied");
     secured.daemon.wait_for_log("certificates have changed and are not used");
     assert_eq!(serial(&secured), before);
