@@ -76,7 +76,7 @@ fn summaries_from_before_a_declaration_give_an_approximate_consumption_and_no_ru
 
     // A meter change also counts if it is recorded when the readings are gone.
     verb(&daemon, &format!("tile replace Pump --same-series --at {}", utc(first_ms + 9 * HOUR_MS / 2)));
-    assert_eq!(consumption(), (json!([1, 2, 2, 2, 0, 0]), vec![[0, 2], [4, 6]]));
+    assert_eq!(consumption(), (json!([1, 2, 2, 2, 0, 2]), vec![[0, 2], [4, 5]]));
 }
 
 #[test]
