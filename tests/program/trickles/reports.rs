@@ -77,7 +77,7 @@ fn a_report_has_each_point_once_and_adds_up_only_like_units() {
         "{short}"
     );
     assert!(
-        short.contains(",UTC,1008,,,,,North,,,,,\r\n") && short.contains(",UTC,,running,36,6,,,,,,,\r\n"),
+        short.contains(",UTC,1008,,,,,North,,,,,,,\r\n") && short.contains(",UTC,,running,36,6,,,,,,,,,\r\n"),
         "{short}"
     );
     assert!(short.lines().all(|line| long.contains(line)), "{long}");

@@ -50,7 +50,8 @@ fn a_word_may_equal_its_value_and_words_that_no_reading_has_get_a_note() {
     let same = report("running=running");
     assert_eq!(same["totals"].as_array().unwrap().len(), 1, "{same}");
     assert_eq!(same["totals"][0]["state"]["time_s"], 3600.0);
-    assert_eq!(same["points"][0]["notes"], json!([]));
+    let notes = same["points"][0]["notes"].as_array().unwrap();
+    assert!(matches!(&notes[..], [only] if only.to_string().contains("days without a reading")), "{notes:?}");
 
     let other = report("true=on,false=off");
     let notes = other["points"][0]["notes"].to_string();
