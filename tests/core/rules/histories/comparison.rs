@@ -360,8 +360,10 @@ impl Comparison<'_> {
             return;
         }
         let held = point.figure(figure, span, &[]);
-        let is_right =
-            day["time_avg_approximate"] == true || are_equal(figure, day["time_avg"].as_f64(), held);
+        // As in a query, an older summary with two invalid extremes has no value to hold.
+        let is_marked = day["time_avg_approximate"] == true || day["time_avg"].is_null();
+        let is_right = is_marked && self.may_be_inexact(figure, span)
+            || are_equal(figure, day["time_avg"].as_f64(), held);
         self.require(is_right, || format!("time_avg: {day} lacks {held:?}"));
         if point.no_data_ms > Some(HOUR_MS) {
             return self.require(day["time_mean"] == day["time_avg"], || format!("two means: {day}"));
