@@ -362,7 +362,11 @@ impl Comparison<'_> {
         let held = point.figure(figure, span, &[]);
         // As in a query, an older summary with two invalid extremes has no value to hold.
         let is_marked = day["time_avg_approximate"] == true || day["time_avg"].is_null();
-        let is_right = is_marked && self.may_be_inexact(figure, span)
+        // Nor does a number from the archive hold for longer than the retention.
+        let has_expired =
+            point.no_data_ms.is_none() && self.last_hour_before(span.start).start + RETENTION_MS < span.end;
+        let is_right = has_expired
+            || is_marked && self.may_be_inexact(figure, span)
             || are_equal(figure, day["time_avg"].as_f64(), held);
         self.require(is_right, || format!("time_avg: {day} lacks {held:?}"));
         if point.no_data_ms > Some(HOUR_MS) {
