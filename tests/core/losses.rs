@@ -15,22 +15,27 @@ use serde_json::{Value, json};
 const KEY: &str = "minor_losses = 'warning'\n";
 
 /// Each queue takes the topic of its name, and holds at most two messages.
+fn queue(name: &str, keys: &str) -> String {
+    format!("[queue.{name}]\n{keys}\nbind = [{{ exchange = 'amq.topic', key = '{name}' }}]\n")
+}
+
 fn config(more: &str) -> String {
-    let queue = |name: &str, keys: &str| {
-        format!("[queue.{name}]\n{keys}\nbind = [{{ exchange = 'amq.topic', key = '{name}' }}]\n")
-    };
     let mut text =
         format!("[health]\npublish = 'health/{{problem}}'\n{more}\n[queue.session]\nmessages_max = 2\n");
     for number in 0..8 {
         text += &queue(&format!("serious{number}"), "messages_max = 2");
-        text += &queue(&format!("minor{number}"), "arguments = { x-max-length = 2 }");
         text += &queue(&format!("asked{number}"), "arguments = { x-max-length = 1 }");
     }
     text + &queue("capped", "messages_max = 2\narguments = { x-max-length = 9 }")
 }
 
 fn world(more: &str) -> World {
-    let mut world = World::new(Setup { series: true, ..Setup::of(parse_config(&config(more)).unwrap()) });
+    // A queue outlives its table, and is then like one that a client has declared.
+    let of_clients =
+        (0..8).map(|number| queue(&format!("minor{number}"), "arguments = { x-max-length = 2 }"));
+    let first = config(more) + &of_clients.collect::<String>();
+    let mut world = World::new(Setup { series: true, ..Setup::of(parse_config(&first).unwrap()) });
+    world.reload(parse_config(&config(more)).unwrap());
     connect(&mut world);
     world
 }
