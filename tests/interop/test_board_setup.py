@@ -392,6 +392,12 @@ def test_the_certificate_follows_name_address_and_identity(board):
     assert first["gateway/certs/ca.pem"] == board.files()["gateway/certs/ca.pem"]
 
 
+def test_a_name_that_leaves_the_certificate_is_reported(board):
+    board.apply('console = { admin = "ann", password = "hunter2", names = "old.example.org" }')
+    result = board.apply('console = { admin = "ann", password = "hunter2", names = "new.example.org" }')
+    assert re.search(r"no longer for .*old\.example\.org.*console\.names", result)
+
+
 def test_a_meter_is_set_up_while_its_adapter_is_not_plugged_in(board):
     result = board.apply(uncommented("bus.cellar"))
     assert "[bus.cellar], with url, line" in result and "[poll.meter], with bus" in result

@@ -178,8 +178,10 @@ def add_console(setup: Table, stage: Stage, etc: Path, changes: Changes) -> None
             stage.write(name, data)
         changes.told.append(f"no new certificate, since /etc/{SERVER} is from another CA")
         return
-    stage.gatewayd("cert", "gateway", *names)
+    said = stage.gatewayd("cert", "gateway", *names)
     changes.told.append(f"a certificate for {', '.join(name.removeprefix('--name=') for name in names)}")
+    if dropped := re.search(r"no longer for (.+?), so clients", said):
+        changes.told.append(f"the certificate is no longer for {dropped[1]}; to keep them, add them to console.names")
 
 
 def configured_id(files: dict[str, bytes]) -> str:
