@@ -23,6 +23,8 @@ pub(super) struct RequestLimits {
     line: QueryLine,
     listeners: Limits,
     control: Limits,
+    /// Its holders are rules.
+    replays: WaitingLimit,
 }
 
 #[derive(Debug)]
@@ -59,6 +61,7 @@ impl RequestLimits {
     pub fn new() -> Self {
         Self {
             line: QueryLine::new(),
+            replays: WaitingLimit::new(1, Semaphore::MAX_PERMITS),
             listeners: Limits {
                 places: Limit { share: 100, common: 100, reserved: 12, holders: RefCell::default() },
                 large_queries: WaitingLimit::new(8, 10),
@@ -98,6 +101,12 @@ impl RequestLimits {
         };
         timeout(TIME_LIMIT, waiting).await.map_err(|_| waited_too_long(TIME_LIMIT))?;
         Ok(permits)
+    }
+
+    /// Waits for the earlier replays of a rule. Those have older declarations and snapshots, and must not write last.
+    pub async fn acquire_replay(&self, rule: &str) -> OwnedSemaphorePermit {
+        let [of_rule, _] = self.replays.semaphores(rule);
+        acquire(&of_rule).await
     }
 
     /// Takes a permit for a request that waits for messages or readings, however long that takes.

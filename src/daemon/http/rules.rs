@@ -326,6 +326,7 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpR
     let core = state.core();
     let span = span_of(core, call, ["from", "to"])?;
     let _permit = state.request_limits.acquire_job(caller).await?;
+    let _turn = state.request_limits.acquire_replay(call.name()).await;
     let trial = core.with_services(|services, context| {
         services.rules.rules.replay(context.now, context.broker, call.name(), span)
     });

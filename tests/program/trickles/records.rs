@@ -133,3 +133,27 @@ fn a_calibrated_query_has_each_of_many_windows_once() {
     let expected: Value = (0..2400).map(row).collect();
     assert_eq!(get(&daemon, &format!("{BY_NAME}&every=1m&agg=count,last&limit=2400")).json(), expected);
 }
+
+#[test]
+fn an_earlier_replay_does_not_overwrite_a_later_one() {
+    let daemon = Daemon::started("two-replays", &format!("{ROUTE}{}", HOURLY.replace("1h", "10m")));
+    // A state holds, so its one reading gives summaries for several batches.
+    verb(&daemon, "point set --topic sensors/0 --field temperature --states 1=on");
+    send(&daemon, &[(0, real_now_ms() - 25 * DAY_MS, 1.0)]);
+
+    let address = daemon.http();
+    let replay = |from: &str| {
+        let target = format!("/api/v1/rules/hourly/replay?from={from}");
+        assert_eq!(Request::new("POST", &target).send_to(address).status, 200);
+    };
+    let mut subscriber = Client::new(&daemon).subscribed("hourly/#", 0);
+    std::thread::scope(|scope| {
+        scope.spawn(|| replay("26d"));
+        subscriber.receive();
+        drop(subscriber);
+        replay("2h");
+    });
+    wait_until("the later revision is stored", || {
+        total(&daemon, "hourly", "max(revision)") != total(&daemon, "hourly", "min(revision)")
+    });
+}
