@@ -7,7 +7,7 @@ use std::sync::Arc;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::excerpt;
 use gatewayd_gateway::Gateway;
-use gatewayd_series::captions::{DEFAULT_FIELD, PointKind};
+use gatewayd_series::captions::DEFAULT_FIELD;
 use gatewayd_series::history::Reach;
 use gatewayd_series::{
     Aggregate, Argument, CalculatingSink, FieldRef, Function, Gaps, Origin, Query, QueryError, Sink, Source,
@@ -126,15 +126,17 @@ impl<'q> TileQuery<'q> {
     }
 }
 
-/// An aggregate that names no field, for the main field of a point. `None` if it needs numbers that the point lacks.
+/// An aggregate that names no field, for the main field of a point. `None` if it needs numbers that a guessed one lacks.
 fn of_main_field(aggregate: &Aggregate, point: &Point) -> Option<Aggregate> {
     let key = point.main.as_deref().filter(|_| aggregate.is_of_default_field())?;
     // The last value of a chosen field may be missing, or a text such as `unavailable`.
-    let has_numbers = point.value(key).is_some_and(|last| last.value.is_number())
-        || point.entry.main().is_some() && point.kind(key) != PointKind::State;
+    let fits = point.entry.main().is_some()
+        || point.value(key).is_some_and(|last| {
+            last.value.is_number() || last.value.is_boolean() && aggregate.function == Function::TimeAverage
+        });
     let takes_any =
         matches!(aggregate.function, Function::First | Function::Last) || aggregate.state().is_some();
-    (has_numbers || takes_any).then(|| Aggregate { field: Some(FieldRef::of_key(key)), ..aggregate.clone() })
+    (fits || takes_any).then(|| Aggregate { field: Some(FieldRef::of_key(key)), ..aggregate.clone() })
 }
 
 /// Makes `time_in` or `starts` ask for the value that its argument is the declared word of.

@@ -8,9 +8,10 @@ use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::Wall;
 use gatewayd_documents::{MonthlyRecord, MonthlyReport};
-use gatewayd_series::captions::PointKind;
+use gatewayd_series::captions::{PointKind, is_same_field};
 
 use crate::record::RecordRequest;
+use crate::tiles::distinct_fields;
 use crate::{Catalog, Point, Refused, Subject};
 pub use writer::ReportWriter;
 
@@ -73,8 +74,16 @@ fn subjects(catalog: &Catalog, group: Option<&str>, since_ms: i64) -> Vec<Subjec
 #[must_use]
 pub fn fields_of(point: &Point) -> Vec<String> {
     let (caption, main) = (&point.entry.caption, point.main.as_deref());
-    if point.entry.point.is_some() {
-        return point.main.iter().cloned().collect();
+    let points = caption.point_keys();
+    if let Some(own) = point.entry.point.as_deref() {
+        // Two points for two spellings of one meter must not count twice.
+        let is_repeated = matches!(caption.kind(own), PointKind::Counter | PointKind::Amount)
+            && points.iter().any(|other| {
+                *other > own
+                    && is_same_field(other, own)
+                    && caption.point_group(other) == caption.point_group(own)
+            });
+        return point.main.iter().filter(|_| !is_repeated).cloned().collect();
     }
 
     let with_kind = || caption.field_keys().filter(|key| caption.kind(key) != PointKind::Gauge);
@@ -85,9 +94,11 @@ pub fn fields_of(point: &Point) -> Vec<String> {
             && with_kind().any(|other| caption.field(other).stands_for.as_deref() == Some(key))
     };
     let declared: BTreeSet<&str> = with_kind().filter(|key| !is_continued(key)).collect_tree();
-    let others = declared.into_iter().filter(|key| main != Some(key));
-    let points = caption.point_keys();
-    main.into_iter().chain(others).filter(|key| !points.contains(key)).map(str::to_owned).collect()
+    // Of several spellings, a row has the last one, which is that with brackets.
+    let others = distinct_fields(declared.into_iter().rev()).into_iter().rev();
+    let others = others.filter(|key| main.is_none_or(|main| !is_same_field(main, key)));
+    let has_tile = |key: &str| points.iter().any(|point| is_same_field(point, key));
+    main.into_iter().chain(others).filter(|key| !has_tile(key)).map(str::to_owned).collect()
 }
 
 /// The record of one field as a part of a report.

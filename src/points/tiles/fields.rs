@@ -5,7 +5,8 @@ use gatewayd_documents::{
     AlarmLimit, ChosenTile, EarlierSeries, FieldCaption, Tile, TileAlarm, TileValue, WallTile,
 };
 use gatewayd_series::captions::{
-    DEFAULT_FIELD, PointKind, SeriesCaption, UNIT_FIELD, field_in_query, field_key, has_tags, unit_sign,
+    DEFAULT_FIELD, PointKind, SeriesCaption, UNIT_FIELD, field_in_query, field_key, has_other_spellings,
+    has_tags, is_same_field, unit_sign,
 };
 use gatewayd_series::{Allowed, Value};
 
@@ -139,6 +140,17 @@ impl Shown {
     }
 }
 
+/// The first spelling of each field.
+pub(crate) fn distinct_fields<'k>(keys: impl Iterator<Item = &'k str>) -> Vec<&'k str> {
+    let mut distinct: Vec<&str> = Vec::new();
+    for key in keys {
+        if !has_other_spellings(key) || !distinct.iter().any(|known| is_same_field(known, key)) {
+            distinct.push(key);
+        }
+    }
+    distinct
+}
+
 /// The document of a tile.
 #[must_use]
 pub fn tile(
@@ -178,7 +190,10 @@ pub fn tile(
         hidden: entry.is_hidden,
         kind: main.as_ref().map_or(PointKind::Gauge.name(), |main| &main.kind).to_owned(),
         main,
-        fields: keys.into_iter().filter_map(|key| value_of(&caption, recent, key)).collect(),
+        fields: distinct_fields(keys.into_iter().map(String::as_str))
+            .into_iter()
+            .filter_map(|key| value_of(&caption, recent, key))
+            .collect(),
         first_at_ms: entry.succession(allowed).map(|one| one.extent.first).min().unwrap_or_default(),
         last_at_ms,
         stale,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::text::excerpt;
 use gatewayd_gateway::tile_id;
-use gatewayd_series::captions::{Captions, Sensor, SeriesCaption, origin_of};
+use gatewayd_series::captions::{Captions, Sensor, SeriesCaption, is_same_field, origin_of};
 use gatewayd_series::{
     Allowed, Extent, KeptValues, LastFields, MEASUREMENT_TAG, Member, Origin, Query, QueryError, Snapshot,
     Source, sparkplug,
@@ -233,7 +233,8 @@ impl Entry {
     pub fn is_concerned(&self, fields: &[String]) -> bool {
         let points = self.caption.point_keys();
         let is_own = |field: &String| {
-            self.main() == Some(field) || self.point.is_none() && !points.contains(field.as_str())
+            self.main().is_some_and(|main| is_same_field(main, field))
+                || self.point.is_none() && !points.iter().any(|point| is_same_field(point, field))
         };
         fields.is_empty() || fields.iter().any(is_own)
     }

@@ -22,8 +22,8 @@ mod state_line;
 mod succession;
 mod watching;
 
-pub(crate) use fields::last_values;
 pub use fields::{caption_with_sent_units, empty_wall_tile, field_in_alarm, tile, wall_tile};
+pub(crate) use fields::{distinct_fields, last_values};
 pub use index::{Entry, Index, IndexScope, IndexTerms, Pace, only};
 pub use line::{LINE_STEP_MS, line_start_ms};
 pub use listing::{Alarmed, Listing, TileFilter, TileState, wall_entries};

@@ -1,10 +1,11 @@
 //! Guesses from the names of fields which one a device is there for.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CompactSort;
 
-use super::DEFAULT_FIELD;
+use super::{DEFAULT_FIELD, has_other_spellings, is_same_field};
 use crate::terms::origin::Origin;
 use crate::terms::value::Value;
 
@@ -114,13 +115,32 @@ pub fn ranked_keys(
         let rank = if only_describes { None } else { rank(key, value, *time_ms, has_battery) };
         if let Some((class, at)) = rank.or_else(|| is_chosen.then_some((0, [0, 0]))) {
             // A field with a tile of its own gives way to the other measured ones.
-            let class = if points.contains(key.as_str()) { class.max(2) } else { class };
-            ranked
-                .push(((!is_chosen, class == OF_DEVICE, *time_ms < recent_from_ms, class, at), key.as_str()));
+            let is_point = points.contains(key.as_str())
+                || has_other_spellings(key) && points.iter().any(|point| is_same_field(point, key));
+            let class = if is_point { class.max(2) } else { class };
+            let place = (!is_chosen, class == OF_DEVICE, *time_ms < recent_from_ms, class, at);
+            let listed = listed_spelling(key, values);
+            let is_respelled = listed != **key;
+            ranked.push(((place, listed, is_respelled), key.as_str()));
         }
     }
     ranked.compact_sort();
     ranked.into_iter().take(LISTED_FIELDS_MAX).map(|(_, key)| key.to_owned()).collect()
+}
+
+/// `p.1` as `p[1]` if the other elements are listed so. It would sort before them, and become the main field.
+fn listed_spelling<'k>(key: &'k str, values: &BTreeMap<String, (Value, i64)>) -> Cow<'k, str> {
+    let Some((first, rest)) = key.split_once('.').filter(|_| has_other_spellings(key)) else {
+        return key.into();
+    };
+    let mut listed = first.to_owned();
+    for name in rest.split('.') {
+        let opened = format!("{listed}[");
+        let is_element = name.bytes().all(|byte| byte.is_ascii_digit())
+            && values.keys().any(|other| other.starts_with(&opened));
+        listed = if is_element { format!("{opened}{name}]") } else { format!("{listed}.{name}") };
+    }
+    listed.into()
 }
 
 /// Whether a field is named like a counter.

@@ -168,3 +168,46 @@ fn a_query_of_a_device_with_too_many_fields_has_the_main_one() {
     case.send_payload(payload);
     assert_eq!(case.first_row("P", "max")["max(v)"], 3);
 }
+
+#[test]
+fn a_meter_with_two_spellings_is_listed_and_counted_once() {
+    for (own, other) in [
+        ("", "field=p.0&high=500"),
+        ("", "field=p.0&counter=yes"),
+        ("", "main=p.0"),
+        ("&point=P", "field=p.0&high=500"),
+        ("&point=P", "field=p.0&point=Q"),
+    ] {
+        let mut case = Case::with_captions(&[&format!("name=D&field=p[0]&counter=yes&unit=kWh{own}"), other]);
+        for total in [100, 110] {
+            case.send_payload(json!({"p": [total], "temperature": 3}));
+        }
+        assert_eq!(case.get("tiles/D")["fields"].as_array().unwrap().len(), 2, "{other}");
+        let report = case.get("report?month=2026-12&zone=UTC");
+        let rows = report["points"].as_array().unwrap().iter();
+        let consumptions: Vec<f64> = rows.filter_map(|row| row["total"]["consumption"].as_f64()).collect();
+        assert_eq!(consumptions, [10.0], "{own} {other}");
+    }
+}
+
+#[test]
+fn the_spelling_of_a_setting_does_not_change_the_main_field() {
+    let mut case = Case::with_captions(&["name=D&field=p.1&unit=W"]);
+    case.send_payload(json!({"p": [1, 2]}));
+    assert_eq!(case.get("tiles/D")["main"]["field"], "p[0]");
+}
+
+#[test]
+fn a_query_has_a_main_field_that_is_a_state() {
+    let mut case = Case::with_captions(&["name=P&main=v"]);
+    case.send_payload(json!({"v": true, "temp": 5}));
+    assert_eq!(case.first_row("P", "time_avg")["time_avg(v)"], 1);
+    assert_eq!(case.first_row("P", "max").get("max(v)"), Some(&Value::Null));
+}
+
+#[test]
+fn a_point_shows_the_alarm_of_a_limit_in_another_spelling() {
+    let mut case = Case::with_captions(&["field=p[0]&point=P", "field=p.0&high=5"]);
+    case.send_payload(json!({"p": [9]}));
+    assert_eq!(case.get("tiles/P")["alarm"]["state"], "raised");
+}
