@@ -100,7 +100,7 @@ pub use calls::unreadable::{UnreadableQueue, unreadable_queues};
 pub use context::chunks::BacklogRequest;
 pub use context::doubts::BackfillCoverage;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
-pub use context::grades::LossGrade;
+pub use context::grades::{ConfiguredLimits, LossGrade};
 pub use context::loss_spans::{LossSpan, LossSpans, SpanCause};
 pub use context::receipt::{GradedLoss, LossReceipt, RETAINED_RECEIPT};
 pub use import::{Imported, SessionPart};

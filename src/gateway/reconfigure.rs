@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 
 use gatewayd_auth::Users;
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{FlashFaults, SharedSyncs};
+use gatewayd_broker::{ConfiguredLimits, FlashFaults, LossGrades, SharedSyncs};
+use gatewayd_config::Config;
 use gatewayd_protocols::endpoint::Cause;
 
 use crate::services::readings::collections::collection_plans;
@@ -28,6 +30,7 @@ pub fn apply_settings(
     anonymous: &[bool],
 ) -> usize {
     let config = settings.config;
+    gateway.broker.set_configured_limits(configured_limits(config));
     // The rules come first, because new bounds may cause deliveries.
     gateway.set_acl(now, settings.acl.cloned());
     let revoked = gateway.replace_users(now, settings.users.cloned(), anonymous);
@@ -62,6 +65,19 @@ pub fn apply_settings(
     });
     gateway.services.finish_captions();
     revoked.len()
+}
+
+fn configured_limits(config: &Config) -> ConfiguredLimits {
+    let queues = config.queues.named.iter().filter(|(_, queue)| queue.declare);
+    let defaults = crate::default_limits(config).retention;
+    let collections = config
+        .collections
+        .iter()
+        .filter(|(name, one)| one.retention.is_none() && !defaults.contains(name.as_str()));
+    ConfiguredLimits {
+        queues: queues.map(|(name, _)| name.clone()).collect_tree(),
+        collections_without_retention: collections.map(|(name, _)| name.clone()).collect_tree(),
+    }
 }
 
 impl Gateway {

@@ -7,7 +7,7 @@ use gatewayd_broker::TopologyRefused;
 pub const SESSIONS_FULL: &str = "sessions_max is reached";
 
 /// Notes a queue that could not be created, if the reason is the limit that all clients share.
-pub(crate) fn note_refused_queue<T>(denials: &Denials, created: &Result<T, TopologyRefused>) {
+pub fn note_refused_queue<T>(denials: &Denials, created: &Result<T, TopologyRefused>) {
     if matches!(created, Err(TopologyRefused::TooMany)) {
         SharedLimit::Queues.note_refusal(denials);
     }

@@ -205,7 +205,9 @@ fn minor_drops_neither_hide_nor_repeat_a_serious_loss_on_the_same_receipt() {
 
 #[test]
 fn a_collection_s_own_size_is_minor_and_that_of_the_file_is_serious() {
-    for (limit, readings, grade) in [("64KiB", 10, "minor"), ("1GiB", 700, "serious")] {
+    for (limit, readings, grade) in
+        [("64KiB", 10, "minor"), ("1GiB", 700, "serious"), ("8MiB", 700, "serious")]
+    {
         let world = &mut world(&format!(
             "{KEY}[storage]\nseries_bytes_max = '16MiB'\n[collection.readings]\nbytes_max = '{limit}'"
         ));
@@ -218,5 +220,49 @@ fn a_collection_s_own_size_is_minor_and_that_of_the_file_is_serious() {
         world.stop();
         assert_eq!(receipt(world, "readings")["grade"], grade);
         assert_eq!([has_problem(world, "minor_loss"), !has_problem(world, "loss")], [grade == "minor"; 2]);
+    }
+}
+
+#[test]
+fn a_limit_in_the_arguments_of_a_configured_queue_is_serious() {
+    let world = &mut world(&format!("{KEY}{}", queue("work", "arguments = { x-max-length = 2 }")));
+    overflow(world, "work");
+    assert_eq!(receipt(world, "work")["grade"], "serious");
+    assert_eq!(pages_after(world, 0).len(), 1);
+}
+
+#[test]
+fn a_collection_that_is_limited_only_by_size_is_meant_to_be_full() {
+    for key in [KEY, ""] {
+        let world = &mut world(&format!("{key}[collection.readings]\nretention = ''\nbytes_max = '64KiB'"));
+        let random = &mut Random::new(1);
+        for _ in 0..10 {
+            let noise: Vec<_> = (0..2000).map(|_| random.below(u64::MAX).to_string()).collect();
+            world.send("p", &format!("PUBLISH topic=sensors/a qos=1 id=1 payload=x{}", noise.concat()));
+            world.pass(Duration::from_secs(1));
+        }
+        world.stop();
+        assert_eq!(receipt(world, "readings")["grade"], "asked_for");
+        assert_eq!([has_problem(world, "minor_loss"), has_problem(world, "loss")], [false, key.is_empty()]);
+    }
+}
+
+#[test]
+fn a_centre_pages_again_when_a_site_drops_after_a_quiet_day() {
+    let world = &mut world("[sites]\nenabled = true");
+    for (sequence, (hours, lost, paged)) in
+        (1..).zip([(0, 5, 5), (1, 6, 5), (30, 6, 5), (0, 9, 9), (1, 10, 9)])
+    {
+        pages_after(world, hours);
+        let report = json!({
+            "id": "north", "run": "1", "sequence": sequence, "interval_s": 300,
+            "lost_messages": lost, "lost_unacknowledged": lost,
+        });
+        world
+            .send("p", &format!("PUBLISH topic=north/gateway/north/status payload={:?}", report.to_string()));
+        pages_after(world, 0);
+        let alarm = world.gateway.broker().retained_value("health/site_loss:north").unwrap();
+        let text = String::from_utf8_lossy(&alarm.message.body);
+        assert!(text.contains(&format!("dropped {paged} messages")), "{text}");
     }
 }

@@ -209,3 +209,23 @@ fn two_devices_with_one_identifier_are_listed_and_one_that_reconnects_is_not() {
         assert!(rows.iter().all(|row| row.reason.contains(named.unwrap()) && row.reason.contains("'esp32'")));
     }
 }
+
+#[test]
+fn a_power_cut_ends_the_alarm_about_denied_readings_only_if_they_have_stopped() {
+    let mut site = Site::new("[health]\npublish = 'health/{problem}'");
+    let is_raised =
+        |site: &Site| site.world.gateway.broker().retained_value("health/readings_denied:ann").is_some();
+    for round in 0..30 {
+        if round == 10 {
+            site.world.cut_power();
+        }
+        site.publish("10.0.0.1", ANN, "sensors/a");
+        site.wait(5);
+        assert_eq!(is_raised(&site), round >= 6, "round {round}");
+    }
+
+    site.world.cut_power();
+    site.wait(61);
+    site.wait(1);
+    assert!(!is_raised(&site));
+}

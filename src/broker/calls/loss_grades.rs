@@ -5,7 +5,7 @@ use std::time::Duration;
 use gatewayd_base::time::{Now, Stamp, Wall};
 
 use crate::Broker;
-use crate::context::grades::{DropCause, Grades};
+use crate::context::grades::{ConfiguredLimits, DropCause, Grades};
 use crate::context::receipt::GradedLoss;
 use crate::ledger::Urgency;
 use crate::terms::counters::LossReason;
@@ -18,6 +18,8 @@ const REVIEW_SAVED_WITHIN: Duration = Duration::from_hours(1);
 
 /// It is a trait so that the frozen library does not gain these calls.
 pub trait LossGrades {
+    fn set_configured_limits(&mut self, limits: ConfiguredLimits);
+
     fn graded_losses(&self) -> impl Iterator<Item = GradedLoss<'_>>;
 
     /// [`Broker::report_removal`] for readings that were beyond the collection's own `bytes_max`.
@@ -32,6 +34,10 @@ pub trait LossGrades {
 }
 
 impl LossGrades for Broker {
+    fn set_configured_limits(&mut self, limits: ConfiguredLimits) {
+        self.losses.configured = limits;
+    }
+
     fn graded_losses(&self) -> impl Iterator<Item = GradedLoss<'_>> {
         self.losses.graded()
     }

@@ -154,7 +154,7 @@ pub(crate) struct Account {
     pub parked: ArrivalSet<16>,
     /// Messages that were parked and have not come back into the spool.
     pub parked_messages: u64,
-    /// At least so many of them are loss reports.
+    /// At least so many of them are loss reports. It is stored after the debts.
     pub parked_reports: u64,
     /// Messages of backfills that have ended without proof, until an operator acknowledges the loss.
     pub unproven: u64,
@@ -252,7 +252,6 @@ impl Account {
             self.is_suspended.into(),
             self.trusted_at.0,
             self.parked_messages,
-            self.parked_reports,
             self.unproven,
             self.not_stored,
         ] {
@@ -277,7 +276,7 @@ impl Account {
             is_suspended: reader.integer()? != 0,
             trusted_at: Wall(reader.integer()?),
             parked_messages: reader.integer()?,
-            parked_reports: reader.integer()?,
+            parked_reports: 0,
             unproven: reader.integer()?,
             not_stored: reader.integer()?,
             since: read_optional(reader)?.map(Wall),

@@ -1,5 +1,7 @@
 //! How much a drop matters, and what a receipt keeps of that. One receipt may count drops of all grades.
 
+use std::collections::BTreeSet;
+
 use gatewayd_base::message::record::{Reader, put_integer, put_stamp, read_stamp};
 use gatewayd_base::time::Stamp;
 
@@ -12,12 +14,14 @@ pub(crate) enum DropCause {
     LastValue,
     /// The client's own packet size or session expiry.
     ClientTerms,
-    /// Any other limit in the declaration of a queue.
+    /// Any other limit in a client's declaration of a queue.
     DeclaredBound,
     /// The size or the expiry that the gateway gives a session whose client is away.
     OfflineSession,
     /// A collection's own `bytes_max`.
     CollectionSize,
+    /// The same, where the operator has made it the only limit.
+    SizeAsRetention,
     /// Damage, a shared limit, and everything else.
     Other,
 }
@@ -25,9 +29,32 @@ pub(crate) enum DropCause {
 impl DropCause {
     pub const fn grade(self) -> LossGrade {
         match self {
-            Self::Lifetime | Self::LastValue | Self::ClientTerms => LossGrade::AskedFor,
+            Self::Lifetime | Self::LastValue | Self::ClientTerms | Self::SizeAsRetention => {
+                LossGrade::AskedFor
+            }
             Self::DeclaredBound | Self::OfflineSession | Self::CollectionSize => LossGrade::Minor,
             Self::Other => LossGrade::Serious,
+        }
+    }
+}
+
+/// What the configuration says about limits, and a queue does not know of itself.
+#[derive(Debug, Default)]
+pub struct ConfiguredLimits {
+    /// The queues that it declares. Their arguments are the operator's limits, like `messages_max`.
+    pub queues: BTreeSet<String>,
+    /// The collections with `retention = ""`.
+    pub collections_without_retention: BTreeSet<String>,
+}
+
+impl ConfiguredLimits {
+    pub(crate) fn refine(&self, name: &str, cause: DropCause) -> DropCause {
+        match cause {
+            DropCause::DeclaredBound if self.queues.contains(name) => DropCause::Other,
+            DropCause::CollectionSize if self.collections_without_retention.contains(name) => {
+                DropCause::SizeAsRetention
+            }
+            _ => cause,
         }
     }
 }

@@ -9,7 +9,7 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_base::time::{Stamp, Wall};
 
 use super::account::Shares;
-use super::grades::{DropCause, Grades, LossGrade};
+use super::grades::{ConfiguredLimits, DropCause, Grades, LossGrade};
 use super::loss_spans::{Records, SpansBySpool};
 use crate::ledger::rows::RecordKey;
 use crate::terms::counters::LossReason;
@@ -129,6 +129,7 @@ pub(crate) struct Losses {
     numbers: BTreeMap<(Box<str>, LossReason), u32>,
     next: u32,
     pub spans: SpansBySpool,
+    pub configured: ConfiguredLimits,
     /// Tells the last restore of the state folder from earlier ones; 0 without any.
     pub restore_mark: u32,
     pub totals: BTreeMap<(LossReason, Option<QueueKind>), u64>,
@@ -200,7 +201,7 @@ impl Losses {
         let number = self.open(key, run.first, run.last);
         if let Some((receipt, grades)) = self.receipts.get_mut(&number) {
             receipt.messages += run.messages;
-            receipt.unacknowledged += grades.count(cause, run.messages, at);
+            receipt.unacknowledged += grades.count(self.configured.refine(queue, cause), run.messages, at);
             receipt.bytes += run.bytes;
             receipt.last_key = run.last.0;
             // Messages are not lost in the order in which they came.

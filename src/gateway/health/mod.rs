@@ -32,6 +32,9 @@ use stalls::Stalls;
 /// the last run stay raised, and a clock that is not trusted yet raises none.
 const SETTLING: Duration = Duration::from_secs(120);
 
+/// A start forgets the refusals, which need half an hour to become a problem again. Their alarms wait so long for that.
+const REFUSALS_SETTLING: Duration = Duration::from_hours(1);
+
 /// A configuration that was saved raises no alarm for this long, since a reload is likely to follow.
 const EDITING: Duration = Duration::from_secs(600);
 
@@ -150,6 +153,9 @@ impl Health {
             let would_return = match kind {
                 Some(ProblemKind::BudgetOverspent) => is_budget_low(now.mono, broker),
                 Some(ProblemKind::ConsumerStalled) => self.stalls.is_paused(&id.1),
+                Some(ProblemKind::ClientsRefused | ProblemKind::ReadingsDenied) => {
+                    alarm.is_of_earlier_run && now.mono < self.started + REFUSALS_SETTLING
+                }
                 _ => false,
             };
             let is_present = self.open.contains_key(&id) || is_undecided || would_return;
@@ -210,6 +216,16 @@ impl Health {
         });
         for (id, problem) in due {
             if let Some(alarm) = self.alarms.get_mut(&id) {
+                alarm.raise_again(now, broker, problem);
+            }
+        }
+    }
+
+    /// Publishes the open loss alarms of these sites again.
+    fn publish_site_news(&mut self, now: Now, broker: &mut Broker, problems: &[Problem], sites: &[String]) {
+        let is_news = |one: &&Problem| one.name == ProblemKind::SiteLoss.name() && sites.contains(&one.about);
+        for problem in problems.iter().filter(is_news) {
+            if let Some(alarm) = self.alarms.get_mut(&id_of(problem)) {
                 alarm.raise_again(now, broker, problem);
             }
         }
@@ -295,6 +311,8 @@ impl Gateway {
         let fields = gatewayd_rules::awaiting_fields(self.rules()).map(id(ProblemKind::RuleWithoutFields));
         let topics = gatewayd_rules::awaiting_topics(self.rules()).map(id(ProblemKind::RuleWithoutReadings));
         let unproven = fields.chain(topics).collect_tree();
+        let sites = self.services.sites.take_loss_news(now, &mut self.broker);
+        self.insight.health.publish_site_news(now, &mut self.broker, &problems, &sites);
         self.insight.health.publish(now, &mut self.broker, &problems, &unproven);
         self.review_own_report(now);
         self.drain(now);

@@ -44,7 +44,10 @@ impl<'s> Change<'s> {
         let earlier = std::mem::take(&mut self.outcome.removals.others);
         for (name, bytes) in self.collection_bytes() {
             let bytes_max = self.limits.in_force(name).bytes_max;
-            self.keep_bytes(rows, [(name, bytes)].into(), bytes_max, &mut left)?;
+            // A collection that may take the whole file meets the shared limit, not one of its own.
+            if bytes_max < self.usable_bytes {
+                self.keep_bytes(rows, [(name, bytes)].into(), bytes_max, &mut left)?;
+            }
         }
         let removals = &mut self.outcome.removals;
         removals.for_own_size.extend(std::mem::replace(&mut removals.others, earlier));

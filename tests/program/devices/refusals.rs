@@ -140,6 +140,15 @@ fn a_shared_identifier_and_the_limits_of_redis_and_amqp_have_their_notes() {
 }
 
 #[test]
+fn an_http_client_at_the_limit_of_queues_has_its_note() {
+    let daemon = Daemon::started("refused-http-queue", "[limits]\nqueues_max = 1");
+    for name in ["a", "b"] {
+        Request::new("PUT", &format!("/api/v1/queues/{name}")).send(&daemon);
+    }
+    note_with(&daemon, "limits.queues_max is reached");
+}
+
+#[test]
 fn ten_thousand_refused_connections_stay_within_the_list_and_write_nothing() {
     let (mut daemon, address) =
         secured("refused-flood", |daemon| daemon.write_users(&["ann"], "") + "failed_delay = '0s'\n");

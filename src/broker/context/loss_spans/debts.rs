@@ -251,6 +251,7 @@ impl LossSpans {
             }
             span.debt.put(out);
         }
+        put_integer(out, self.account.parked_reports);
     }
 
     /// `None` if the record is unreadable, or older than the spans.
@@ -265,6 +266,8 @@ impl LossSpans {
             let span = LossSpan::new(SpanCause::Size, first, last, reader.integer()?);
             self.backfilled = Some(LossSpan { debt: Debt::read(reader)?, ..span });
         }
+        // Older records end before this.
+        self.account.parked_reports = reader.integer().unwrap_or(0);
         Some(())
     }
 }
@@ -318,6 +321,17 @@ mod tests {
         spans.begin_backfill(0);
         assert!(spans.finish_backfill(1, 1, true).is_none(), "a span of an earlier version has no proof");
         assert_eq!(spans.missing().ranges(), [(Wall(2000), Wall(3000))]);
+    }
+
+    #[test]
+    fn a_record_without_the_parked_reports_is_read_whole() {
+        let (mut spans, mut record) = (with_provable_span(), Vec::new());
+        (spans.account.parked_reports, spans.account.unproven) = (3, 7);
+        spans.put_account(&mut record);
+        for (content, reports) in [(&record[..], 3), (&record[..record.len() - 1], 0)] {
+            spans.read_account(&mut Reader::new(content), NOW).unwrap();
+            assert_eq!((spans.account.parked_reports, spans.account.unproven), (reports, 7));
+        }
     }
 
     #[test]

@@ -18,6 +18,8 @@ use crate::problem::{ProblemKind, with_remedies};
 const MISSED_MAX: u32 = 3;
 /// After a start, a site has this long to reconnect before its earlier silence makes it dark.
 const RECONNECT_TIME: Duration = Duration::from_secs(600);
+/// A loss that grows after this long is a new incident.
+const LOSS_QUIET: Duration = Duration::from_hours(24);
 /// So many loss receipts are remembered, in order to count a repeated one once.
 const RECEIPTS_MAX: usize = 16;
 
@@ -42,6 +44,9 @@ pub(super) struct Entry {
     saved_silence: Duration,
     /// The site's count of lost messages when an operator acknowledged them here.
     lost_acknowledged: u64,
+    /// The unacknowledged losses at the last review, and when a review of this run last found more.
+    lost_reviewed: u64,
+    loss_grown_at: Option<Mono>,
     receipts: Vec<u32>,
     runs: Runs,
 }
@@ -66,9 +71,12 @@ impl Entry {
             counted: (now, Duration::ZERO),
             saved_silence: silence,
             lost_acknowledged,
+            lost_reviewed: 0,
+            loss_grown_at: None,
             receipts,
             runs: Runs::restored(runs),
         };
+        entry.lost_reviewed = entry.lost_unacknowledged();
         if !entry.is_dark() {
             entry.silence = silence.min(entry.silence_max().saturating_sub(RECONNECT_TIME));
         }
@@ -125,6 +133,13 @@ impl Entry {
         self.summary
             .lost_unacknowledged
             .min(losses_to_acknowledge(&self.summary).saturating_sub(self.lost_acknowledged))
+    }
+
+    /// Whether its losses have grown since the last call, for the first time in a day or since the start.
+    pub fn take_loss_news(&mut self, now: Mono) -> bool {
+        let lost = self.lost_unacknowledged();
+        let has_grown = lost > std::mem::replace(&mut self.lost_reviewed, lost);
+        has_grown && self.loss_grown_at.replace(now).is_none_or(|at| now.since(at) >= LOSS_QUIET)
     }
 
     pub fn acknowledge_losses(&mut self) {

@@ -251,6 +251,18 @@ impl Sites {
             .or_insert_with(|| Box::new(Entry::new(free_memo(broker, MEMOS), id))))
     }
 
+    /// The sites with a new loss. Each is saved, so that its next report is no news after a power cut.
+    pub(crate) fn take_loss_news(&mut self, now: Now, broker: &mut Broker) -> Vec<String> {
+        let mut ids = Vec::new();
+        for (id, entry) in &mut self.entries {
+            if entry.take_loss_news(now.mono) {
+                entry.save(now, broker);
+                ids.push(id.clone());
+            }
+        }
+        ids
+    }
+
     /// Counts the silence of all sites, and writes the memos that are due.
     pub(crate) fn review(&mut self, now: Now, broker: &mut Broker, uplinks: &Uplinks) {
         let saves_all = now.mono >= self.save_at;

@@ -8,6 +8,7 @@ use gatewayd_broker::{
     self as broker, BindingArguments, DeadLetter, ExchangeIndex, Gate, QueueIndex, QueueOptions,
     QueueSettings, ReadyOverflow, Target, TopologyRefused,
 };
+use gatewayd_protocols::client_error::note_refused_queue;
 
 use super::{WorkRefused, Workers, find_shared_queue, refuse_spool, require};
 use crate::{ServiceContext, Ticket};
@@ -178,7 +179,9 @@ fn ensure_queue(
         return Ok(queue);
     }
     let options = QueueOptions { durable: true, settings, ..QueueOptions::default() };
-    let (queue, _) = context.broker.create_queue(context.now, name, options, broker::Service::Workers)?;
+    let created = context.broker.create_queue(context.now, name, options, broker::Service::Workers);
+    note_refused_queue(context.denials, &created);
+    let (queue, _) = created?;
     context.streams.note_queue(context.broker, name);
     Ok(queue)
 }
