@@ -89,7 +89,7 @@ def test_nothing_is_overwritten_and_slips_are_named(gateway):
 
 def on_a_machine_of_its_own(gateway, script, status=0, **options):
     """Runs a script as root of a machine called gw, whose `/etc` is the folder `etc`."""
-    prelude = """mount --bind etc /etc && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /var/lib && hostname gw &&
+    prelude = """mount --bind etc /etc && mount -t tmpfs tmpfs /run && mount --bind "$(mktemp -d -p .)" /var/lib && hostname gw &&
         ip link set lo up && ip address add 192.168.1.20/32 dev lo && cd /run || exit 99
     """
     variables = environment(gateway) | {"GATEWAYD_PASSWORD": "the password", "HOME": "/run"}
