@@ -15,6 +15,10 @@ use super::{Error, refuse};
 const WINDOWS_MAX: usize = 100_000;
 const VALUES_MAX: usize = 500_000;
 
+/// Without windows, `first` and `last` search so many readings for a value of their column's type. Otherwise each
+/// series of texts beside one of numbers would be read whole.
+const SEARCHED_MAX: usize = 1000;
+
 /// A time, and for each input its value. `None` is no point at all; [`Value::Missing`] is one that shows as
 /// `null`.
 pub(super) type Row = (ExactTime, Vec<Option<Value>>);
@@ -223,6 +227,7 @@ impl Table<'_> {
         let is_lone_selector = self.plan.is_lone_selector();
         let aggregates = columns.iter().filter_map(|at| aggregate(&self.plan.inputs[*at])).collect();
         let asked = Query { aggregates, ..to_read(self.plan, query, self.plan.inputs[columns[0]].lead) };
+        let mut mistyped = BTreeSet::new();
         scan.exact_buckets(self.members, &asked, self.plan.span(&asked), &mut |bucket, picked_at| {
             let picked_at = picked_at.filter(|_| is_lone_selector);
             let time =
@@ -233,6 +238,10 @@ impl Table<'_> {
                 // a number.
                 let point =
                     if *value == Value::Null { Some(Value::Missing) } else { input.typed(value.clone()) };
+                let is_end = matches!(input.reducer, Some(Reducer::Plain(Function::First | Function::Last)));
+                if is_end && point.is_none() && *value != Value::Missing {
+                    mistyped.insert(*column);
+                }
                 let is_empty_count = is_count(input) && *value == Value::Number(0.0);
                 if !is_empty_count && let Some(point) = point {
                     self.push(time, *column, point);
@@ -241,6 +250,46 @@ impl Table<'_> {
             }
             self.check().is_ok()
         })?;
+        self.check()?;
+        mistyped.into_iter().try_for_each(|column| self.pick_within_type(scan, query, column))
+    }
+
+    /// Computes a column of `first` or `last` again, from the values that have its type. The store picks among all
+    /// values, so a sensor's `"unavailable"` would hide the numbers beside it.
+    fn pick_within_type(&mut self, scan: &mut Scan<'_>, query: &Query, column: usize) -> Result<(), Error> {
+        let (plan, members) = (self.plan, self.members);
+        let input = &plan.inputs[column];
+        let is_lone_selector = plan.is_lone_selector();
+        let newest_first = input.reducer == Some(Reducer::Plain(Function::Last));
+        let asked = Query { newest_first, ..to_read(plan, query, input.lead) };
+        self.columns[column].clear();
+        self.picked.clear();
+
+        let mut searched = 0;
+        let mut end = None;
+        let field_refs = std::slice::from_ref(&input.field_ref);
+        scan.exact_fields(members, &asked, plan.span(&asked), field_refs, &mut |at, mut values| {
+            searched += 1;
+            let end = *end.get_or_insert(at);
+            let window = query.every_ms.map(|every_ms| query.alignment.window(every_ms, at.ms).start);
+            let (at, value) = match values.pop().and_then(|value| input.typed(value)) {
+                Some(value) => (at, value),
+                // There may be a value further on, so the series keeps its row.
+                None if window.is_none() && searched == SEARCHED_MAX => (end, Value::Missing),
+                None => return true,
+            };
+            let picked_at = is_lone_selector.then_some(at);
+            let time = window.map(ExactTime::of_ms).or(picked_at).unwrap_or_else(|| plan.start(query));
+            if self.columns[column].last().is_none_or(|(taken, _)| *taken != time) {
+                self.push(time, column, value);
+                self.picked.extend(picked_at);
+            }
+            window.is_some() && self.check().is_ok()
+        })?;
+        if newest_first {
+            self.columns[column].reverse();
+            self.picked.reverse();
+        }
         self.check()
     }
 

@@ -22,10 +22,10 @@ def blocks(page, language):
 
 
 def configurations():
-    """Every TOML block of the manual, except Telegraf's and the board's setup file, which test_board_setup.py applies."""
+    """Every TOML block of the manual, except the board's setup file, which test_board_setup.py applies."""
     pages = [page for pattern in ["*.md", "board/*.md", "docs/**/*.md", "examples/**/*.md"] for page in sorted(ROOT.glob(pattern))]
     found = [(page, block) for page in pages for block in blocks(page, "toml")]
-    return [(page, block) for page, block in found if not re.match(r"\[\[(in|out)puts\.|hostname =", block)]
+    return [(page, block) for page, block in found if not block.startswith("hostname =")]
 
 
 PACKAGED = (ROOT / "config/gateway.toml").read_text()
@@ -109,7 +109,7 @@ PAGES = [
 @pytest.mark.parametrize("page", PAGES)
 def test_a_page_works_as_typed(gateway, page):
     """It runs with network, mounts and processes of its own, where the default ports and folders are free."""
-    script = """mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /var/lib && ip link set lo up &&
+    script = """mount -t tmpfs tmpfs /run && mount --bind "$(mktemp -d -p .)" /var/lib && ip link set lo up &&
         cd /run && ln -s "$0/examples" && python "$0/tests/interop/programs/transcript.py" "$0/$1"
     """
     run("unshare", "-rnmp", "--kill-child", "sh", "-c", script, ROOT, page, env=environment(gateway))
