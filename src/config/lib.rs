@@ -45,6 +45,7 @@ mod site;
 mod sites;
 mod source;
 mod spelling;
+mod storage_options;
 mod syntax;
 pub mod table;
 pub mod topology;
@@ -85,6 +86,7 @@ pub use settings::{ListenerSettings, RuleSettings, UplinkSettings};
 pub use site::{ByName, SiteConfig};
 pub use sites::{Reporting, SITE_PLACEHOLDER, SitesSettings};
 pub use source::{ConfigSource, FILE_BYTES_MAX, Files, default_state_path};
+pub use storage_options::StorageOptions;
 pub use warnings::{futile_bindings, site_warnings};
 
 pub use gatewayd_base::units::{show_bytes, show_duration};

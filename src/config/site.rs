@@ -149,6 +149,8 @@ later_sections! {
     scrub as "storage": super::Scrub;
     /// What is acknowledged while the flash takes no writes.
     outage as "storage": super::Outage;
+    /// All further keys of the storage.
+    storage_options as "storage": super::StorageOptions;
     /// What the old timestamps of each route mean.
     route_clocks as "ingest": ByName<super::RouteClock>;
     /// How each route decodes binary payloads.

@@ -50,6 +50,7 @@ problem_kinds! {
     FlashWorn: "flash_worn", "flash", Warning;
     NoRoom: "no_room", "flash", Warning;
     DiskLow: "disk_low", "flash", Warning;
+    StateInMemory: "state_in_memory", "flash", Warning;
     BudgetOverspent: "budget_overspent", "flash", Warning;
 
     Loss: "loss", "loss", Critical;

@@ -25,6 +25,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::display::{about_bytes, about_time, printable};
+use crate::file_system::FileSystem;
 use crate::service::{Service, Verdict};
 use crate::settings::{LoadedSettings, SecretDigests};
 use crate::terminal::{Exit, Io};
@@ -174,6 +175,8 @@ pub fn findings_with(
     let mut found = Findings::default();
     clock(now, &mut found);
     disk(config, &mut found);
+    let file_system = FileSystem::of(&config.storage.path);
+    found.extend(file_system.as_ref().map(file_system_line));
     modes(config, &mut found);
     let service = Service::new(files, file);
     certificates::check(config, now, &service, &mut found);
@@ -187,6 +190,12 @@ pub fn findings_with(
     if let Ok(saved) = SiteConfig::load(file, files) {
         serial::check(&saved, &service, &mut found);
         drivers::check(&saved, &service, &mut found);
+        // A running gateway lists this itself, by the settings that are in force.
+        if status.is_err()
+            && let Some(problem) = file_system.and_then(|file_system| file_system.problem(&saved))
+        {
+            found.push_problem(problem);
+        }
     }
     settings(&service, file, &mut found);
     match &status {
@@ -320,6 +329,18 @@ fn disk(config: &Config, found: &mut Findings) {
             found.push_problem(ProblemKind::DiskLow.of_gateway(what, "check that the disk is mounted"));
         }
     }
+}
+
+fn file_system_line(file_system: &FileSystem) -> (Level, String) {
+    let (level, remark) = match file_system.kind.as_str() {
+        _ if file_system.is_in_memory => (Level::Note, ", in memory"),
+        "btrfs" => (
+            Level::Note,
+            ", which writes many times more to the flash than the gateway counts; prefer ext4 or f2fs",
+        ),
+        _ => (Level::Ok, ""),
+    };
+    (level, format!("disk: the file system is {file_system}{remark}"))
 }
 
 /// Checks that the state folder and the files with secrets are closed to other users. Private keys are

@@ -9,6 +9,7 @@ pub mod client;
 pub mod clock;
 pub mod display;
 pub mod doctor;
+pub mod file_system;
 pub mod files;
 pub mod gateway_name;
 pub mod named_files;

@@ -18,6 +18,7 @@ mod config_pages;
 mod demo;
 mod devices;
 mod drivers;
+mod file_system;
 mod flash;
 mod http;
 mod listeners;

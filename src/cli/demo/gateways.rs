@@ -228,6 +228,8 @@ http.bind = "{http}"
 [storage]
 path = "{name}"
 gateway_bytes_max = "32MiB"
+# The demo's temporary folder may be in memory. Leave this out on a real gateway.
+allow_volatile = true
 
 # Only serious losses need an acknowledgement.
 [health]

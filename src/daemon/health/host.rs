@@ -21,6 +21,7 @@ use gatewayd_config::{Config, Secret, SiteConfig, files};
 use gatewayd_documents::Problem;
 use gatewayd_gateway::ProblemKind;
 use gatewayd_host::doctor;
+use gatewayd_host::file_system::FileSystem;
 use gatewayd_host::named_files::all_secrets;
 use gatewayd_host::settings::{LoadedSettings, SecretDigests, SettingsSource, needs_restart};
 
@@ -46,6 +47,8 @@ pub(crate) struct HostWatch {
     secrets: RefCell<SecretDigests>,
     /// The configuration of the start, which decides the keys that a reload cannot change.
     started: Config,
+    /// That of the state folder at the start. The open files stay on it, whatever is mounted later.
+    file_system: Option<FileSystem>,
     /// What the files were like when they were last read, and their problems.
     found: RefCell<(Basis, Vec<Problem>)>,
     /// The free bytes of the disk at the last look, while readings cannot be stored.
@@ -66,10 +69,15 @@ impl HostWatch {
             now,
             &source.files,
         );
+        let file_system = FileSystem::of(&config.storage.path);
+        if let Some(file_system) = &file_system {
+            tracing::info!("the file system of the state folder is {file_system}");
+        }
         let watch = Self {
             core: Rc::clone(core),
             source,
             started: config.base.clone(),
+            file_system,
             lists: Cell::new(settings.lists),
             secrets: RefCell::new(settings.secrets.clone()),
             config: RefCell::new(Rc::new(config)),
@@ -141,6 +149,7 @@ impl HostWatch {
     fn tell_gateway(&self) {
         let mut problems = self.found.borrow().1.clone();
         problems.extend(doctor::disk_problem(&self.started));
+        problems.extend(self.file_system.as_ref().and_then(|found| found.problem(&self.config.borrow())));
         let waiting = needs_restart(&self.started, &self.config.borrow());
         if !waiting.is_empty() {
             let what = format!("the change of {} is not in force until the next start", waiting.join(", "));
