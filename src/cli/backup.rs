@@ -39,6 +39,9 @@ const COPY_PAGE_BYTES: usize = 1 << 20;
 const ATTEMPTS_MAX: u32 = 3;
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 
+const SCOPE_NOTE: &str = "it holds messages and readings, but not the settings, users, certificates or CA; \
+                          `gatewayd transfer pack` saves those too";
+
 /// Why no archive was written. The message is printed.
 #[derive(Clone, Copy)]
 pub(super) enum NotWritten {
@@ -88,6 +91,7 @@ pub fn backup(
             let at = calendar::show(contents.ending.taken_at_ms);
             let what = if omissions.count() == 0 { "was kept" } else { "could be read" };
             writeln!(io.err, "{file}: everything that {what} at {at}, checked after it was written")?;
+            writeln!(io.err, "{SCOPE_NOTE}")?;
             print_omissions(&omissions, io.err).map(|()| exit_for(&omissions))
         }
         Ok(None) => print_omissions(&omissions, io.err).map(|()| exit_for(&omissions)),

@@ -20,7 +20,7 @@ use crate::progress::Progress;
 use crate::state_folder::{refused, state_in};
 use gatewayd_base::time::calendar;
 use gatewayd_config::{Config, GatewayId};
-use gatewayd_host::backup::archive::with_name;
+use gatewayd_host::backup::archive::{ArchiveError, with_name};
 use gatewayd_host::backup::restore::{self, Bounds, Contents, RestoreError};
 use gatewayd_host::files::{folder_of, own_like, sync_parent};
 use gatewayd_host::gateway_name::known_name;
@@ -70,7 +70,7 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
         // checked while it is restored.
         let checked = match open(file, io.input, "checking the backup").and_then(with_name) {
             Ok((_, source)) => restore::check_with_omissions(source),
-            Err(error) => Err(StoreError::from(error).into()),
+            Err(error) => Err(ArchiveError::Io(error).into()),
         };
         match checked {
             Ok((contents, omissions)) if command.check => {
@@ -235,7 +235,7 @@ fn put_in_place(
         let disk = FileDisk::for_maintenance(&fresh).map_err(|error| StoreError::Io(error.to_string()))?;
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let source = open(file, input, "restoring").and_then(with_name);
-        let (name, source) = source.map_err(StoreError::from)?;
+        let (name, source) = source.map_err(ArchiveError::Io)?;
         let (contents, omissions) = restore::restore_with_omissions(source, &disk, &bounds)?;
         let aside = if is_fixed {
             own_like(&fresh, path).and_then(|()| exchange::commit(path)).map(Some)

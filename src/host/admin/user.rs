@@ -141,7 +141,8 @@ fn configured_file(config: Option<&Path>, io: &Io<'_>) -> Result<PathBuf, (Exit,
         (Exit::BadConfiguration, lines.join("\n"))
     })?;
     config.auth.password_file.ok_or_else(|| {
-        let text = "no password file: set password_file under [auth] in the configuration, or say --password-file FILE";
+        let text = "no password file: on a new gateway, run `gatewayd setup` first; otherwise set password_file under \
+                    [auth] in the configuration, or say --password-file FILE";
         (Exit::Failed, text.to_owned())
     })
 }
@@ -300,7 +301,7 @@ mod tests {
         };
         let (exit, _, err) = run("ada", "x", None);
         assert_eq!(exit, Exit::Failed);
-        assert!(err.starts_with("no password file: "), "{err}");
+        assert!(err.starts_with("no password file: ") && err.contains("`gatewayd setup`"), "{err}");
         assert_eq!(run("a:b", "x", Some("p")).0, Exit::Usage);
         assert_eq!(run("ada", "one\ntwo\n", Some("p")).2, "standard input holds more than one line\n");
         assert_eq!(run("ada", &"x".repeat(65_536), Some("p")).2, "the password is longer than 65535 bytes\n");

@@ -184,7 +184,8 @@ export async function showHealth(state) {
     notify("The backup is being made. The browser saves it when it is complete.");
     return download("api/v1/backup", `${state.id}.backup`);
   };
-  update(byId("admin-actions"), [roleButton("admin", "Reload", "configuration", reloadConfiguration), roleButton("admin", "Back up", "state", backup)]);
+  update(byId("admin-actions"), [roleButton("admin", "Reload", "configuration", reloadConfiguration)]);
+  update(byId("backup-actions"), [roleButton("admin", "Back up", "state", backup)]);
   /** @type {Api.Loss[]} */
   const losses = await get(["losses"]);
   losses.sort((a, b) => lossRank(a) - lossRank(b) || b.unacknowledged - a.unacknowledged || b.last_received_at_ms - a.last_received_at_ms);

@@ -102,3 +102,18 @@ fn an_unpacking_that_is_killed_at_any_sync_holds_the_gateway_until_it_is_run_aga
     assert_eq!(transfer(&daemon, unpack, None).0, Some(0));
     assert_eq!(count_after_a_start(&mut daemon), 1);
 }
+
+#[test]
+fn backup_and_restore_point_to_transfer() {
+    let daemon = with_a_reading("not-a-backup");
+    let file = daemon.folder().join("plant").display().to_string();
+    let told = done(&daemon, &["backup", &format!("{file}.backup")]);
+    assert!(told.contains("not the settings, users, certificates or CA; `gatewayd transfer pack`"), "{told}");
+
+    assert_eq!(transfer(&daemon, "pack plant", None).0, Some(0));
+    let (code, _, err) = run(&daemon, &["restore", "--check", &file]);
+    assert!(
+        code == Some(1) && err.starts_with(&format!("{file}: it is from `gatewayd transfer pack`")),
+        "{err}"
+    );
+}
