@@ -1,7 +1,7 @@
 //! What an operator should check when an uplink fails or falls behind, for each transport.
 
 use gatewayd_config::UplinkSettings;
-use gatewayd_config::uplink::{Transport, Uplink};
+use gatewayd_config::uplink::{Transport, Uplink, Url};
 
 use super::link::{Step, http, smtp};
 use super::sender::SendLimit;
@@ -53,6 +53,10 @@ impl Advice {
             Step::Name | Step::Tcp if config.proxy.is_some() => {
                 "check proxy, and that it allows CONNECT to the host and port in url"
             }
+            Step::Name if has_mdns_host(config.urls.as_slice()) => {
+                "check the host in url, and this machine's name server; the static program cannot ask Avahi (mDNS) for \
+                 a .local name, so use the IP address, and tls_name with TLS"
+            }
             Step::Name => "check the host in url, and this machine's name server",
             Step::Tcp => "check the port in url, the route and the firewall",
             Step::Tls => self.tls,
@@ -61,6 +65,17 @@ impl Advice {
             Step::Transfer => self.transfer,
         }
     }
+}
+
+/// Whether a host ends in `.local`. The library's `advice` is `const`, which rules out iterators and `ends_with`.
+const fn has_mdns_host(mut urls: &[Url]) -> bool {
+    while let [url, rest @ ..] = urls {
+        if matches!(url.host.as_bytes().last_chunk::<6>(), Some(b".local")) {
+            return true;
+        }
+        urls = rest;
+    }
+    false
 }
 
 /// Advice about the step at which `uplink test` has failed.
@@ -122,4 +137,18 @@ pub(crate) fn explain_limit(limit: SendLimit, config: &UplinkSettings) -> Option
         _ => format!("; or, if the receiver can unpack batches, raise {table}.batch.messages"),
     };
     Some((format!("it is limited by {cause}"), fix + &batches))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_local_name_gets_the_advice_about_mdns() {
+        for (host, is_mdns) in [("venus.local", true), ("venus.local.example.com", false), ("local", false)] {
+            let urls = ["hub", host].map(|host| Url::parse(&format!("mqtt://{host}")).unwrap());
+            let config = Uplink { urls: urls.into(), ..Uplink::default() };
+            assert_eq!(Advice::MQTT.for_step(Step::Name, &config).contains("mDNS"), is_mdns, "{host}");
+        }
+    }
 }
