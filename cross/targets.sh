@@ -17,8 +17,14 @@ checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cross_dir=${GATEWAYD_CROSS_DIR:-$checkout/.cross}
 venv=$cross_dir/venv
 # The Rust that builds the targets which the one in PATH cannot: Debian's, or another with its standard library's source.
-cross_rust=$(realpath -m "${GATEWAYD_CROSS_RUST:-/usr}")
-cross_rust_bin=$cross_rust/bin
+# cross/setup leaves a link to the one that it got from rustup.
+find_cross_rust() {
+    local found=/usr
+    [[ ! -d $cross_dir/rust ]] || found=$cross_dir/rust
+    cross_rust=$(realpath -m "${GATEWAYD_CROSS_RUST:-$found}")
+    cross_rust_bin=$cross_rust/bin
+}
+find_cross_rust
 # Other scripts are started from other folders.
 [[ -z ${GATEWAYD_CROSS_RUST:-} ]] || export GATEWAYD_CROSS_RUST=$cross_rust
 

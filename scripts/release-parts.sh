@@ -6,8 +6,8 @@
 release_parts=(
     board-update-virt board-update-x86-64
     programs board-images board-virt board-x86-64 previous fuzz reproduce opcua opcua-arm fresh-sim fresh-site
-    board-tunnel whole-site mistakes package fleet program efforts sim fresh-uplink stories year pairs core fresh-core
-    amqp-suites mqtt-suites trickles week large import kills schedules conversations storm peers clients wear
+    from-clone board-tunnel whole-site mistakes package fleet program efforts sim fresh-uplink stories year pairs core fresh-core
+    amqp-suites mqtt-suites trickles week large import kills ubifs schedules conversations storm peers clients wear
     fresh-store pages activemq rabbitmq-frames crates year-2038 go container advisories workflow
 )
 
@@ -139,7 +139,9 @@ part_opcua-arm() {
 
 part_programs() { step packaging/release ${again:+--again}; }
 part_reproduce() { step cross/reproduce --against dist x86_64-unknown-linux-musl; }
+part_from-clone() { step as_root packaging/test-from-clone; }
 part_year-2038() { step cross/check-2038; }
+part_ubifs() { step tests/ubifs/run "$shipped"; }
 part_container() { step packaging/test-container x86_64-unknown-linux-musl; }
 part_workflow() { step actionlint; }
 part_board-images() { step board/test --part images "$shipped" "$shipped_for_arm"; }
@@ -229,6 +231,8 @@ describe_part() {
             variables=$build_variables
             ;;
         reproduce) sources+=(cross) variables=$build_variables ;;
+        from-clone) sources+=(cross packaging scripts/{package,toolchain.sh}) ;;
+        ubifs) sources+=(tests/ubifs) ;;
         container) sources+=(packaging/{Containerfile,test-container}) ;;
         package)
             sources+=(drivers/opcua packaging tests/previous/commit LICENSE) pages=(CHANGELOG.md docs/upgrade.md)
@@ -239,7 +243,7 @@ describe_part() {
         board-*) sources+=(tests/board) ;;
     esac
 
-    if [[ $1 =~ ^(board-(images|tunnel|.*x86-64)|container|import|kills|large|package|reproduce|storm)$ ]]; then
+    if [[ $1 =~ ^(board-(images|tunnel|.*x86-64)|container|import|kills|large|package|reproduce|storm|ubifs)$ ]]; then
         tested+=("${shipped#"$PWD/"}") builds+=(target-x86_64-unknown-linux-musl)
     fi
     if [[ $1 =~ ^board-(images|.*virt)$ ]]; then
@@ -278,6 +282,10 @@ prepare_part() {
             needs "MQTT_SUITES, a folder with clones of paho.mqtt.testing, mqtt-lib and rmqtt" \
                 ls -d "${MQTT_SUITES:-/dev/null}"/{paho.mqtt.testing,mqtt-lib,rmqtt}
             ;;
+        ubifs)
+            needs "qemu-system-x86, mtd-utils, busybox-static, cpio and kmod" \
+                ls /usr/bin/qemu-system-x86_64 /usr/sbin/ubimkvol /bin/{busybox,cpio} /sbin/depmod
+            ;;
         container) needs podman hash podman ;;
         workflow) needs actionlint hash actionlint ;;
         reproduce) needs "the cross compiler" cross/setup x86_64-unknown-linux-musl ;;
@@ -295,11 +303,13 @@ prepare_part() {
             needs Lintian hash lintian
             needs "the cross compilers" cross/setup all
             ;;
-        package)
+        from-clone | package)
             needs systemd-nspawn hash systemd-nspawn
+            needs "root and namespaces" as_root unshare --mount --net --pid --fork true
+            ;;&
+        package)
             needs "asyncua and node-opcua" drivers/opcua/check setup
             needs "the previous release in git" packaging/build-previous --needs
-            needs "root and namespaces" as_root unshare --mount --net --pid --fork true
             ;;
         board-*)
             needs "QEMU and ssh" hash qemu-system-aarch64 qemu-system-x86_64 ssh

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced by scripts that build gatewayd, from the root of the repository. They call `ensure_toolchain`; the
-# other functions are its parts.
+# other functions are its parts, which cross/setup uses too.
 
 # Leaves a C compiler and a new enough Rust in PATH, or ends the script. On Debian and Ubuntu it installs what
 # is missing, and says so first. Rust comes from the first of these that is new enough: an installed
@@ -16,9 +16,7 @@ ensure_toolchain() {
     [[ -z $needs_rust ]] || echo "gatewayd needs Rust $wanted or newer, and none was found."
     command -v apt-get >/dev/null ||
         toolchain_failure "there is no apt here: install what is missing (Rust: https://rustup.rs)."
-    echo "Updating apt's package lists, to install what is missing."
-    # One broken source fails the update, while the others may well have the packages.
-    as_root apt-get update -qq || echo "apt could not update every list; going on with those that it has."
+    update_package_lists
 
     if [[ -n $needs_rust ]]; then
         read -ra rust_packages <<<"$(packaged_rust "$wanted")"
@@ -27,17 +25,41 @@ ensure_toolchain() {
         [[ -s /etc/ssl/certs/ca-certificates.crt ]] || packages+=(ca-certificates)
         ((${#rust_packages[@]})) || command -v curl >/dev/null || packages+=(curl)
     fi
-    if ((${#packages[@]})); then
-        echo "Installing with apt: ${packages[*]}"
-        as_root env DEBIAN_FRONTEND=noninteractive \
-            apt-get install -y -qq --no-install-recommends --no-remove "${packages[@]}" >/dev/null ||
-            toolchain_failure "apt could not install ${packages[*]}."
-    fi
+    ((${#packages[@]} == 0)) || install_with_apt "${packages[@]}"
     if [[ -n $needs_rust && ${#rust_packages[@]} -eq 0 ]]; then
         install_with_rustup "$wanted" || toolchain_failure "rustup could not install Rust $wanted."
     fi
     has_c_compiler || toolchain_failure "${CC:-cc} cannot build a C program."
     use_installed_rust "$wanted" || toolchain_failure "Rust $wanted or newer is still missing."
+}
+
+update_package_lists() {
+    [[ -z ${has_package_lists:-} ]] || return 0
+    has_package_lists=yes
+    echo "Updating apt's package lists, to install what is missing."
+    # One broken source fails the update, while the others may well have the packages.
+    as_root apt-get update -qq || echo "apt could not update every list; going on with those that it has."
+}
+
+install_with_apt() { # PACKAGE...
+    echo "Installing with apt: $*"
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove "$@" >/dev/null ||
+        toolchain_failure "apt could not install $*."
+}
+
+has_package() {
+    [[ $(dpkg-query -W -f '${db:Status-Status}\n' "$1" 2>/dev/null | grep -cx installed) != 0 ]]
+}
+
+# Installs those that are missing.
+install_packages() { # PACKAGE...
+    local package missing=()
+    for package; do
+        has_package "$package" || missing+=("$package")
+    done
+    ((${#missing[@]})) || return 0
+    update_package_lists
+    install_with_apt "${missing[@]}"
 }
 
 toolchain_failure() {
@@ -107,14 +129,14 @@ packaged_rust() {
 }
 
 # Installs Rust $1 for this user. The shell's profile and an existing default toolchain stay as they are.
-install_with_rustup() {
+install_with_rustup() { # VERSION [OPTION...]
     local rustup
     if rustup=$(PATH=$PATH:${CARGO_HOME:-$HOME/.cargo}/bin command -v rustup); then
         echo "Installing Rust $1 with rustup, beside the toolchains that it has."
-        "$rustup" toolchain install "$1" --profile minimal --no-self-update
+        "$rustup" toolchain install "$1" --profile minimal --no-self-update "${@:2}"
     else
         echo "Installing rustup and Rust $1 from https://sh.rustup.rs into ~/.cargo and ~/.rustup."
         curl --proto '=https' --tlsv1.2 --silent --show-error --fail https://sh.rustup.rs |
-            sh -s -- -y --no-modify-path --profile minimal --default-toolchain "$1"
+            sh -s -- -y --no-modify-path --profile minimal --default-toolchain "$@"
     fi
 }
