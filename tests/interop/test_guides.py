@@ -160,9 +160,8 @@ def notify():
     return f"""
         python /etc/webhook.py >phone.txt 2>/dev/null &
         until curl -so /dev/null 127.0.0.1:9000; do sleep 0.05; done
-        echo http://127.0.0.1:9000/hook | install -m 0640 /dev/stdin /etc/gateway/slack.url
         printf %s {shlex.quote(blocks("docs/guides/notify.md", "toml")[0])} >/etc/gateway.d/40-phone.toml
-        {"".join(commands("notify"))}
+        {"".join(commands("notify")).replace("the secret", "http://127.0.0.1:9000/hook")}
         grep -i test phone.txt
     """
 
@@ -394,14 +393,14 @@ def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
     assert {row["unit"]: row["consumption"] for row in rows if row["kind"] == "total" and row["unit"]} == {"kWh": "85.2", "m³": "252"}
 
 
-def test_getting_started_gives_a_new_gateway_its_first_users(machine):
-    remove_queue = re.search(r"`(sudo gatewayd queue rm work)`", (ROOT / "docs/guides/getting-started.md").read_text())[1]
+@pytest.mark.parametrize("next_step", [6, 7])
+def test_getting_started_gives_a_new_gateway_its_first_users(machine, next_step):
+    """A reader who stops there has no queue that fills up."""
     machine(f"""
         systemctl start gatewayd
-        {typed("getting-started", "--until '## 7.'")}
-        rm /etc/gateway.d/10-work.toml
-        gatewayd reload
-        {remove_queue}
+        {typed("getting-started", f"--until '## {next_step}.'")}
+        test "$(gatewayd queue ls | cut -d' ' -f1 | xargs)" = 'name readings'
+        gatewayd status --check
     """)
 
 

@@ -32,7 +32,7 @@ def rabbitmq():
 
 def check_outage():
     """Every reading has arrived, those that the spool had no room for by the backfill, and the drop was reported."""
-    missing = {65.5, *range(1, 501)}
+    missing = {65.5, *(float(f"60.{n:03}") for n in range(1, 501))}
     replayed = reports = 0
     for delivery, properties, body in rabbitmq().consume("readings", auto_ack=True, inactivity_timeout=60):
         assert delivery, missing
