@@ -94,11 +94,9 @@ pub(crate) fn read(reader: &mut Reader<'_>, values: &mut [i64]) -> Option<()> {
         let smallest = read_signed(reader)?;
         let packed = reader.take((block.len() * bits).div_ceil(8))?;
         padded[..packed.len()].copy_from_slice(packed);
-        match head % RICE {
-            0 => block.fill(smallest),
-            bits @ 1..=7 => unpack::<8>(&padded, bits, smallest, block),
-            bits @ 8..=14 => unpack::<4>(&padded, bits, smallest, block),
-            bits => unpack::<1>(&padded, bits, smallest, block),
+        match NARROW_KERNELS.get(bits) {
+            Some(kernel) => kernel(&padded, smallest, block),
+            None => unpack_wide(&padded, head % RICE, smallest, block),
         }
         if head >= RICE {
             add_unary(reader, bits, block)?;
@@ -107,26 +105,59 @@ pub(crate) fn read(reader: &mut Reader<'_>, values: &mut [i64]) -> Option<()> {
     Some(())
 }
 
-/// Takes `N` values from each load. If that is more than one, they have at most 56 bits together.
-fn unpack<const N: usize>(padded: &[u8; PADDED_BYTES], bits: u8, smallest: i64, block: &mut [i64]) {
+type Kernel = fn(&[u8; PADDED_BYTES], i64, &mut [i64]);
+
+/// By the number of bits. Few sensors need more.
+const NARROW_KERNELS: [Kernel; 13] = [
+    unpack::<0>,
+    unpack::<1>,
+    unpack::<2>,
+    unpack::<3>,
+    unpack::<4>,
+    unpack::<5>,
+    unpack::<6>,
+    unpack::<7>,
+    unpack::<8>,
+    unpack::<9>,
+    unpack::<10>,
+    unpack::<11>,
+    unpack::<12>,
+];
+
+/// Eight values take `BITS` whole bytes, so the compiler knows each shift and mask.
+fn unpack<const BITS: u8>(padded: &[u8; PADDED_BYTES], smallest: i64, block: &mut [i64]) {
+    let (groups, rest) = block.as_chunks_mut::<8>();
+    for (group, values) in groups.iter_mut().enumerate() {
+        unpack_group(padded, BITS, group, smallest, values);
+    }
+    unpack_group(padded, BITS, groups.len(), smallest, rest);
+}
+
+#[inline(always)]
+fn unpack_group(padded: &[u8; PADDED_BYTES], bits: u8, group: usize, smallest: i64, values: &mut [i64]) {
+    let (mask, bits) = (mask(bits), usize::from(bits));
+    // The remainder changes no value, and spares the bounds checks.
+    let bytes = &padded[group % (BLOCK / 8) * bits..];
+    // Two neighbours are at the same place of two words, as the lanes of a vector need it.
+    let [low, high] = [first_word(bytes), first_word(&bytes[bits / 2..]) >> (bits % 2 * 4)];
+    let words = [[low, low >> bits], [high, high >> bits]];
+    for (at, value) in values.iter_mut().enumerate() {
+        *value = smallest.wrapping_add_unsigned(words[at / 4][at % 2] >> ((at & 2) * bits) & mask);
+    }
+}
+
+fn unpack_wide(padded: &[u8; PADDED_BYTES], bits: u8, smallest: i64, block: &mut [i64]) {
     let mask = mask(bits);
     let mut at = 0usize;
-    let mut fill = |values: &mut [i64]| {
-        // The remainder changes nothing, and spares the bounds checks.
+    for value in block {
         let (byte, shift) = (at / 8 % (BLOCK * 8), at % 8);
         let mut word = first_word(&padded[byte..byte + 8]) >> shift;
-        if N == 1 && bits > 56 {
+        if bits > 56 {
             word |= u64::from(padded[byte + 8]) << 1 << (63 - shift);
         }
-        for value in values {
-            *value = smallest.wrapping_add_unsigned(word & mask);
-            word = word.wrapping_shr(bits.into());
-        }
-        at = at.wrapping_add(N * usize::from(bits));
-    };
-    let (groups, rest) = block.as_chunks_mut::<N>();
-    groups.iter_mut().for_each(|group| fill(group));
-    fill(rest);
+        *value = smallest.wrapping_add_unsigned(word & mask);
+        at = at.wrapping_add(bits.into());
+    }
 }
 
 /// The first eight bytes, or as many as there are.
@@ -163,24 +194,45 @@ pub(crate) fn skip(reader: &mut Reader<'_>, count: usize) -> Option<()> {
     Some(())
 }
 
-fn add_unary(reader: &mut Reader<'_>, bits: usize, block: &mut [i64]) -> Option<()> {
-    let rest = reader.remaining();
-    let mut words = rest.chunks(8);
-    let mut word = 0u64;
-    let mut word_end = 0u64;
-    let mut used = 0u64;
-    for value in block {
-        while word == 0 {
-            word = first_word(words.next()?);
-            word_end += 64;
+/// The ones of a byte of unary parts.
+#[derive(Clone, Copy)]
+struct Ones {
+    /// For each of them, all zeros below it.
+    zeros_before: [u16; 8],
+    count: u16,
+}
+
+static ONES_OF_BYTE: [Ones; 256] = {
+    let mut table = [Ones { zeros_before: [0; 8], count: 0 }; 256];
+    let mut at = 0u16;
+    while at < 256 * 8 {
+        let (byte, bit) = (at / 8, at % 8);
+        let ones = &mut table[byte as usize];
+        if byte >> bit & 1 == 1 {
+            ones.zeros_before[ones.count as usize] = bit - ones.count;
+            ones.count += 1;
         }
-        // Nothing wraps here; this spares the overflow checks.
-        let one = word_end.wrapping_sub(64) | u64::from(word.trailing_zeros());
-        *value = value.wrapping_add_unsigned(one.wrapping_sub(used) << (bits % 64));
-        word &= word - 1;
-        used = one.wrapping_add(1);
+        at += 1;
     }
-    *reader = Reader::new(rest.get(usize::try_from(used.div_ceil(8)).ok()?..)?);
+    table
+};
+
+/// Takes two passes, so that no branch depends on a value and the compiler vectorizes both.
+fn add_unary(reader: &mut Reader<'_>, bits: usize, block: &mut [i64]) -> Option<()> {
+    // A 0, and then the running total of the parts. It wraps only in bytes that `put` has not written.
+    let mut totals = [0u16; 1 + BLOCK + 8];
+    let mut bytes = reader.remaining().iter();
+    let (mut found, mut zeros) = (0, 0u16);
+    while found < block.len().min(BLOCK) {
+        let ones = &ONES_OF_BYTE[usize::from(*bytes.next()?)];
+        totals[1 + found..][..8].copy_from_slice(&ones.zeros_before.map(|own| zeros.wrapping_add(own)));
+        found += usize::from(ones.count);
+        zeros = zeros.wrapping_add(8).wrapping_sub(ones.count);
+    }
+    for (value, (before, total)) in block.iter_mut().zip(totals.iter().zip(&totals[1..])) {
+        *value = value.wrapping_add_unsigned(u64::from(total.wrapping_sub(*before)) << (bits % 64));
+    }
+    *reader = Reader::new(bytes.as_slice());
     Some(())
 }
 
@@ -217,4 +269,29 @@ pub(crate) fn put_signed(out: &mut Vec<u8>, value: i64) {
 
 pub(crate) fn read_signed(reader: &mut Reader<'_>) -> Option<i64> {
     reader.integer().map(unzigzag)
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::random::Random;
+
+    use super::*;
+
+    #[test]
+    fn each_width_and_length_reads_back_with_and_without_an_outlier() {
+        let mut random = Random::new(1);
+        for (bits, len) in (0..=64).flat_map(|bits| (1..=BLOCK + 1).map(move |len| (bits, len))) {
+            let mut values: Vec<i64> = (0..len).map(|_| (random.next() & mask(bits)).cast_signed()).collect();
+            for factor in [1, 200] {
+                // An outlier has a unary part of many bytes.
+                values[len / 2] = values[len / 2].wrapping_mul(factor);
+                let mut bytes = Vec::new();
+                put(&mut bytes, &values);
+                bytes.push(0xff);
+                let (mut reader, mut found) = (Reader::new(&bytes), vec![0; len]);
+                read(&mut reader, &mut found).unwrap();
+                assert_eq!((&found, reader.remaining()), (&values, &[0xff][..]), "{len} of {bits} bits");
+            }
+        }
+    }
 }

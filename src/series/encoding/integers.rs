@@ -134,6 +134,22 @@ pub(crate) fn read(reader: &mut Reader<'_>, count: usize) -> Option<Vec<i64>> {
     Some(values)
 }
 
+/// As [`read`], for a column of marks. Mostly all are the same, and then only one is converted.
+pub(crate) fn read_marks<T: Clone>(
+    reader: &mut Reader<'_>,
+    count: usize,
+    convert: impl Fn(i64) -> T,
+) -> Option<Vec<T>> {
+    let mut ahead = *reader;
+    if ahead.byte()? == SPARSE + PLAIN
+        && let (usual, 0) = (read_signed(&mut ahead)?, read_signed(&mut ahead)?)
+    {
+        *reader = ahead;
+        return Some(vec![convert(usual); count]);
+    }
+    Some(read(reader, count)?.into_iter().map(convert).collect())
+}
+
 /// Steps over a column of `count` values.
 pub(crate) fn skip(reader: &mut Reader<'_>, count: usize) -> Option<()> {
     let form = reader.byte().filter(|form| *form < 2 * SPARSE)?;

@@ -231,26 +231,42 @@ impl<'a> Stored<'a> {
         if is_less_time {
             offsets.iter_mut().zip(times).for_each(|(lag, time)| *lag = lag.wrapping_add(*time));
         }
-        let repeats = offsets.windows(2).filter(|pair| pair[0] == pair[1]).count();
-        let mut ranks = integers::read(&mut reader, count - repeats)?.into_iter();
-        let mut steps = integers::read(&mut reader, repeats)?.into_iter();
-        let mut arrival = -1;
-        let mut offset = 0i64;
-        for value in &mut offsets {
-            offset = if *value == arrival {
-                offset.wrapping_add(steps.next()?)
-            } else {
-                *value << RANK_BITS | ranks.next()?
-            };
-            arrival = std::mem::replace(value, offset);
-        }
-        let measured = integers::read(&mut reader, count)?;
-        let freshness = if reader.is_empty() { Vec::new() } else { integers::read(&mut reader, count)? };
-        Some(Stamps {
-            offsets: offsets.into_iter().map(i64::cast_unsigned).collect(),
-            measured: measured.iter().map(|mark| *mark != 0).collect(),
-            freshness: freshness.into_iter().map(Freshness::from_code).collect(),
-            ..Stamps::default()
-        })
+        add_ranks(&mut reader, &mut offsets)?;
+        let measured = integers::read_marks(&mut reader, count, |mark| mark != 0)?;
+        let freshness = if reader.is_empty() {
+            Vec::new()
+        } else {
+            integers::read_marks(&mut reader, count, Freshness::from_code)?
+        };
+        let offsets = offsets.into_iter().map(i64::cast_unsigned).collect();
+        Some(Stamps { offsets, measured, freshness, ..Stamps::default() })
     }
+}
+
+/// Reads the columns of ranks and steps, and turns the milliseconds of arrival into offsets.
+fn add_ranks(reader: &mut Reader<'_>, arrivals: &mut [i64]) -> Option<()> {
+    let pairs = arrivals.iter().zip(arrivals.get(1..).unwrap_or_default());
+    let repeats = pairs.fold(0usize, |count, (one, next)| count.wrapping_add(usize::from(one == next)));
+    let mut ranks = integers::read(reader, arrivals.len() - repeats)?.into_iter();
+    let mut steps = integers::read(reader, repeats)?.into_iter();
+    if repeats == 0 {
+        // Without a burst no offset depends on the one before, and the compiler makes several at once.
+        arrivals
+            .iter_mut()
+            .zip(ranks.as_slice())
+            .for_each(|(value, rank)| *value = *value << RANK_BITS | rank);
+        return Some(());
+    }
+
+    let mut arrival = -1;
+    let mut offset = 0i64;
+    for value in arrivals {
+        offset = if *value == arrival {
+            offset.wrapping_add(steps.next()?)
+        } else {
+            *value << RANK_BITS | ranks.next()?
+        };
+        arrival = std::mem::replace(value, offset);
+    }
+    Some(())
 }
