@@ -283,7 +283,7 @@ impl Sink for Writer<'_> {
             object.string(name, value);
         }
         for (name, value) in self.aggregates.iter().zip(bucket.values) {
-            object.raw(name, &value.json());
+            value.put_json(object.member(name));
         }
         object.end();
         self.end()

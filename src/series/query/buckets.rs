@@ -359,41 +359,79 @@ impl<'q> Buckets<'q> {
         self.bytes() + self.counters.bytes() + self.held.bytes
     }
 
+    #[inline]
     fn check_bytes(&mut self) -> Result<(), QueryError> {
         let bytes = self.total_bytes();
         if bytes > BYTES_MAX { Err(QueryError::TooManyGroups) } else { self.charge.require(bytes) }
     }
 
     /// Adds readings of one origin and group.
+    #[inline(always)]
     fn add_alike(
         &mut self,
         context: &mut Context<'_>,
         window: &Window,
-        run: Run<'_, '_>,
+        run: &Run<'_, '_>,
     ) -> Result<(), QueryError> {
-        let Run { member, series, batch, rows, .. } = run;
-        let watchers = &context.file.watchers;
-        let report = &mut |notice| self.notices.add(series, notice, watchers);
-        let mut ended = Vec::new();
+        let Run { batch, rows, .. } = run;
         self.open.update(window.start.ms, batch.group(rows.start), |entry| {
             entry.readings += rows.len() as u64;
             for (cell, values) in entry.cells.iter_mut().zip(&batch.fields) {
                 add_values(cell, values, batch, rows.clone());
             }
+        });
+        if !self.counters.is_empty() || !self.held.is_empty() {
+            self.add_changes(context, window, run)?;
+        }
+        self.check_bytes()
+    }
+
+    /// Adds what depends on the readings before: the steps of counters, and how long values have held.
+    #[inline(never)]
+    fn add_changes(
+        &mut self,
+        context: &mut Context<'_>,
+        window: &Window,
+        run: &Run<'_, '_>,
+    ) -> Result<(), QueryError> {
+        let Run { member, series, batch, rows, .. } = run;
+        let watchers = &context.file.watchers;
+        let report = &mut |notice| self.notices.add(*series, notice, watchers);
+        let mut ended = Vec::new();
+        self.open.update(window.start.ms, batch.group(rows.start), |entry| {
             if !self.counters.is_empty() {
                 context.ignoring_gaps(|context| {
                     self.counters.add(context, member, batch, rows.clone(), &mut entry.cells, report)
                 })?;
             }
             if !self.held.is_empty() {
-                ended = self.held.add(window, batch, rows, &mut entry.cells, report);
+                ended = self.held.add(window, batch, rows.clone(), &mut entry.cells, report);
             }
             Ok::<_, QueryError>(())
         })?;
         for portion in &ended {
             self.add_portion(window, portion);
         }
-        self.check_bytes()
+        Ok(())
+    }
+
+    /// Adds readings that may differ in origin or group, or fail the condition.
+    #[inline(never)]
+    fn add_each(
+        &mut self,
+        context: &mut Context<'_>,
+        window: &Window,
+        run: Run<'_, '_>,
+    ) -> Result<(), QueryError> {
+        for row in run.rows {
+            if run.batch.is_rejected(row) {
+                let report = &mut |notice| self.notices.add(run.series, notice, &context.file.watchers);
+                self.held.end_values(run.batch, row, report);
+            } else {
+                self.add_alike(context, window, &Run { rows: row..row + 1, ..run })?;
+            }
+        }
+        Ok(())
     }
 
     /// Counts the values that hold until the window's end.
@@ -432,12 +470,13 @@ impl<'q> Buckets<'q> {
     fn emit(&mut self, window: &Window, each: &mut Each<'_>) -> bool {
         let start = self.projection.query.every_ms.map(|_| window.start.ms);
         let aggregates = self.projection.query.aggregates.iter().zip(&self.field_of);
+        let mut values = Vec::new();
         self.open.drain(window.start.ms, |group, mut entry| {
-            let values = aggregates.clone().map(|(aggregate, field)| match field {
+            values.clear();
+            values.extend(aggregates.clone().map(|(aggregate, field)| match field {
                 Some(field) => entry.cells[*field].result(aggregate),
                 None => Value::Number(entry.readings as f64),
-            });
-            let values: Vec<Value> = values.collect();
+            }));
             let first = aggregates.clone().next();
             let picked_at =
                 first.and_then(|(aggregate, field)| entry.cells[(*field)?].picked_at(aggregate.function));
@@ -451,6 +490,7 @@ impl<'q> Buckets<'q> {
 }
 
 impl Collector for Buckets<'_> {
+    #[inline(always)]
     fn add(
         &mut self,
         context: &mut Context<'_>,
@@ -459,19 +499,13 @@ impl Collector for Buckets<'_> {
     ) -> Result<(), QueryError> {
         self.notices.begin_run(window, &run);
         if run.batch.is_uniform() && !run.batch.may_have_rejected() {
-            return self.add_alike(context, window, run);
+            self.add_alike(context, window, &run)
+        } else {
+            self.add_each(context, window, run)
         }
-        for row in run.rows {
-            if run.batch.is_rejected(row) {
-                let report = &mut |notice| self.notices.add(run.series, notice, &context.file.watchers);
-                self.held.end_values(run.batch, row, report);
-            } else {
-                self.add_alike(context, window, Run { rows: row..row + 1, ..run })?;
-            }
-        }
-        Ok(())
     }
 
+    #[inline]
     fn leave(&mut self, member: &Member, window: &Window) -> bool {
         let Some(origin) = member.origin().filter(|_| !self.held.is_empty()) else { return false };
         let (portions, holds) = self.held.end_window_of(origin, window);
@@ -485,6 +519,7 @@ impl Collector for Buckets<'_> {
         self.open.bytes() + self.notices.bytes()
     }
 
+    #[inline]
     fn try_reserve(&mut self) -> bool {
         self.charge.try_reserve(self.total_bytes())
     }
@@ -495,6 +530,7 @@ fn is_one_group(query: &Query, member: &Member) -> bool {
     member.origin().is_some_and(|origin| query.by.iter().all(|by| by.of_origin(origin).is_some()))
 }
 
+#[inline(always)]
 fn add_values(cell: &mut Cell, values: &Values, batch: &Batch<'_>, rows: Range<usize>) {
     match values {
         Values::Numbers(numbers) => {

@@ -34,6 +34,11 @@ pub(crate) struct Needs {
 }
 
 impl Needs {
+    /// Whether [`Cell::bytes`] can change with the values that are added.
+    pub const fn can_grow(self) -> bool {
+        self.ends || self.percentiles || self.distinct
+    }
+
     pub const fn add(&mut self, function: Function) {
         self.held |= function.holds_values();
         self.states |= function.is_of_states();
@@ -99,6 +104,13 @@ struct Occurrence {
 struct Extremes {
     min: Extreme,
     max: Extreme,
+}
+
+impl Extremes {
+    #[inline]
+    fn are_reached_by(&self, numbers: &[f64]) -> bool {
+        numbers.iter().any(|number| *number <= self.min.number || *number >= self.max.number)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -179,6 +191,7 @@ impl Cell {
     }
 
     /// Takes finite numbers of readings in the order of time, at least one. `moment` takes a position in `numbers`.
+    #[inline]
     pub fn add_numbers(&mut self, numbers: &[f64], moment: impl Fn(usize) -> Moment) {
         self.values += numbers.len() as u64;
 
@@ -191,7 +204,8 @@ impl Cell {
             }
         }
 
-        if self.extremes.is_some() {
+        // Few numbers reach an extreme, and only then are times needed.
+        if self.extremes.as_ref().is_some_and(|known| self.numbers == 0 || known.are_reached_by(numbers)) {
             let mut min = (numbers[0], 0);
             let mut max = min;
             for (at, &number) in numbers.iter().enumerate() {
@@ -207,6 +221,7 @@ impl Cell {
     }
 
     /// Takes a counter's increase from one time to the next, at which it shows `total`.
+    #[inline]
     pub fn add_step(&mut self, from: i64, to: i64, increase: f64, total: f64) {
         let statistics = self.statistics.get_or_insert_default();
         statistics.increase.add(increase);
@@ -268,6 +283,7 @@ impl Cell {
         }
     }
 
+    #[inline]
     fn count_numbers(&mut self, numbers: &[f64]) {
         numbers.iter().for_each(|number| self.sum.add(*number));
         if let Some(statistics) = &mut self.statistics {
@@ -355,6 +371,7 @@ impl Statistics {
             + usize::from(self.needs.states) * STATES_MAX * StateTotal::BYTES_MAX
     }
 
+    #[inline(never)]
     fn add_numbers(&mut self, numbers: &[f64], count_before: u64) {
         if self.needs.deviation {
             for (count, number) in (count_before + 1..).zip(numbers) {

@@ -174,6 +174,7 @@ impl Counter {
     }
 
     /// Takes the next reading. An ordinary step does not look at `later`.
+    #[inline(always)]
     pub fn advance(&mut self, sample: Sample, later: &mut dyn Later) -> Step {
         if sample.time_ms >= self.change_ms.start && self.is_of_next_meter(sample, later) {
             *self = Self { has_whole_history: true, ..Self::at(sample, std::mem::take(&mut self.meter)) };
@@ -193,7 +194,7 @@ impl Counter {
 
         let later = &mut OfSameMeter { later, until_ms: self.change_ms.start };
         let was_on_detour = self.detour.is_some();
-        let mut step = match self.follow_detour(last, sample) {
+        let mut step = match was_on_detour.then(|| self.follow_detour(last, sample)).flatten() {
             Some(step) => step,
             None if sample.value > self.level.value => self.rise(sample, later),
             None if sample.value < self.level.value => self.fall(sample, later),
@@ -222,6 +223,7 @@ impl Counter {
     }
 
     /// `None` outside a detour, and for the value that ends it.
+    #[cold]
     fn follow_detour(&mut self, last: Sample, sample: Sample) -> Option<Step> {
         self.detour.take_if(|detour| detour.values_left == 0);
         let detour = self.detour.as_mut()?;
@@ -243,11 +245,18 @@ impl Counter {
         Some(Step::irregular(increase))
     }
 
+    #[inline(always)]
     fn rise(&mut self, sample: Sample, later: &mut dyn Later) -> Step {
         let rise = sample.value - self.level.value;
         if self.rises.reach(rise / 2.0) {
-            return self.count(sample, rise);
+            self.count(sample, rise)
+        } else {
+            self.large_rise(sample, rise, later)
         }
+    }
+
+    #[cold]
+    fn large_rise(&mut self, sample: Sample, rise: f64, later: &mut dyn Later) -> Step {
         if self.is_error_code(sample, later) {
             return self.begin_detour(sample, 0, self.level.value);
         }
@@ -375,6 +384,7 @@ impl Counter {
         self.meter.rate_max.is_some() && self.meter.allows(rise, 0)
     }
 
+    #[cold]
     fn fall(&mut self, sample: Sample, later: &mut dyn Later) -> Step {
         let fall = Fall { high: self.level.value, low: sample.value };
         if NEGLIGIBLE * fall.depth() <= fall.high.abs() {
@@ -437,6 +447,7 @@ impl Counter {
     }
 
     /// As [`Self::take`], and lets the rise set the pace.
+    #[inline(always)]
     fn count(&mut self, sample: Sample, rise: f64) -> Step {
         let duration_ms = sample.time_ms.abs_diff(self.moved_ms);
         let step = self.take(sample, rise);
@@ -448,6 +459,7 @@ impl Counter {
     }
 
     /// Goes on from `sample`. The increase counts unless it exceeds the declared rate.
+    #[inline]
     fn take(&mut self, sample: Sample, increase: f64) -> Step {
         let is_allowed = self.meter.allows(increase, sample.time_ms.abs_diff(self.level.time_ms));
         self.move_to(sample);

@@ -238,6 +238,12 @@ impl<'m> Turn<'_, 'm> {
         Some(self.cursor.position(self.merge.order)).filter(|key| *key < END)
     }
 
+    /// The milliseconds of [`Turn::position`], in the order [`Order::Oldest`].
+    #[inline]
+    pub fn next_ms(&self) -> Option<i64> {
+        self.cursor.batch.times.get(self.cursor.done).copied().or_else(|| Some(self.position()?.0))
+    }
+
     /// The key before which no other series has a reading.
     pub fn end_in_order(&self) -> Key {
         self.merge.position().map_or(END, successor)
@@ -249,6 +255,7 @@ impl<'m> Turn<'_, 'm> {
     }
 
     /// The next readings before `end`.
+    #[inline(always)]
     pub fn next_run(
         &mut self,
         context: &mut Context<'_>,
@@ -256,9 +263,11 @@ impl<'m> Turn<'_, 'm> {
     ) -> Result<Option<Run<'_, 'm>>, QueryError> {
         let order = self.merge.order;
         let position = self.cursor.position(order);
-        while self.cursor.position(order) < end {
+        let mut next = position;
+        while next < end {
             if self.cursor.is_used_up() {
                 self.fill(context)?;
+                next = self.cursor.position(order);
                 continue;
             }
             let rows = self.cursor.take_before(order, end);
@@ -325,26 +334,40 @@ impl<'m> Turn<'_, 'm> {
 }
 
 impl Cursor<'_> {
+    #[inline]
     fn key(&self, order: Order, row: usize) -> Key {
         order.key(self.batch.moment(row), self.batch.stamps.offsets[row])
     }
 
+    #[inline]
     fn position(&self, order: Order) -> Key {
         if self.done < self.batch.len() { self.key(order, self.done) } else { self.walk.position() }
     }
 
+    /// The next reading must be before `end`.
+    #[inline]
     fn take_before(&mut self, order: Order, end: Key) -> Range<usize> {
         let from = self.done;
-        let len = self.batch.len();
-        self.done = if self.key(order, len - 1) < end {
-            len
-        } else {
-            // The milliseconds decide for all but the last few.
-            let times = if order == Order::Oldest { &self.batch.times[from + 1..] } else { &[] };
-            let earlier = times.iter().take_while(|time| **time < end.0).count();
-            (from + 1 + earlier..len).find(|row| self.key(order, *row) >= end).unwrap_or(len)
-        };
+        let times = &self.batch.times[..];
+        self.done += 1;
+        if order == Order::Oldest && times[times.len() - 1] >= end.0 {
+            // The milliseconds decide, unless a reading has those of the end.
+            self.done += times[self.done..].iter().take_while(|time| **time < end.0).count();
+            if times.get(self.done) != Some(&end.0) {
+                return from..self.done;
+            }
+        }
+        self.done = self.first_row_from(order, end);
         from..self.done
+    }
+
+    /// The first unused row whose key is at least `key`, or else the end of the batch.
+    fn first_row_from(&self, order: Order, key: Key) -> usize {
+        let len = self.batch.len();
+        if self.key(order, len - 1) < key {
+            return len;
+        }
+        (self.done..len).find(|row| self.key(order, *row) >= key).unwrap_or(len)
     }
 
     const fn is_used_up(&self) -> bool {

@@ -1,13 +1,16 @@
 //! The cells of the windows that an aggregation has begun and not yet handed out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+
+use gatewayd_base::hash_map::{self, Map};
 
 use crate::query::batch::{Group, group_bytes};
 use crate::query::cell::{Cell, Needs};
 
-/// The memory of an entry beside its cells, in a tree whose nodes are not full.
+/// The memory of an entry beside its cells, and of a window beside its entries, in tables that are not full.
 const ENTRY_BYTES: usize = 96;
+const WINDOW_BYTES: usize = 96;
 
 /// The aggregates of one window and group.
 pub(super) struct Entry {
@@ -22,12 +25,22 @@ impl Entry {
     }
 }
 
+/// The start of a window, and the address of a group in [`OpenWindows::groups`]. That is quicker to hash than its names,
+/// and no device can know it, so none can choose times that collide.
+type Key = (i64, *const Group);
+
 pub(super) struct OpenWindows {
     /// For each field what its cells keep.
     needs: Vec<Needs>,
-    /// By the start of the window, and the group.
-    entries: BTreeMap<(i64, Rc<Group>), Entry>,
-    /// A series mostly stays in its group, so the entries of one turn share the names.
+    /// If not, an entry need not be measured at each change.
+    can_cells_grow: bool,
+    /// Nothing depends on its order.
+    entries: Map<Key, Entry>,
+    /// The groups that have an entry, by the start of the window.
+    windows: BTreeMap<i64, Vec<Rc<Group>>>,
+    /// The one copy of each group that is in use.
+    groups: BTreeSet<Rc<Group>>,
+    /// A series mostly stays in its group, which spares searching for it.
     last_group: Rc<Group>,
     bytes: usize,
 }
@@ -35,7 +48,18 @@ pub(super) struct OpenWindows {
 impl OpenWindows {
     pub fn new(needs: Vec<Needs>) -> Self {
         let last_group = Rc::new(Group::new());
-        Self { needs, entries: BTreeMap::new(), bytes: group_bytes(&last_group), last_group }
+        let mut groups = BTreeSet::new();
+        groups.insert(Rc::clone(&last_group));
+        let bytes = group_bytes(&last_group);
+        Self {
+            can_cells_grow: needs.iter().any(|needs| needs.can_grow()),
+            needs,
+            entries: hash_map::map(0),
+            windows: BTreeMap::new(),
+            groups,
+            last_group,
+            bytes,
+        }
     }
 
     pub const fn bytes(&self) -> usize {
@@ -43,53 +67,96 @@ impl OpenWindows {
     }
 
     pub fn first_start_ms(&self) -> Option<i64> {
-        self.entries.first_key_value().map(|((start_ms, _), _)| *start_ms)
+        self.windows.keys().next().copied()
     }
 
     pub fn contains(&mut self, start_ms: i64, group: &Group) -> bool {
-        let key = (start_ms, self.share(group));
+        let key = self.key(start_ms, group);
         self.entries.contains_key(&key)
     }
 
     /// Changes an entry, which is made if there is none.
+    #[inline]
     pub fn update<T>(&mut self, start_ms: i64, group: &Group, change: impl FnOnce(&mut Entry) -> T) -> T {
-        let key = (start_ms, self.share(group));
-        let entry = self.entries.entry(key).or_insert_with(|| {
-            let entry = Entry { readings: 0, cells: self.needs.iter().copied().map(Cell::new).collect() };
-            self.bytes += entry.bytes();
-            entry
-        });
-        self.bytes -= entry.bytes();
+        let key = self.key(start_ms, group);
+        let can_cells_grow = self.can_cells_grow;
+        let entry = match self.entries.get_mut(&key) {
+            Some(entry) => entry,
+            None => self.insert(key),
+        };
+        let bytes_before = can_cells_grow.then(|| entry.bytes());
         let result = change(entry);
-        self.bytes += entry.bytes();
+        if let Some(bytes_before) = bytes_before {
+            self.bytes = entry.bytes() + (self.bytes - bytes_before);
+        }
         result
     }
 
-    /// Removes the entries of the oldest window in the order of their groups, as long as `each` returns true.
+    /// Removes the entries of the oldest window in the order of their groups. If `each` returns false, the aggregation
+    /// must end.
     pub fn drain(&mut self, start_ms: i64, mut each: impl FnMut(&Group, Entry) -> bool) -> bool {
-        while let Some(first) = self.entries.first_entry().filter(|first| first.key().0 <= start_ms) {
-            let ((_, group), entry) = first.remove_entry();
-            self.bytes -= entry.bytes();
-            if !each(&group, entry) {
-                return false;
+        while let Some(first) = self.windows.first_entry().filter(|first| *first.key() <= start_ms) {
+            let (start_ms, mut groups) = first.remove_entry();
+            self.bytes -= WINDOW_BYTES;
+            groups.sort_unstable();
+            // The entries of a window are scattered in memory. In short loops, the processor fetches many at once.
+            let remove = |group| {
+                self.entries.remove(&(start_ms, Rc::as_ptr(group))).expect("a listed group has an entry")
+            };
+            let entries: Vec<Entry> = groups.iter().map(remove).collect();
+            self.bytes -= entries.iter().map(Entry::bytes).sum::<usize>();
+            for (group, entry) in groups.into_iter().zip(entries) {
+                if !each(&group, entry) {
+                    return false;
+                }
+                self.release(group);
             }
-            self.release(group);
+        }
+        // The query is charged only for the entries that remain.
+        if self.entries.len() < self.entries.capacity() / 8 {
+            self.entries.shrink_to(2 * self.entries.len());
         }
         true
     }
 
-    fn share(&mut self, group: &Group) -> Rc<Group> {
+    #[inline]
+    fn key(&mut self, start_ms: i64, group: &Group) -> Key {
         if *self.last_group != *group {
-            self.bytes += group_bytes(group);
-            let before = std::mem::replace(&mut self.last_group, Rc::new(group.clone()));
-            self.release(before);
+            self.change_group(group);
         }
-        Rc::clone(&self.last_group)
+        (start_ms, Rc::as_ptr(&self.last_group))
+    }
+
+    /// Makes an entry for the last group.
+    #[inline(never)]
+    fn insert(&mut self, key: Key) -> &mut Entry {
+        let groups = self.windows.entry(key.0).or_insert_with(|| {
+            self.bytes += WINDOW_BYTES;
+            Vec::new()
+        });
+        groups.push(Rc::clone(&self.last_group));
+        let entry = Entry { readings: 0, cells: self.needs.iter().copied().map(Cell::new).collect() };
+        self.bytes += entry.bytes();
+        self.entries.entry(key).or_insert(entry)
+    }
+
+    #[inline(never)]
+    fn change_group(&mut self, group: &Group) {
+        let shared = self.groups.get(group).cloned().unwrap_or_else(|| {
+            let new = Rc::new(group.clone());
+            self.bytes += group_bytes(group);
+            self.groups.insert(Rc::clone(&new));
+            new
+        });
+        let before = std::mem::replace(&mut self.last_group, shared);
+        self.release(before);
     }
 
     fn release(&mut self, group: Rc<Group>) {
-        if let Some(unused) = Rc::into_inner(group) {
-            self.bytes -= group_bytes(&unused);
+        // The other reference is that of the set.
+        if Rc::strong_count(&group) == 2 {
+            self.groups.remove(&group);
+            self.bytes -= group_bytes(&group);
         }
     }
 }

@@ -85,6 +85,12 @@ impl Ranking {
         Ok(())
     }
 
+    /// Whether a number is at least as good as `bound`. Without an early exit the compiler compares several at once.
+    fn any_reaches(self, numbers: &[f64], bound: f64) -> bool {
+        let sign = if self.is_top { 1.0 } else { -1.0 };
+        numbers.iter().fold(false, |found, number| found | (sign * number >= sign * bound))
+    }
+
     /// An integer that is lower for a better value.
     fn score(self, number: f64) -> i64 {
         // Adding zero makes -0 equal to 0. The bits of negative numbers are in reverse order.
@@ -179,6 +185,13 @@ impl Collector for Ranker {
         // Few readings have a chance, and only those become rows.
         let score_max = leaders.last_place(count).map_or(i64::MAX, |rank| rank.score);
         let column = &batch.fields[self.ranked];
+        if let Values::Numbers(numbers) = column
+            && let Some(last) =
+                leaders.last_place(count).and_then(|rank| leaders.rows[&rank][self.ranked].number())
+            && !self.ranking.any_reaches(&numbers[rows.clone()], last)
+        {
+            return Ok(());
+        }
         let scores = rows.filter_map(|row| Some((self.ranking.score(column.number(row)?), row)));
         let contenders = scores.filter(|(score, _)| *score <= score_max);
         let has_one_key = !keys.is_empty()

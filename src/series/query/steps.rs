@@ -106,6 +106,7 @@ impl Position<'_> {
     }
 }
 
+#[inline]
 fn sample_of(batch: &Batch<'_>, row: usize, field: usize) -> Option<Sample> {
     let value = batch.fields[field].number(row).filter(|_| !batch.is_rejected(row))?;
     Some(Sample { time_ms: batch.times[row], value })
@@ -187,6 +188,7 @@ impl<'q> Counters<'q> {
     }
 
     /// A counter at its last value before the span, or else at its first within it.
+    #[cold]
     fn begin(
         &self,
         context: &mut Context<'_>,
@@ -252,6 +254,7 @@ impl<'q> Counters<'q> {
     }
 
     /// The step of a reading within the span, with as much history as it takes.
+    #[inline]
     fn informed_step(
         &self,
         context: &mut Context<'_>,
@@ -276,6 +279,7 @@ impl<'q> Counters<'q> {
     }
 
     /// Gives a counter one reading.
+    #[inline(always)]
     fn advance(
         &self,
         context: &mut Context<'_>,
@@ -293,6 +297,7 @@ impl<'q> Counters<'q> {
 
     /// A counter that has seen so many different values before the span and all readings up to `here`, with the step of
     /// that last one. `None` if the reading is gone, or the budget is spent.
+    #[cold]
     fn replay(
         &self,
         context: &mut Context<'_>,

@@ -14,6 +14,7 @@ use crate::query::merge::{Merge, Run, Turn};
 use crate::query::order::Order;
 use crate::query::snapshot::Member;
 use crate::query::walk::Context;
+use crate::query::window::Alignment;
 use crate::query::{Query, QueryError};
 use crate::terms::time::ExactTime;
 
@@ -39,6 +40,7 @@ pub(super) struct Headroom(pub Charge);
 
 impl Headroom {
     /// Makes sure that a collector of this size can grow, and gives back what it has freed.
+    #[inline]
     pub fn require(&mut self, bytes: usize) -> Result<(), QueryError> {
         let enough = bytes + HEADROOM_BYTES / 2..=bytes + 4 * HEADROOM_BYTES;
         if enough.contains(&self.0.bytes()) { Ok(()) } else { self.0.set(bytes + HEADROOM_BYTES) }
@@ -91,7 +93,7 @@ impl<'m> Sweep<'m> {
         &mut self,
         context: &mut Context<'_>,
         window: &Window,
-        collector: &mut dyn Collector,
+        collector: &mut impl Collector,
     ) -> Result<(), QueryError> {
         // A single series keeps its chunk between turns, and has nothing to gain.
         let horizon_ms = if self.merge.series_count() > 1 {
@@ -134,7 +136,7 @@ impl<'m> Sweep<'m> {
         &mut self,
         context: &mut Context<'_>,
         window: &Window,
-        collector: &mut dyn Collector,
+        collector: &mut impl Collector,
     ) -> Result<(), QueryError> {
         let window_end = Order::Oldest.keys(window.clone()).end;
         while let Some(mut turn) = self.merge.turn_before(context, window_end)? {
@@ -156,17 +158,31 @@ struct ReadAhead<'q> {
 }
 
 impl ReadAhead<'_> {
+    /// The window of a time that is beyond `window`. Up to the horizon the zone's clocks do not change, so all windows
+    /// but months have one length, and can be counted.
+    #[inline]
+    fn later_window(&self, window: &Window, time_ms: i64) -> Window {
+        match self.query.every_ms {
+            Some(every_ms @ 1..Alignment::MONTH_MS) => {
+                let into_ms = time_ms.abs_diff(window.end.ms) % every_ms.cast_unsigned();
+                let start_ms = time_ms - into_ms.cast_signed();
+                ExactTime::span(start_ms..start_ms.saturating_add(every_ms))
+            }
+            _ => window_at(self.query, time_ms),
+        }
+    }
+
     /// Goes on with a series that has finished `window`.
     fn run(
         &self,
         context: &mut Context<'_>,
         turn: &mut Turn<'_, '_>,
         mut window: Window,
-        collector: &mut dyn Collector,
+        collector: &mut impl Collector,
     ) -> Result<(), QueryError> {
         let bytes_before = collector.bytes();
         let mut work = 0;
-        while let Some((next_ms, ..)) = turn.position() {
+        while let Some(next_ms) = turn.next_ms() {
             // Stopping between two chunks wastes nothing, so it is worth half of the share.
             let shift = u32::from(turn.is_between_chunks());
             let bytes_max = OPEN_BYTES_MAX.min(bytes_before + (self.share_bytes >> shift));
@@ -179,7 +195,7 @@ impl ReadAhead<'_> {
 
             if next_ms >= window.end.ms {
                 let counts_in_next = collector.leave(turn.member(), &window);
-                window = window_at(self.query, if counts_in_next { window.end.ms } else { next_ms });
+                window = self.later_window(&window, if counts_in_next { window.end.ms } else { next_ms });
                 if window.end.ms >= self.horizon_ms {
                     break;
                 }

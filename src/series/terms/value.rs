@@ -1,6 +1,7 @@
 //! A field's value: as a reading lends it, and as queries hand it out.
 
 use std::fmt;
+use std::io::Write as _;
 
 use gatewayd_documents::json;
 
@@ -94,6 +95,15 @@ impl Value {
             Self::Text(text) => json::quoted(text),
             _ if self.is_scalar() => self.to_string(),
             _ => "null".to_owned(),
+        }
+    }
+
+    /// Appends [`Value::json`]. A number takes no allocation, since an answer may have millions.
+    pub(crate) fn put_json(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Number(number) => write!(out, "{number}").expect("writing to memory cannot fail"),
+            Self::Missing | Self::Null => out.extend_from_slice(b"null"),
+            other => out.extend_from_slice(other.json().as_bytes()),
         }
     }
 

@@ -156,8 +156,14 @@ impl RecentRises {
     }
 
     /// Whether the step of [`Self::pace`] has at least this size. Every reading asks, so nothing is sorted.
+    #[inline]
     pub fn reach(&self, size: f64) -> bool {
-        self.sizes.iter().filter(|rise| **rise >= size).nth(self.kept() / RISES_PER_OUTLIER).is_some()
+        // A branch for each rise could not be predicted, but the first eight mostly decide.
+        let mut count = 0;
+        self.sizes.as_chunks::<8>().0.iter().any(|rises| {
+            count += rises.iter().filter(|rise| **rise >= size).count();
+            count > self.kept() / RISES_PER_OUTLIER
+        })
     }
 
     pub fn pace(&self) -> Pace {
