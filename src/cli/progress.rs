@@ -98,6 +98,10 @@ impl Disk for Counted<Arc<dyn Disk>> {
     fn free_bytes(&self) -> io::Result<u64> {
         self.inner.free_bytes()
     }
+
+    fn borrowable_bytes(&self) -> io::Result<u64> {
+        self.inner.borrowable_bytes()
+    }
 }
 
 impl File for Counted<Arc<dyn File>> {

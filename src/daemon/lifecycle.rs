@@ -39,7 +39,7 @@ use gatewayd_host::clock::{self, Clock};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, store_options};
 use gatewayd_host::transfer_hold;
 use gatewayd_series::SeriesStore;
-use gatewayd_store::backend::lock_for_running;
+use gatewayd_store::backend::{fadvise_refusal, lock_for_running};
 use gatewayd_store::verify::{finish_repair, verify};
 use gatewayd_store::{Disk, FileDisk, FolderError, OpenError, StoreError};
 
@@ -99,6 +99,12 @@ impl fmt::Display for RunError {
                 write!(f, "the migration failed on a copy, the state is unchanged: {what}")
             }
             Self::StartAgain => f.write_str("the update stays: the next start migrates the state"),
+            Self::Open(error @ OpenError::Full(_)) => write!(
+                f,
+                "failed to open the store: {error}; free as much space as storage.gateway_bytes_max, or move the \
+                 state folder to a larger disk; as a last resort, delete its backlog.redb, which loses the \
+                 older queued messages"
+            ),
             Self::Open(error) => write!(f, "failed to open the store: {error}"),
             Self::Folder { place, error: error @ FolderError::Io { path, error: cause } }
                 if cause.kind() == io::ErrorKind::ReadOnlyFilesystem =>
@@ -274,8 +280,16 @@ fn wait_for_state_folder(source: &SettingsSource, settings: &LoadedSettings) -> 
                 notify::waiting(&line);
                 thread::sleep(LOCK_PAUSE);
             }
-            locked => return locked.map_err(|error| folder_error(settings, error)),
+            locked => {
+                return locked.inspect(warn_without_fadvise).map_err(|error| folder_error(settings, error));
+            }
         }
+    }
+}
+
+fn warn_without_fadvise(disk: &FileDisk) {
+    if let Some(error) = fadvise_refusal(disk) {
+        tracing::warn!(%error, "fadvise is unavailable, so checks of stored data may read the cache instead of the flash");
     }
 }
 

@@ -8,13 +8,15 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{fmt, process};
 
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, statvfs};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fstatvfs, statvfs};
 use rustix::io::Errno;
 
-use super::disk::{Disk, File};
+use super::disk::{Disk, File, PAGE};
 use super::exchange;
+use super::metered::{MeteredDisk, find_written_pages};
 
 /// Name of the file whose lock keeps a second process out of the folder.
 const LOCK: &str = "gateway.lock";
@@ -22,16 +24,33 @@ const LOCK: &str = "gateway.lock";
 /// Bytes read at once when a file is read ahead.
 const READ_AHEAD_BYTES: usize = 1 << 20;
 
+/// The size of the hole that shows how a file system counts blocks.
+const PROBE_BYTES: u64 = 256 << 10;
+
 /// A folder that belongs to this process as long as the value lives.
 #[derive(Debug)]
 pub struct FileDisk {
-    path: PathBuf,
-    folder: StdFile,
+    files: MeteredDisk<Folder>,
     /// A folder that is only read may have none.
     lock: Option<StdFile>,
-    is_read_only: bool,
     /// The folder itself with a shared lock, which tells a start that this holder will finish.
     maintenance_mark: Option<StdFile>,
+}
+
+/// The folder as the file system shows it.
+#[derive(Debug)]
+struct Folder {
+    path: PathBuf,
+    handle: StdFile,
+    is_read_only: bool,
+    /// A sync of one of its files has failed, so the cache may show what the medium does not hold.
+    has_failed_sync: Arc<AtomicBool>,
+}
+
+impl Folder {
+    fn new(path: &Path, handle: StdFile) -> Self {
+        Self { path: path.to_owned(), handle, is_read_only: false, has_failed_sync: Arc::default() }
+    }
 }
 
 /// Why the folder cannot be used.
@@ -88,16 +107,12 @@ impl FileDisk {
             // A lock that root has made would keep the gateway's user out. Some file systems have no owners.
             drop(folder.metadata().and_then(|owner| fchown(&lock, Some(owner.uid()), Some(owner.gid()))));
         }
+        let counts_holes = counts_holes(&lock);
         // The number only improves a message: a full disk is no reason not to start.
         drop(lock.set_len(0).and_then(|()| lock.write_all(format!("{}\n", process::id()).as_bytes())));
         exchange::finish(path).map_err(failed)?;
-        Ok(Self {
-            path: path.to_owned(),
-            folder,
-            lock: Some(lock),
-            is_read_only: false,
-            maintenance_mark: None,
-        })
+        let files = MeteredDisk::new(Folder::new(path, folder), counts_holes);
+        Ok(Self { files, lock: Some(lock), maintenance_mark: None })
     }
 
     /// Takes the folder for a task that ends by itself, such as a backup. A start waits for such a task.
@@ -121,7 +136,7 @@ impl FileDisk {
     /// The folder.
     #[must_use]
     pub fn path(&self) -> &Path {
-        &self.path
+        &self.files.inner.path
     }
 }
 
@@ -134,7 +149,7 @@ pub fn lock_for_reading(path: &Path) -> Result<FileDisk, FolderError> {
     let folder = StdFile::open(path).map_err(failed)?;
     let write_error = match FileDisk::for_maintenance(path) {
         Ok(mut disk) => {
-            disk.is_read_only = true;
+            disk.files.inner.is_read_only = true;
             return Ok(disk);
         }
         Err(FolderError::Io { error, .. }) => error,
@@ -155,7 +170,8 @@ pub fn lock_for_reading(path: &Path) -> Result<FileDisk, FolderError> {
     exchange::finish(path).map_err(|_| {
         failed(io::Error::other(format!("{write_error}; copy the folder to a disk that works, and use that")))
     })?;
-    Ok(FileDisk { path: path.to_owned(), folder, lock, is_read_only: true, maintenance_mark })
+    let files = MeteredDisk::new(Folder { is_read_only: true, ..Folder::new(path, folder) }, false);
+    Ok(FileDisk { files, lock, maintenance_mark })
 }
 
 /// As [`FileDisk::new`], for a gateway. It also takes a folder that a gateway has used before, on a file system that
@@ -177,19 +193,15 @@ pub fn lock_for_running(path: &Path) -> Result<FileDisk, FolderError> {
 
     // This only reads, unless a restore was cut off.
     exchange::finish(path).map_err(|_| refusal)?;
-    Ok(FileDisk {
-        path: path.to_owned(),
-        folder,
-        lock: Some(lock),
-        is_read_only: false,
-        maintenance_mark: None,
-    })
+    // No hole can be made here, so the file system's count of blocks is believed until the next start.
+    let files = MeteredDisk::new(Folder::new(path, folder), false);
+    Ok(FileDisk { files, lock: Some(lock), maintenance_mark: None })
 }
 
 /// Lets other processes have a folder that is only read. The caller must notice when they change it.
 #[must_use]
 pub fn unlocked(mut disk: FileDisk) -> FileDisk {
-    disk.is_read_only = true;
+    disk.files.inner.is_read_only = true;
     disk.lock = None;
     disk.maintenance_mark = None;
     disk
@@ -204,7 +216,50 @@ pub fn temporary_file(folder: &Path) -> io::Result<Arc<dyn File>> {
     let path = folder.join(format!(".gatewayd-{}.tmp", process::id()));
     let file = options().create_new(true).open(&path)?;
     fs::remove_file(path)?;
-    Ok(Arc::new(FolderFile { file, is_read_only: false }))
+    Ok(Arc::new(FolderFile { file, is_read_only: false, has_failed_sync: Arc::default() }))
+}
+
+/// Estimates the room that a redb file takes, for a process that does not hold its folder.
+///
+/// # Errors
+/// Any error of the file system.
+pub fn occupied_bytes(path: &Path) -> io::Result<u64> {
+    let metadata = path.metadata()?;
+    let block_bytes = metadata.blocks().saturating_mul(512);
+    if block_bytes < metadata.len() {
+        return Ok(block_bytes);
+    }
+
+    // These blocks may include holes.
+    let file = FolderFile { file: StdFile::open(path)?, is_read_only: true, has_failed_sync: Arc::default() };
+    Ok(find_written_pages(&file)?.count() * PAGE)
+}
+
+/// The error with which the system refuses to drop cached pages, if it does.
+#[must_use]
+pub fn fadvise_refusal(disk: &FileDisk) -> Option<io::Error> {
+    let error = fadvise(disk.lock.as_ref()?, 0, None, Advice::Normal).err()?;
+    is_call_unavailable(error).then(|| error.into())
+}
+
+/// A kernel may lack a system call, and a sandbox may forbid it.
+const fn is_call_unavailable(error: Errno) -> bool {
+    matches!(error, Errno::PERM | Errno::NOSYS)
+}
+
+/// Whether the file system reports blocks for a hole that takes no room. The file loses its content.
+fn counts_holes(file: &StdFile) -> bool {
+    let free_bytes = || fstatvfs(file).map(|stat| stat.f_bfree.saturating_mul(stat.f_frsize));
+    let probe = || -> io::Result<bool> {
+        file.set_len(0)?;
+        let free_before = free_bytes()?;
+        file.set_len(PROBE_BYTES)?;
+        // FAT has no holes, and really takes the blocks that it reports.
+        let taken_bytes = free_before.saturating_sub(free_bytes()?);
+        Ok(file.metadata()?.blocks() >= PROBE_BYTES / 512 && taken_bytes < PROBE_BYTES)
+    };
+    // Another process may take room during one try. If not even a hole fits, our own count is the cautious one.
+    (0..3).any(|_| probe().unwrap_or_else(|error| error.kind() == io::ErrorKind::StorageFull))
 }
 
 fn take_lock(lock: &mut StdFile, path: &Path) -> Result<(), FolderError> {
@@ -232,6 +287,36 @@ impl Drop for FileDisk {
 
 impl Disk for FileDisk {
     fn open(&self, name: &str, create: bool) -> io::Result<Option<Arc<dyn File>>> {
+        self.files.open(name, create)
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.files.list()
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.files.rename(from, to)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.files.remove(name)
+    }
+
+    fn sync_folder(&self) -> io::Result<()> {
+        self.files.sync_folder()
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        self.files.free_bytes()
+    }
+
+    fn borrowable_bytes(&self) -> io::Result<u64> {
+        self.files.borrowable_bytes()
+    }
+}
+
+impl Disk for Folder {
+    fn open(&self, name: &str, create: bool) -> io::Result<Option<Arc<dyn File>>> {
         let path = self.path.join(name);
         let writable =
             if self.is_read_only { Err(Errno::ROFS.into()) } else { options().create(create).open(&path) };
@@ -240,8 +325,9 @@ impl Disk for FileDisk {
         let is_read_only =
             writable.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem);
         let opened = if is_read_only { StdFile::open(&path) } else { writable };
+        let has_failed_sync = Arc::clone(&self.has_failed_sync);
         match opened {
-            Ok(file) => Ok(Some(Arc::new(FolderFile { file, is_read_only }))),
+            Ok(file) => Ok(Some(Arc::new(FolderFile { file, is_read_only, has_failed_sync }))),
             Err(error) if error.kind() == io::ErrorKind::NotFound && !create => Ok(None),
             Err(error) if error.kind() == io::ErrorKind::NotFound && is_read_only => Err(Errno::ROFS.into()),
             Err(error) => Err(error),
@@ -264,7 +350,7 @@ impl Disk for FileDisk {
     }
 
     fn sync_folder(&self) -> io::Result<()> {
-        self.folder.sync_all()
+        self.handle.sync_all()
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
@@ -278,6 +364,7 @@ impl Disk for FileDisk {
 struct FolderFile {
     file: StdFile,
     is_read_only: bool,
+    has_failed_sync: Arc<AtomicBool>,
 }
 
 impl FolderFile {
@@ -305,7 +392,7 @@ impl File for FolderFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.writable()?.sync_data()
+        self.writable()?.sync_data().inspect_err(|_| self.has_failed_sync.store(true, Relaxed))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -317,7 +404,11 @@ impl File for FolderFile {
     }
 
     fn drop_cache(&self) -> io::Result<()> {
-        Ok(fadvise(&self.file, 0, None, Advice::DontNeed)?)
+        match fadvise(&self.file, 0, None, Advice::DontNeed) {
+            // After a failed sync, recovery would find a batch in the cache and acknowledge it.
+            Err(error) if is_call_unavailable(error) && !self.has_failed_sync.load(Relaxed) => Ok(()),
+            result => Ok(result?),
+        }
     }
 
     fn read_ahead(&self) {

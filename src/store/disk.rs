@@ -51,6 +51,15 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// # Errors
     /// Any error of the file system.
     fn free_bytes(&self) -> io::Result<u64>;
+
+    /// [`Disk::free_bytes`] with the room that is only kept free for the row log. A repair or a compaction may borrow it.
+    ///
+    /// # Errors
+    /// Any error of the file system.
+    #[doc(hidden)]
+    fn borrowable_bytes(&self) -> io::Result<u64> {
+        self.free_bytes()
+    }
 }
 
 /// One open file. Writes are durable only after [`File::sync_data`].

@@ -18,6 +18,7 @@ mod folder;
 mod format;
 mod journal;
 mod log;
+pub mod metered;
 pub mod pages;
 mod read_guard;
 mod recovery;

@@ -121,6 +121,10 @@ impl Disk for ReadGuard {
     fn free_bytes(&self) -> io::Result<u64> {
         self.0.disk.free_bytes()
     }
+
+    fn borrowable_bytes(&self) -> io::Result<u64> {
+        self.0.disk.borrowable_bytes()
+    }
 }
 
 #[derive(Debug)]

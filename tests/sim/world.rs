@@ -12,7 +12,7 @@ use gatewayd_store::{OpenError, StoreError};
 use crate::amqp::AmqpClient;
 use crate::checker;
 use crate::client::Client;
-use crate::disk::SimDisk;
+use crate::disk::{FileSystem, SimDisk};
 use crate::hardships::Hardships;
 use crate::machine::{Machine, Snapshot};
 use crate::mistakes::Mistake;
@@ -154,7 +154,9 @@ pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, 
     let mut trace = Trace::new(shown);
     trace.note(format_args!("seed {seed} {plan:?} {hardships:?}"));
     let now = Now { mono: Mono(5_000_000), wall: Wall(WALL_BEGAN_MS), wall_trusted: true };
-    let disk = SimDisk::new(random.next());
+    let disk_seed = random.next();
+    let file_system = if plan.full_one_in > 0 { FileSystem::drawn(disk_seed) } else { FileSystem::EXT4 };
+    let disk = SimDisk::formatted(disk_seed, file_system);
     let policy = plan.policy.clone();
     let machine = Machine::start(&disk, &plan, &policy, random.next(), now)
         .map_err(|error| format!("the first start failed: {error:?}"))?;

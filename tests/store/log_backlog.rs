@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_store::chunk::{BacklogChange, ChunkPlan, ChunkRead};
 use gatewayd_store::{BatchBuilder, RowSpan, Store, StoreError, StoreOptions};
-use gatewayd_test_support::disk::{Fault, Random, SimDisk};
+use gatewayd_test_support::disk::{Fault, FileSystem, Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::{Seeds, is_replay};
 
@@ -80,7 +80,7 @@ fn read(store: &mut Store, number: ChunkNumber, bite: usize) -> Vec<Row> {
 
 fn life(seed: u64) -> u64 {
     let mut random = Random::new(seed);
-    let mut disk = SimDisk::new(random.next());
+    let mut disk = SimDisk::formatted(random.next(), FileSystem::drawn(seed));
     let mut world = World::default();
     // The worlds that an unanswered step may have left.
     let mut maybe: Option<World> = None;

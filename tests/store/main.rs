@@ -8,6 +8,7 @@ mod log_damage;
 mod log_faults;
 mod log_files;
 mod log_full;
+mod log_outage;
 mod log_power;
 mod log_starts;
 mod redb_pages;

@@ -11,7 +11,7 @@ use gatewayd_series::{
     run,
 };
 use gatewayd_store::StoreError;
-use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::disk::{FileSystem, Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::number;
 
@@ -205,7 +205,11 @@ struct SmallDisk {
 
 impl SmallDisk {
     fn new(spare_bytes: u64) -> Self {
-        let disk = SimDisk::new(spare_bytes);
+        Self::formatted(spare_bytes, FileSystem::EXT4)
+    }
+
+    fn formatted(spare_bytes: u64, file_system: FileSystem) -> Self {
+        let disk = SimDisk::formatted(spare_bytes, file_system);
         disk.set_capacity(RESERVE + spare_bytes);
         let (store, _) = open_with_reserve(&disk, 1 << 30, RESERVE);
         Self { disk, store, random: Random::new(spare_bytes), next: 0, removed: 0 }
@@ -261,8 +265,17 @@ impl SmallDisk {
 /// The disks end at different points between two doublings of the sparse file.
 #[test]
 fn readings_leave_the_reserve_free_and_the_old_make_room_for_the_new() {
+    fill_up_to_the_reserve(FileSystem::EXT4);
+}
+
+#[test]
+fn readings_leave_the_reserve_free_on_ubifs() {
+    fill_up_to_the_reserve(FileSystem::UBIFS);
+}
+
+fn fill_up_to_the_reserve(file_system: FileSystem) {
     for (spare_bytes, series) in [(5 * MIB, 1), (8 * MIB, 20), (10 * MIB, 300)] {
-        let mut site = SmallDisk::new(spare_bytes);
+        let mut site = SmallDisk::formatted(spare_bytes, file_system);
         // Many series have staged readings, which need pages as chunks before the log frees any.
         let excess_bytes_max = if series > 20 { 2 * MIB } else { 3 * MIB / 2 };
         for _ in 0..80 {
@@ -280,7 +293,16 @@ fn readings_leave_the_reserve_free_and_the_old_make_room_for_the_new() {
 
 #[test]
 fn other_files_do_not_shrink_the_history_and_it_grows_again_with_free_space() {
-    let mut site = SmallDisk::new(64 * MIB);
+    share_the_disk(FileSystem::EXT4);
+}
+
+#[test]
+fn other_files_do_not_shrink_the_history_on_ubifs() {
+    share_the_disk(FileSystem::UBIFS);
+}
+
+fn share_the_disk(file_system: FileSystem) {
+    let mut site = SmallDisk::formatted(64 * MIB, file_system);
     site.write(24, 20);
     let before = site.kept();
 
@@ -344,10 +366,19 @@ fn at_the_reserve_new_readings_reuse_the_space_of_deleted_ones() {
 
 /// Most of a young history is still staged, and a clean stop cuts the free pages off the file.
 #[test]
-#[expect(clippy::print_stdout, reason = "the figures are for --nocapture")]
 fn a_low_disk_deletes_about_one_reading_of_a_young_history_for_each_new_one() {
+    hold_a_young_history(FileSystem::EXT4);
+}
+
+#[test]
+fn a_low_disk_keeps_a_young_history_on_ubifs() {
+    hold_a_young_history(FileSystem::UBIFS);
+}
+
+#[expect(clippy::print_stdout, reason = "the figures are for --nocapture")]
+fn hold_a_young_history(file_system: FileSystem) {
     let sensors = number("SENSORS").unwrap_or(2100);
-    let mut young = SmallDisk::new(256 * MIB);
+    let mut young = SmallDisk::formatted(256 * MIB, file_system);
     for _ in 0..number("ROUNDS_BEFORE").unwrap_or(50) {
         young.report(sensors);
     }

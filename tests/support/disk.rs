@@ -9,6 +9,7 @@
 //! * Any operation can be made to fail with EIO or ENOSPC; the capacity can be bounded; the power can go at
 //!   any operation.
 //! * The medium can go bad in each way of [`Damage`], and the file system can turn read-only.
+//! * The [`FileSystem`] can count holes as blocks, and lack `fallocate`.
 
 #![allow(dead_code, reason = "each test binary uses its part")]
 #![allow(
@@ -18,15 +19,18 @@
 )]
 
 mod damage;
+mod file_system;
 mod node;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::{fmt, io};
 
+use gatewayd_store::metered::MeteredDisk;
 use gatewayd_store::{Disk, File};
 
 pub use damage::{Damage, ERASE_BLOCK};
+pub use file_system::FileSystem;
 use node::Node;
 
 pub const PAGE: u64 = 4096;
@@ -79,6 +83,7 @@ pub struct SimDisk(Arc<Lock<State>>);
 struct State {
     random: Random,
     sector: usize,
+    file_system: FileSystem,
     nodes: BTreeMap<u64, Node>,
     next_node: u64,
     names: BTreeMap<String, u64>,
@@ -123,6 +128,7 @@ impl SimDisk {
         Self(Arc::new(Lock::new(State {
             random,
             sector,
+            file_system: FileSystem::EXT4,
             nodes: BTreeMap::new(),
             next_node: 0,
             names: BTreeMap::new(),
@@ -147,9 +153,9 @@ impl SimDisk {
         })))
     }
 
-    /// The disk for the store.
+    /// The disk for one start of the store, metered as a real folder is.
     pub fn disk(&self) -> Arc<dyn Disk> {
-        Arc::new(self.clone())
+        Arc::new(MeteredDisk::new(self.clone(), self.state().file_system.counts_holes))
     }
 
     fn state(&self) -> Guard<'_, State> {
@@ -346,6 +352,7 @@ impl SimDisk {
         let inner = Arc::get_mut(&mut next.0).expect("nobody else has the new disk");
         let inner = inner.get_mut().expect("nobody panicked with the new disk");
         inner.nodes = nodes;
+        inner.file_system = state.file_system;
         inner.keeps_stale_pages = state.keeps_stale_pages;
         inner.next_node = state.next_node;
         inner.durable_names = names.clone();
@@ -601,6 +608,9 @@ impl File for SimFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
+        if !self.disk.state().file_system.has_fallocate {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
         let fault = self.begin_operation()?;
         if let Some(fault) = fault {
             return Err(fault.error());
@@ -619,7 +629,9 @@ impl File for SimFile {
 
     fn allocated_bytes(&self) -> io::Result<u64> {
         self.disk.state().done()?;
-        Ok(self.with(|node, _, _| node.allocated()))
+        let counts_holes = self.disk.state().file_system.counts_holes;
+        Ok(self
+            .with(|node, _, _| if counts_holes { node.len.next_multiple_of(PAGE) } else { node.allocated() }))
     }
 
     fn drop_cache(&self) -> io::Result<()> {

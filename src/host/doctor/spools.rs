@@ -2,12 +2,11 @@
 //!
 //! All uplinks are taken to be down at once, since they usually share a line. Other queues are taken to be short.
 
-use std::os::unix::fs::MetadataExt;
-
 use gatewayd_base::units::DAY;
 use gatewayd_config::uplink::Uplink;
 use gatewayd_config::{Config, Overflow, show_bytes};
 use gatewayd_documents::Status;
+use gatewayd_store::backend::occupied_bytes;
 
 use super::{Findings, Level, RATE_SINCE_S};
 use crate::display::{about_bytes, about_time};
@@ -46,7 +45,7 @@ pub(super) fn check(config: &Config, status: &Status, found: &mut Findings) {
 
 fn disk_room(Config { storage, .. }: &Config) -> Option<DiskRoom> {
     let disk = rustix::fs::statvfs(&storage.path).ok()?;
-    let allocated = |name| storage.path.join(name).metadata().map_or(0, |file| file.blocks() * 512);
+    let allocated = |name| occupied_bytes(&storage.path.join(name)).unwrap_or(0);
     let free = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(storage.reserve_free);
     let now_bytes = free.saturating_add(allocated("backlog.redb"));
     let growth = storage.series_bytes_max.saturating_sub(allocated("series.redb"));

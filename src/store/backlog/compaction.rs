@@ -70,7 +70,7 @@ impl Backlog {
 
     /// A copy may borrow half of the reserve, since it returns at least as much.
     pub(super) fn has_room_for_copy(&self, needed_bytes: u64) -> bool {
-        self.disk.free_bytes().is_ok_and(|free| free - free.min(self.reserve_free) / 2 > needed_bytes)
+        self.disk.borrowable_bytes().is_ok_and(|free| free - free.min(self.reserve_free) / 2 > needed_bytes)
     }
 
     fn copy_step(&mut self) -> Result<(), StoreError> {

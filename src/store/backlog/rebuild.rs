@@ -168,7 +168,12 @@ impl<'a> Rebuild<'a> {
 
     /// The bytes of parts that the next step may write.
     fn room_bytes(&self) -> Result<u64, StoreError> {
-        Ok(self.backlog.disk.free_bytes()?.saturating_sub(self.margin_bytes()).max(self.hidden_room_bytes))
+        Ok(self
+            .backlog
+            .disk
+            .borrowable_bytes()?
+            .saturating_sub(self.margin_bytes())
+            .max(self.hidden_room_bytes))
     }
 
     /// Copies all parts, or fails with `Full` at the first for which no room can be made.

@@ -69,15 +69,22 @@ pub(crate) fn usable_bytes(disk: &dyn Disk, options: &StoreOptions) -> Result<u6
 /// Reserves blocks for the row log. Returns the size that it can have, and a note for the operator.
 pub(crate) fn reserve(file: &dyn File, wanted: u64, usable: u64) -> Result<(u64, Option<String>), OpenError> {
     let fits = file.allocated_bytes()?.saturating_add(usable) / PAGE * PAGE;
-    let size = fits.max(LOG_BYTES_MIN).min(wanted);
+    let mut size = fits.max(LOG_BYTES_MIN).min(wanted);
+    let mut allocated = file.allocate(size);
+    if allocated.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unsupported) {
+        // Only the length shows what an earlier start has granted. A disk that has filled since must not lower that.
+        size = size.max(file.len()? / PAGE * PAGE).min(wanted);
+        allocated = file.allocate(size);
+    }
+
     let lower = format!(
         "the disk has space for {size} of {wanted} bytes of {LOG}; its cap is lower until space is freed"
     );
-    match file.allocate(size) {
-        Ok(()) if size < wanted => Ok((size, Some(lower))),
-        Ok(()) => Ok((size, None)),
+    match allocated {
         // The blocks could not be reserved, but the file may still get them one by one.
         Err(error) if is_full(&error) => Ok((LOG_BYTES_MIN.min(size), Some(lower))),
+        _ if size < wanted => Ok((size, Some(lower))),
+        Ok(()) => Ok((size, None)),
         Err(_) => Ok((size, Some(format!("the file system cannot reserve space for {LOG}")))),
     }
 }

@@ -31,7 +31,7 @@ const TRACKED_REGIONS_MIN: u32 = 1000;
 
 /// A bit for each page of a file.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PageSet(Vec<u64>);
+pub(crate) struct PageSet(Vec<u64>);
 
 impl PageSet {
     pub fn contains(&self, page: u32) -> bool {
@@ -45,6 +45,16 @@ impl PageSet {
     pub fn insert(&mut self, pages: Range<u32>) {
         self.0.resize(self.0.len().max(pages.end.div_ceil(64) as usize), 0);
         pages.for_each(|page| self.0[page as usize / 64] |= 1 << (page % 64));
+    }
+
+    pub fn count(&self) -> u64 {
+        self.0.iter().map(|word| u64::from(word.count_ones())).sum()
+    }
+
+    /// Removes the pages from `end` on.
+    pub fn truncate(&mut self, end: u32) {
+        self.0.truncate(end.div_ceil(64) as usize);
+        self.remove(end..end.saturating_add(64));
     }
 
     pub fn remove(&mut self, pages: Range<u32>) {

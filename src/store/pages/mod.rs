@@ -23,6 +23,7 @@ mod scrub;
 mod survey;
 mod walk;
 
+pub(crate) use allocator::PageSet;
 pub(crate) use header::hide_damaged_system_tree;
 pub use note::{DamagedRange, SalvageNote};
 pub use reader::{CheckedFile, TableView};

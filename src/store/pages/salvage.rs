@@ -342,7 +342,7 @@ impl Salvage {
         self.disk.remove(&name)?;
         let needed_bytes =
             (0..builder.pages).filter(|page| builder.used.contains(*page)).count() as u64 * PAGE;
-        if self.disk.free_bytes()? < needed_bytes {
+        if self.disk.borrowable_bytes()? < needed_bytes {
             let what = format!(
                 "the first page of {} is dead, and a copy needs {needed_bytes} bytes",
                 self.rules.file

@@ -381,7 +381,7 @@ impl Opening<'_> {
     fn make_room(&mut self, file: &dyn File, needed_bytes: u64) -> Result<(), OpenError> {
         let mut usable = usable_bytes(self.disk, self.options)?;
         if usable < needed_bytes {
-            usable = needed_bytes.min(self.disk.free_bytes()?);
+            usable = needed_bytes.min(self.disk.borrowable_bytes()?);
         }
         let (size, note) = reserve(file, self.sizes.log, usable)?;
         self.sizes.log = size;

@@ -1,6 +1,7 @@
 //! Starts under adverse conditions: a full disk, addresses that cannot be bound, a folder that a verb is using,
 //! a machine without an identifier, and files of different moments.
 
+mod fadvise;
 mod full_disk;
 mod listeners;
 mod lock;

@@ -5,14 +5,20 @@
 //   ipv6-only    net.ipv6.bindv6only is 1
 //   full         series.redb can only have its first page overwritten
 //   read-only    series.redb cannot be written at all
+//   no-sync      fdatasync fails
+// With the variable FADVISE_ERRNO, a seccomp filter makes fadvise fail with that number.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <netinet/in.h>
 #include <stdarg.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -22,6 +28,24 @@ static int folder;
 
 __attribute__((constructor)) static void open_folder(void) {
     folder = openat(AT_FDCWD, getenv("SYSTEM"), O_DIRECTORY | O_CLOEXEC);
+}
+
+#ifdef __arm__
+#define SYS_fadvise64 SYS_arm_fadvise64_64
+#endif
+
+// The daemon makes this call without the C library.
+__attribute__((constructor)) static void filter_fadvise(void) {
+    const char *error = getenv("FADVISE_ERRNO");
+    if (error == NULL) return;
+    struct sock_filter steps[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_fadvise64, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | atoi(error)),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog filter = {sizeof steps / sizeof *steps, steps};
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter)) abort();
 }
 
 static int is_set(const char *flag) { return faccessat(folder, flag, F_OK, 0) == 0; }
@@ -48,6 +72,8 @@ int socket(int family, int type, int protocol) {
     }
     return made;
 }
+
+int fdatasync(int file) { return is_set("no-sync") ? fail(EPERM) : syscall(SYS_fdatasync, file); }
 
 static int is_series(int file) {
     char link[64], path[4096] = "";
