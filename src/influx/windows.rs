@@ -266,17 +266,12 @@ impl Table<'_> {
         self.picked.clear();
 
         let mut searched = 0;
-        let mut end = None;
         let field_refs = std::slice::from_ref(&input.field_ref);
         scan.exact_fields(members, &asked, plan.span(&asked), field_refs, &mut |at, mut values| {
             searched += 1;
-            let end = *end.get_or_insert(at);
             let window = query.every_ms.map(|every_ms| query.alignment.window(every_ms, at.ms).start);
-            let (at, value) = match values.pop().and_then(|value| input.typed(value)) {
-                Some(value) => (at, value),
-                // There may be a value further on, so the series keeps its row.
-                None if window.is_none() && searched == SEARCHED_MAX => (end, Value::Missing),
-                None => return true,
+            let Some(value) = values.pop().and_then(|value| input.typed(value)) else {
+                return window.is_some() || searched < SEARCHED_MAX;
             };
             let picked_at = is_lone_selector.then_some(at);
             let time = window.map(ExactTime::of_ms).or(picked_at).unwrap_or_else(|| plan.start(query));

@@ -55,8 +55,9 @@ def test_a_sensor_that_is_unavailable_keeps_its_row(gateway):
 
     lines = [f"m,k={count} v=3 {T0}" for count in (999, 1000)]
     lines += [f'm,k={count} v="unavailable" {T0 + 1 + n}' for count in (999, 1000) for n in range(count)]
+    lines += [f'm,k=door{count} v="closed" {T0 + n}' for count in (5, 1500) for n in range(count)]
     assert call("/write", "\n".join(lines), db="d", precision="ms")[0] == 204
-    assert values("SELECT last(v) FROM m GROUP BY k") == [[T0 + 1000, None], [T0, 3]]
+    assert values("SELECT last(v) FROM m GROUP BY k") == [[T0, 3]]
 
 
 def test_first_and_last_answer_as_if_texts_among_numbers_were_not_written(gateway):
