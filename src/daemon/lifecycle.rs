@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use tokio::task::LocalSet;
 use super::accept;
 use super::guard::ban_file::BanFile;
 use super::guard::descriptors;
+use super::health::HostWatch;
 use super::http::state::HttpState;
 use super::http::{self, ConnectionSource};
 use super::identity::{self, UnsavedName};
@@ -168,6 +169,8 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         return if stays { Err(RunError::StartAgain) } else { Ok(()) };
     }
     let uplinks = Rc::new(PreparedUplinks::read(&settings.config, &source.files));
+    let disk: Arc<dyn Disk> = Arc::new(disk);
+    let watched_disk = Arc::downgrade(&disk);
     let (started, unsaved_name) = recover(uplinks.site(&settings), clock, disk)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -187,7 +190,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         let on_accept =
             accept::handler(Rc::clone(&tasks.rounds), Rc::clone(&tasks.sockets), Rc::clone(&http));
         let listeners = Listeners::new(Rc::clone(&tasks.core), reserved, on_accept);
-        let served = serve(&tasks, &http, &listeners, source, settings).await;
+        let served = serve(&tasks, &http, &listeners, watched_disk, source, settings).await;
         tasks.core.request_round();
         notify::stopping();
         listeners.close();
@@ -365,7 +368,7 @@ fn recover_offline(settings: &LoadedSettings, clock: Clock, disk: FileDisk) -> R
     let LoadedSettings { config, users, acl, .. } = settings;
     let site =
         SiteSettings { config, users: users.as_ref(), acl: acl.as_ref(), uplinks: UplinkMode::SpoolOnly };
-    let (mut started, _) = recover(site, clock, disk)?;
+    let (mut started, _) = recover(site, clock, Arc::new(disk))?;
     // Work from memory is of use only to clients.
     match started.findings.write_error.take() {
         Some(error) => Err(RunError::Open(error)),
@@ -377,11 +380,11 @@ fn recover_offline(settings: &LoadedSettings, clock: Clock, disk: FileDisk) -> R
 fn recover(
     site: SiteSettings<'_>,
     clock: Clock,
-    disk: FileDisk,
+    disk: Arc<dyn Disk>,
 ) -> Result<(Started, Option<UnsavedName>), RunError> {
     let random = random_seed().map_err(RunError::System)?;
     let mut unsaved_name = None;
-    let started = recover_on(site, clock, Arc::new(disk), &mut || {
+    let started = recover_on(site, clock, disk, &mut || {
         let (name, unsaved) = identity::gateway_id(site.config, random);
         unsaved_name = unsaved;
         name
@@ -389,7 +392,7 @@ fn recover(
     Ok((started, unsaved_name))
 }
 
-/// As [`recover`], on any disk and under the given name.
+/// As [`recover`], under the given name.
 pub(super) fn recover_on(
     site: SiteSettings<'_>,
     clock: Clock,
@@ -423,6 +426,7 @@ async fn serve(
     tasks: &Tasks,
     http: &Rc<HttpState>,
     listeners: &Rc<Listeners>,
+    disk: Weak<dyn Disk>,
     source: SettingsSource,
     settings: LoadedSettings,
 ) -> Result<Option<Rc<SocketPath>>, RunError> {
@@ -452,7 +456,8 @@ async fn serve(
         http_connections: Rc::clone(&http.connections),
         dialer: Rc::clone(&tasks.dialer),
     };
-    let reloader = Reloader::new(Rc::clone(core), parts, source, settings);
+    let host = HostWatch::new(core, disk, source.clone(), &settings);
+    let reloader = Reloader::new(Rc::clone(core), parts, host, source, settings);
     core.begin_serving();
     reloader.start().map_err(RunError::System)?;
     http.set_reloader(&reloader);

@@ -106,11 +106,12 @@ impl Reloader {
     pub fn new(
         core: Rc<Core>,
         parts: ReloadedParts,
+        host: Rc<HostWatch>,
         source: SettingsSource,
         settings: LoadedSettings,
     ) -> Rc<Self> {
         Rc::new(Self {
-            host: HostWatch::new(&core, source.clone(), &settings),
+            host,
             source,
             current: RefCell::new(settings),
             trial: RefCell::default(),

@@ -36,6 +36,7 @@ use gatewayd_base::units::DAY;
 use gatewayd_config::{Config, ConfigSource, DEFAULT_PATH, SiteConfig, show_bytes};
 use gatewayd_documents::{Document, Finding, Incident, Problem, Status};
 use gatewayd_gateway::ProblemKind;
+use gatewayd_store::Disk;
 
 /// The uptime in seconds from which rates are extrapolated to a day or a month.
 const RATE_SINCE_S: u64 = 600;
@@ -174,7 +175,7 @@ pub fn findings_with(
 ) -> Vec<Finding> {
     let mut found = Findings::default();
     clock(now, &mut found);
-    disk(config, &mut found);
+    disk(config, None, &mut found);
     let file_system = FileSystem::of(&config.storage.path);
     found.extend(file_system.as_ref().map(file_system_line));
     modes(config, &mut found);
@@ -254,9 +255,10 @@ pub fn file_problems(
 }
 
 /// The problem of a disk that has less room than `storage.reserve_free`, or cannot be looked at.
-pub fn disk_problem(config: &Config) -> Option<Problem> {
+/// `store` is the open state folder.
+pub fn disk_problem(config: &Config, store: Option<&dyn Disk>) -> Option<Problem> {
     let mut found = Findings::default();
-    disk(config, &mut found);
+    disk(config, store, &mut found);
     found.problems.pop()
 }
 
@@ -303,19 +305,26 @@ fn clock(now: Now, found: &mut Findings) {
     });
 }
 
-fn disk(config: &Config, found: &mut Findings) {
+fn disk(config: &Config, store: Option<&dyn Disk>, found: &mut Findings) {
     let path = &config.storage.path;
     match rustix::fs::statvfs(path) {
         Ok(stat) => {
             let free = stat.f_bavail.saturating_mul(stat.f_frsize);
             let reserve = config.storage.reserve_free;
+            // Where the row log cannot reserve its blocks, the stores reach the reserve that much earlier.
+            let usable = store.and_then(|store| store.free_bytes().ok()).unwrap_or(free);
+            let kept = if usable <= reserve && free > reserve {
+                " and the rest is kept for gateway.redb"
+            } else {
+                ""
+            };
             let text = format!(
-                "disk: {} MiB free at {}, {} are left to others",
+                "disk: {} MiB free at {}, {} are left to others{kept}",
                 free >> 20,
                 path.display(),
                 show_bytes(reserve)
             );
-            if free > reserve {
+            if usable > reserve {
                 found.push((Level::Ok, text));
             } else {
                 found.push_problem(

@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Weak;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
@@ -24,6 +25,7 @@ use gatewayd_host::doctor;
 use gatewayd_host::file_system::FileSystem;
 use gatewayd_host::named_files::all_secrets;
 use gatewayd_host::settings::{LoadedSettings, SecretDigests, SettingsSource, needs_restart};
+use gatewayd_store::Disk;
 
 /// How long a request waits for the files to be read. A later result is there for the next request.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -49,6 +51,8 @@ pub(crate) struct HostWatch {
     started: Config,
     /// That of the state folder at the start. The open files stay on it, whatever is mounted later.
     file_system: Option<FileSystem>,
+    /// The state folder. The reference is weak, so that the folder is unlocked when the stores close.
+    disk: Weak<dyn Disk>,
     /// What the files were like when they were last read, and their problems.
     found: RefCell<(Basis, Vec<Problem>)>,
     /// The free bytes of the disk at the last look, while readings cannot be stored.
@@ -59,7 +63,12 @@ pub(crate) struct HostWatch {
 
 impl HostWatch {
     /// Looks at everything at once, so that the first review of a start finds what the last run had found.
-    pub fn new(core: &Rc<Core>, source: SettingsSource, settings: &LoadedSettings) -> Rc<Self> {
+    pub fn new(
+        core: &Rc<Core>,
+        disk: Weak<dyn Disk>,
+        source: SettingsSource,
+        settings: &LoadedSettings,
+    ) -> Rc<Self> {
         let config = settings.config.clone();
         let now = core.now();
         let basis = basis(&source, &config, now);
@@ -78,6 +87,7 @@ impl HostWatch {
             source,
             started: config.base.clone(),
             file_system,
+            disk,
             lists: Cell::new(settings.lists),
             secrets: RefCell::new(settings.secrets.clone()),
             config: RefCell::new(Rc::new(config)),
@@ -148,7 +158,7 @@ impl HostWatch {
 
     fn tell_gateway(&self) {
         let mut problems = self.found.borrow().1.clone();
-        problems.extend(doctor::disk_problem(&self.started));
+        problems.extend(doctor::disk_problem(&self.started, self.disk.upgrade().as_deref()));
         problems.extend(self.file_system.as_ref().and_then(|found| found.problem(&self.config.borrow())));
         let waiting = needs_restart(&self.started, &self.config.borrow());
         if !waiting.is_empty() {

@@ -6,7 +6,7 @@
 //   full         series.redb can only have its first page overwritten
 //   read-only    series.redb cannot be written at all
 //   no-sync      fdatasync fails
-// With the variable FADVISE_ERRNO, a seccomp filter makes fadvise fail with that number.
+// With the variable FADVISE_ERRNO or FALLOCATE_ERRNO, a seccomp filter makes that call fail with that number.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -34,18 +34,22 @@ __attribute__((constructor)) static void open_folder(void) {
 #define SYS_fadvise64 SYS_arm_fadvise64_64
 #endif
 
-// The daemon makes this call without the C library.
-__attribute__((constructor)) static void filter_fadvise(void) {
-    const char *error = getenv("FADVISE_ERRNO");
+static void refuse(unsigned call, const char *error) {
     if (error == NULL) return;
     struct sock_filter steps[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_fadvise64, 0, 1),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | atoi(error)),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
     struct sock_fprog filter = {sizeof steps / sizeof *steps, steps};
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter)) abort();
+}
+
+// The daemon makes these calls without the C library.
+__attribute__((constructor)) static void filter_calls(void) {
+    refuse(SYS_fadvise64, getenv("FADVISE_ERRNO"));
+    refuse(SYS_fallocate, getenv("FALLOCATE_ERRNO"));
 }
 
 static int is_set(const char *flag) { return faccessat(folder, flag, F_OK, 0) == 0; }
