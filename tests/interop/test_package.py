@@ -101,6 +101,14 @@ def test_a_refusal_comes_before_any_change(run, arguments, machine, advice):
     assert not calls
 
 
+def test_a_clone_with_a_space_in_its_path_is_refused(run, tmp_path):
+    for folder in ["scripts", "cross", "packaging"]:
+        shutil.copytree(tmp_path / folder, tmp_path / "My Projects" / folder)
+    printed, calls = run("My Projects/scripts/package", "arm64", status=1)
+    assert "a path with a space" in printed
+    assert not calls
+
+
 def test_a_failed_build_packs_no_older_program(run):
     assert ".deb" not in run("scripts/package", status=101, BUILD_STATUS=101)[0]
 
