@@ -11,6 +11,10 @@ use crate::query::cell::{Cell, Needs};
 /// The memory of an entry beside its cells, and of a window beside its entries, in tables that are not full.
 const ENTRY_BYTES: usize = 96;
 const WINDOW_BYTES: usize = 96;
+/// A hash table needs half as much again while it grows, so the entries are spread over several. A prime spreads addresses evenly.
+const TABLES: usize = 13;
+/// So many entries leave the tables at once.
+const DRAINED_ENTRIES: usize = 256;
 
 /// The aggregates of one window and group.
 pub(super) struct Entry {
@@ -29,19 +33,24 @@ impl Entry {
 /// and no device can know it, so none can choose times that collide.
 type Key = (i64, *const Group);
 
+fn table_of(group: &Rc<Group>) -> usize {
+    Rc::as_ptr(group).addr() % TABLES
+}
+
 pub(super) struct OpenWindows {
     /// For each field what its cells keep.
     needs: Vec<Needs>,
     /// If not, an entry need not be measured at each change.
     can_cells_grow: bool,
-    /// Nothing depends on its order.
-    entries: Map<Key, Entry>,
+    /// Nothing depends on their order.
+    tables: [Map<Key, Entry>; TABLES],
     /// The groups that have an entry, by the start of the window.
     windows: BTreeMap<i64, Vec<Rc<Group>>>,
     /// The one copy of each group that is in use.
     groups: BTreeSet<Rc<Group>>,
     /// A series mostly stays in its group, which spares searching for it.
     last_group: Rc<Group>,
+    last_table: usize,
     bytes: usize,
 }
 
@@ -54,7 +63,8 @@ impl OpenWindows {
         Self {
             can_cells_grow: needs.iter().any(|needs| needs.can_grow()),
             needs,
-            entries: hash_map::map(0),
+            tables: std::array::from_fn(|_| hash_map::map(0)),
+            last_table: table_of(&last_group),
             windows: BTreeMap::new(),
             groups,
             last_group,
@@ -72,7 +82,7 @@ impl OpenWindows {
 
     pub fn contains(&mut self, start_ms: i64, group: &Group) -> bool {
         let key = self.key(start_ms, group);
-        self.entries.contains_key(&key)
+        self.tables[self.last_table].contains_key(&key)
     }
 
     /// Changes an entry, which is made if there is none.
@@ -80,7 +90,7 @@ impl OpenWindows {
     pub fn update<T>(&mut self, start_ms: i64, group: &Group, change: impl FnOnce(&mut Entry) -> T) -> T {
         let key = self.key(start_ms, group);
         let can_cells_grow = self.can_cells_grow;
-        let entry = match self.entries.get_mut(&key) {
+        let entry = match self.tables[self.last_table].get_mut(&key) {
             Some(entry) => entry,
             None => self.insert(key),
         };
@@ -99,24 +109,27 @@ impl OpenWindows {
             let (start_ms, mut groups) = first.remove_entry();
             self.bytes -= WINDOW_BYTES;
             groups.sort_unstable();
-            // The entries of a window are scattered in memory. In short loops, the processor fetches many at once.
-            let remove = |group| {
-                self.entries.remove(&(start_ms, Rc::as_ptr(group))).expect("a listed group has an entry")
-            };
-            let entries: Vec<Entry> = groups.iter().map(remove).collect();
-            self.bytes -= entries.iter().map(Entry::bytes).sum::<usize>();
-            for (group, entry) in groups.into_iter().zip(entries) {
-                if !each(&group, entry) {
+            for some in groups.chunks(DRAINED_ENTRIES) {
+                // The entries of a window are scattered in memory. In short loops, the processor fetches many at once.
+                let entries: Vec<Entry> = some.iter().map(|group| self.remove(start_ms, group)).collect();
+                self.bytes -= entries.iter().map(Entry::bytes).sum::<usize>();
+                if !some.iter().zip(entries).all(|(group, entry)| each(group, entry)) {
                     return false;
                 }
-                self.release(group);
             }
+            groups.into_iter().for_each(|group| self.release(group));
         }
         // The query is charged only for the entries that remain.
-        if self.entries.len() < self.entries.capacity() / 8 {
-            self.entries.shrink_to(2 * self.entries.len());
+        for table in self.tables.iter_mut().filter(|table| table.len() < table.capacity() / 8) {
+            table.shrink_to(2 * table.len());
         }
         true
+    }
+
+    fn remove(&mut self, start_ms: i64, group: &Rc<Group>) -> Entry {
+        self.tables[table_of(group)]
+            .remove(&(start_ms, Rc::as_ptr(group)))
+            .expect("a listed group has an entry")
     }
 
     #[inline]
@@ -137,7 +150,7 @@ impl OpenWindows {
         groups.push(Rc::clone(&self.last_group));
         let entry = Entry { readings: 0, cells: self.needs.iter().copied().map(Cell::new).collect() };
         self.bytes += entry.bytes();
-        self.entries.entry(key).or_insert(entry)
+        self.tables[self.last_table].entry(key).or_insert(entry)
     }
 
     #[inline(never)]
@@ -148,6 +161,7 @@ impl OpenWindows {
             self.groups.insert(Rc::clone(&new));
             new
         });
+        self.last_table = table_of(&shared);
         let before = std::mem::replace(&mut self.last_group, shared);
         self.release(before);
     }

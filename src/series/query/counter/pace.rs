@@ -160,6 +160,7 @@ impl RecentRises {
     pub fn reach(&self, size: f64) -> bool {
         // A branch for each rise could not be predicted, but the first eight mostly decide.
         let mut count = 0;
+        const { assert!(RISES_BEFORE.is_multiple_of(8)) };
         self.sizes.as_chunks::<8>().0.iter().any(|rises| {
             count += rises.iter().filter(|rise| **rise >= size).count();
             count > self.kept() / RISES_PER_OUTLIER
