@@ -2,11 +2,14 @@
 //!
 //! All uplinks are taken to be down at once, since they usually share a line. Other queues are taken to be short.
 
+use std::io::ErrorKind;
+use std::path::Path;
+
 use gatewayd_base::units::DAY;
 use gatewayd_config::uplink::Uplink;
 use gatewayd_config::{Config, Overflow, show_bytes};
 use gatewayd_documents::Status;
-use gatewayd_store::backend::occupied_bytes;
+use gatewayd_store::backend::{occupied_bytes, temporary_file};
 
 use super::{Findings, Level, RATE_SINCE_S};
 use crate::display::{about_bytes, about_time};
@@ -38,7 +41,9 @@ struct Spool<'a> {
 
 pub(super) fn check(config: &Config, status: &Status, found: &mut Findings) {
     // The check of the disk reports a folder that cannot be examined.
-    if let Some(room) = disk_room(config) {
+    if !status.uplinks.is_empty()
+        && let Some(room) = disk_room(config)
+    {
         found.extend(findings(config, status, room));
     }
 }
@@ -46,10 +51,23 @@ pub(super) fn check(config: &Config, status: &Status, found: &mut Findings) {
 fn disk_room(Config { storage, .. }: &Config) -> Option<DiskRoom> {
     let disk = rustix::fs::statvfs(&storage.path).ok()?;
     let allocated = |name| occupied_bytes(&storage.path.join(name)).unwrap_or(0);
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(storage.reserve_free);
+    let unreserved =
+        if can_reserve(&storage.path) { 0 } else { unwritten_bytes(&storage.path.join("gateway.redb")) };
+    let kept = storage.reserve_free.saturating_add(unreserved);
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(kept);
     let now_bytes = free.saturating_add(allocated("backlog.redb"));
     let growth = storage.series_bytes_max.saturating_sub(allocated("series.redb"));
     Some(DiskRoom { now_bytes, lasting_bytes: now_bytes.saturating_sub(growth) })
+}
+
+/// Where blocks cannot be reserved, the backlog leaves free what `gateway.redb` has not written yet.
+fn can_reserve(folder: &Path) -> bool {
+    let tried = temporary_file(folder).and_then(|file| file.allocate(1));
+    !tried.is_err_and(|error| error.kind() == ErrorKind::Unsupported)
+}
+
+fn unwritten_bytes(file: &Path) -> u64 {
+    file.metadata().and_then(|metadata| Ok(metadata.len().saturating_sub(occupied_bytes(file)?))).unwrap_or(0)
 }
 
 fn findings(config: &Config, status: &Status, room: DiskRoom) -> Vec<(Level, String)> {
@@ -228,6 +246,16 @@ mod tests {
         let status = serde_json::from_value(json!({ "uplinks": uplinks })).unwrap();
         let room = DiskRoom { now_bytes: disk_mib << 20, lasting_bytes: disk_mib << 20 };
         findings(&config, &status, room).into_iter().map(|(_, text)| text).collect()
+    }
+
+    #[test]
+    fn the_holes_of_a_file_are_still_to_be_written() {
+        let path = std::env::temp_dir().join(format!("gatewayd-holes-{}.redb", std::process::id()));
+        std::fs::write(&path, [1; 4096]).unwrap();
+        std::fs::File::options().write(true).open(&path).unwrap().set_len(8 << 20).unwrap();
+        let found = unwritten_bytes(&path);
+        std::fs::remove_file(&path).unwrap();
+        assert!((7 << 20..8 << 20).contains(&found), "{found}");
     }
 
     #[test]
