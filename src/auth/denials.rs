@@ -217,6 +217,7 @@ impl Unlisted<'_> {
 }
 
 #[cfg(test)]
+#[cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
 mod tests {
     use super::*;
 
