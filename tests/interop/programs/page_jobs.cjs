@@ -172,7 +172,8 @@ exports.sessions = async page => {
   await see(page, "#disconnect-list tbody", name);
   await inspect(page, "disconnects");
   await go(page, "Clients", "Errors");
-  await see(page, "#error-list", "No client has made an error");
+  // The browser rejects the self-signed certificate before it connects anyway.
+  await see(page, "#error-list tbody", "handshake_failed");
   await go(page, "Clients", "Sessions");
   await see(page, "#session-list .position", /1–50 of 4,00\d/);
   await see(page, "#session-list tr:first-child", /^retired.*offline for/);
