@@ -162,6 +162,7 @@ part_package() {
     step drivers/opcua/check package dist/gatewayd_*_amd64.deb
     previous=$(packaging/build-previous)
     step as_root packaging/test-upgrade "$previous" dist/gatewayd_*_amd64.deb
+    step as_root packaging/test-with-centre "$previous" dist/gatewayd_*_amd64.deb
 }
 
 part_crates() {

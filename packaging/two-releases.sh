@@ -1,0 +1,22 @@
+# shellcheck shell=bash
+# The container of container.sh with the two packages that the calling script got as arguments. They are
+# /root/previous.deb and /root/this.deb there, and are also unpacked in /root/previous and /root/this.
+previous=$(realpath "${1:?the package of the previous release}")
+package=$(realpath "${2:?the package}")
+# shellcheck source=packaging/container.sh
+. "$(dirname "${BASH_SOURCE[0]}")/container.sh"
+
+cp "$previous" "$tree/root/previous.deb"
+cp "$package" "$tree/root/this.deb"
+dpkg-deb --extract "$previous" "$tree/root/previous"
+dpkg-deb --extract "$package" "$tree/root/this"
+
+# Two packages may have one version number, so the running program is compared.
+change_to() { # previous|this
+    dpkg_inside -i "/root/$1.deb"
+    holds inside cmp "/proc/$(property MainPID)/exe" "/root/$1/usr/bin/gatewayd"
+    holds [ -z "$(inside systemctl --failed --no-legend --plain)" ]
+}
+
+counts_to() { cmp - <(seq "$1"); }
+sorted_values() { grep -o '"value": *[0-9]*' | tr -dc '0-9\n' | sort -n; }
