@@ -6,6 +6,7 @@ use jiff::tz::TimeZone;
 
 use crate::local_time;
 use crate::table::render_table;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{
     Certificate, Connections, Document, Incident, Listener, Problem, Recovery, Sessions, Status, Traffic,
     TrialStatus,
@@ -92,9 +93,14 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
 }
 
 fn push_problems(out: &mut String, status: &Status, grouping: Grouping, zone: Option<&TimeZone>) {
+    let problem_of = |warning: &String| status.problems.iter().find(|problem| problem.what == *warning);
+    let mut warnings: Vec<_> = status.warnings.iter().map(|warning| (warning, problem_of(warning))).collect();
+    if grouping == Grouping::Incidents {
+        warnings.compact_sort_by_key(|(_, problem)| problem.map(urgency_rank));
+    }
+
     let mut shown_uplinks = Vec::new();
-    for warning in &status.warnings {
-        let problem = status.problems.iter().find(|problem| problem.what == *warning);
+    for &(warning, problem) in &warnings {
         let uplink = problem.and_then(|problem| problem.incident.as_ref());
         let incident = status.incidents.iter().find(|incident| Some(&incident.uplink) == uplink);
         let Some(incident) = incident.filter(|_| grouping == Grouping::Incidents) else {
@@ -109,11 +115,21 @@ fn push_problems(out: &mut String, status: &Status, grouping: Grouping, zone: Op
         // An incident takes the place of its most severe problem.
         if !shown_uplinks.contains(&uplink) {
             shown_uplinks.push(uplink);
-            let grade =
-                grade_label(status.problems.iter().filter(|problem| problem.incident.as_ref() == uplink));
+            let problems = warnings.iter().filter_map(|(_, problem)| *problem);
+            let grade = grade_label(problems.filter(|problem| problem.incident.as_ref() == uplink));
             push_incident(out, incident, &grade, status.clock.now_ms, zone);
         }
     }
+}
+
+/// For people, a loss that is not serious comes after the other problems of its severity.
+fn urgency_rank(problem: &Problem) -> (bool, u8) {
+    let grade = match problem.grade.as_deref() {
+        Some("asked_for") => 2,
+        Some("minor") => 1,
+        _ => 0,
+    };
+    (!problem.critical, grade)
 }
 
 /// On a terminal the hint gets a line of its own. A pipe keeps its two lines for each problem.
@@ -230,7 +246,6 @@ fn flash(Status { flash, traffic, .. }: &Status) -> String {
     )
 }
 
-/// `2 login, 1 publish`: the counts that are not zero.
 fn turned_away(counts: &BTreeMap<String, u64>) -> String {
     if counts.is_empty() {
         return String::new();
@@ -238,6 +253,7 @@ fn turned_away(counts: &BTreeMap<String, u64>) -> String {
     format!("{}; gatewayd client errors says who and why", counted(counts))
 }
 
+/// `2 login, 1 publish`: the counts that are not zero.
 fn counted(counts: &BTreeMap<String, u64>) -> String {
     let counts = counts.iter().filter(|(_, count)| **count > 0);
     let shown: Vec<_> = counts.map(|(name, count)| format!("{count} {}", name.replace('_', " "))).collect();
@@ -303,6 +319,23 @@ name  kind     fill percent  messages  bytes  oldest  full in
 c1    session  100%          12        900B   4s      -
 ";
         assert_eq!(status_screen(&status, Grouping::Problems, None), expected);
+    }
+
+    #[test]
+    fn only_a_terminal_puts_serious_losses_first() {
+        let loss = |what: &str, grade: &str| Problem {
+            what: what.to_owned(),
+            grade: Some(grade.to_owned()),
+            critical: true,
+            ..Problem::default()
+        };
+        let problems = vec![loss("laptop", "minor"), loss("jobs", "serious")];
+        let warnings = problems.iter().map(|problem| problem.what.clone()).collect();
+        let status = Status { problems, warnings, ..Status::default() };
+        for (grouping, first) in [(Grouping::Incidents, "! jobs [serious]"), (Grouping::Problems, "! laptop")]
+        {
+            assert_eq!(status_screen(&status, grouping, None).lines().nth(1), Some(first));
+        }
     }
 
     #[test]

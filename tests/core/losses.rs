@@ -153,6 +153,17 @@ fn five_serious_losses_are_named_behind_minor_ones_and_further_ones_page_hourly_
 }
 
 #[test]
+fn the_status_lists_the_largest_loss_first_whatever_its_grade() {
+    let world = &mut world("");
+    for queue in ["serious0", "minor0", "minor0"] {
+        overflow(world, queue);
+    }
+    let problems = world.gateway.view().status(world.now).problems;
+    let losses = problems.iter().filter(|problem| problem.name == "loss");
+    assert_eq!(losses.map(|problem| &problem.about).collect::<Vec<_>>(), ["minor0", "serious0"]);
+}
+
+#[test]
 fn each_limit_has_its_grade() {
     for (terms, leaves, reason, grade) in [
         ("session_expiry=60", true, "session_expired", "asked_for"),

@@ -61,9 +61,18 @@ impl<'a> OpenLoss<'a> {
     }
 }
 
+/// Which losses come first in a list of problems.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LossOrder {
+    /// For alarms and site reports, which have room only for the first problems.
+    Serious,
+    /// Those that go on, and then the largest. Scripts that read the status rely on this order.
+    Largest,
+}
+
 impl View<'_> {
-    /// The problems of all losses, bounded, the serious ones first.
-    pub(super) fn loss_problems(&self, now: Now, uplinks: &[Diagnosis]) -> Vec<Problem> {
+    /// The problems of all losses, bounded.
+    pub(super) fn loss_problems(&self, now: Now, uplinks: &[Diagnosis], order: LossOrder) -> Vec<Problem> {
         let dropping = self.dropping_queues(now);
         let critical = self.broker.graded_losses().map(|loss| OpenLoss {
             loss,
@@ -81,38 +90,56 @@ impl View<'_> {
         });
 
         let is_problem = |open: &OpenLoss<'_>| open.messages > 0;
-        let mut problems = self.bounded_losses(critical.filter(is_problem).collect(), uplinks);
-        problems.extend(self.bounded_losses(warnings.filter(is_problem).collect(), uplinks));
+        let mut problems =
+            self.bounded_losses(&critical.filter(is_problem).collect::<Vec<_>>(), uplinks, order);
+        problems.extend(self.bounded_losses(
+            &warnings.filter(is_problem).collect::<Vec<_>>(),
+            uplinks,
+            order,
+        ));
         problems
     }
 
-    fn bounded_losses(&self, mut losses: Vec<OpenLoss<'_>>, uplinks: &[Diagnosis]) -> Vec<Problem> {
+    fn bounded_losses(
+        &self,
+        losses: &[OpenLoss<'_>],
+        uplinks: &[Diagnosis],
+        order: LossOrder,
+    ) -> Vec<Problem> {
         // An alarm has the text of its first problem, so news comes before older losses.
-        losses.compact_sort_by_key(|open| {
+        let mut graded: Vec<_> = losses.iter().collect();
+        graded.compact_sort_by_key(|open| {
             Reverse((open.grade, open.loss.is_news(), open.is_dropping, open.messages))
         });
-        let names = self.named_queues(&losses);
-        let (named, rest): (Vec<_>, Vec<_>) =
-            losses.into_iter().partition(|open| names.contains(open.queue()));
+        let names = self.named_queues(&graded);
+        let is_named = |open: &&OpenLoss<'_>| names.contains(open.queue());
+        let (mut named, rest): (Vec<_>, Vec<_>) = graded.into_iter().partition(is_named);
+        if order == LossOrder::Largest {
+            // Equal losses stay in the order of their receipts.
+            named = losses.iter().filter(is_named).collect();
+            named.compact_sort_by_key(|open| Reverse((open.is_dropping, open.messages)));
+        }
 
         let mut problems: Vec<_> = named.iter().map(|open| self.loss_problem(open, uplinks)).collect();
         if let Some(first) = rest.first() {
-            let queues: BTreeSet<_> = rest.iter().map(OpenLoss::queue).collect_tree();
+            let queues: BTreeSet<_> = rest.iter().map(|open| open.queue()).collect_tree();
             let advice = advice(
                 first,
                 vec!["gatewayd losses ls lists them".to_owned(), how_it_ends(first).to_owned()],
             );
             let problem = Problem { advice, ..further(&self.loss_problem(first, uplinks), queues.len()) };
-            problems.insert(named.partition_point(|open| open.grade >= first.grade), problem);
+            let comes_before =
+                |open: &&OpenLoss<'_>| order == LossOrder::Largest || open.grade >= first.grade;
+            problems.insert(named.partition_point(comes_before), problem);
         }
         problems
     }
 
     /// [`NAMED_MAX`] queues with serious losses, and as many others. A queue whose problem is open stays named, also if
     /// its grade has changed, so that its alarm ends only with its cause.
-    fn named_queues<'l>(&self, losses: &[OpenLoss<'l>]) -> BTreeSet<&'l str> {
+    fn named_queues<'l>(&self, losses: &[&OpenLoss<'l>]) -> BTreeSet<&'l str> {
         let (mut named, mut serious) = (BTreeSet::new(), 0);
-        let losses = losses.iter().filter(|open| open.queue() != REST);
+        let losses = losses.iter().copied().filter(|open| open.queue() != REST);
         let open_queues =
             losses.clone().next().map(|first| self.insight.health.open_about(first.kind)).unwrap_or_default();
         let is_open = |open: &&OpenLoss<'_>| open_queues.contains(open.queue());

@@ -12,6 +12,7 @@ use super::View;
 use super::acknowledgements::Acknowledgements;
 use super::figures::fill;
 use super::incidents::uplink_of;
+use super::loss_problems::LossOrder;
 use super::status::{percent, sort_by_fill};
 use crate::StoreCondition;
 use crate::problem::{CHECK_DISK, FILL_WARNING, NAMED_MAX, ProblemKind, REST, with_remedies};
@@ -24,13 +25,19 @@ impl View<'_> {
     /// All problems, the critical ones first.
     #[must_use]
     pub fn problems(&self, now: Now) -> Vec<Problem> {
-        self.dated(now, self.bounded(self.causes(now)))
+        self.dated(now, self.bounded(self.causes(now, LossOrder::Largest)))
+    }
+
+    /// The problems for a site report.
+    pub(crate) fn problems_to_report(&self, now: Now) -> Vec<Problem> {
+        self.dated(now, self.bounded(self.causes(now, LossOrder::Serious)))
     }
 
     /// The problems for the log and `health.publish`. Every watched site is named, since each is an incident of its own.
     pub(crate) fn problems_to_announce(&self, now: Now) -> Vec<Problem> {
         let is_of_site = |problem: &Problem| problem.subject == ProblemKind::SiteDark.subject();
-        let (of_sites, others): (Vec<_>, _) = self.causes(now).into_iter().partition(is_of_site);
+        let (of_sites, others): (Vec<_>, _) =
+            self.causes(now, LossOrder::Serious).into_iter().partition(is_of_site);
         let mut problems = self.bounded(others);
         problems.extend(of_sites);
         self.dated(now, problems)
@@ -45,7 +52,7 @@ impl View<'_> {
     }
 
     /// A problem for each thing that is wrong. Within a kind, the worst come first.
-    fn causes(&self, now: Now) -> Vec<Problem> {
+    fn causes(&self, now: Now, order: LossOrder) -> Vec<Problem> {
         let insight = self.insight;
         let mut problems = Vec::new();
         if let StoreCondition::Failing(why) = &insight.store.condition {
@@ -69,7 +76,7 @@ impl View<'_> {
             problems.push(ProblemKind::FutileBinding.about(key, what, "change the key and reload"));
         }
         let uplinks = diagnoses(&self.services.uplinks, now, self.broker);
-        problems.extend(self.loss_problems(now, &uplinks));
+        problems.extend(self.loss_problems(now, &uplinks, order));
         for what in self.broker.shortages() {
             problems.push(ProblemKind::NoRoom.of_gateway(what.to_owned(), MAKE_ROOM));
         }

@@ -63,10 +63,14 @@ function incidentLine({ uplink, critical, what, spool, advice, remedies, since_m
   return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, details, ...buttons);
 }
 
+/** A loss that is not serious comes after the other problems of its severity. @param {Api.Problem} problem */
+const urgencyRank = ({ critical, grade }) => (critical ? 0 : 3) + ["minor", "asked_for"].indexOf(grade ?? "");
+
 /** @param {Api.Problem[]} problems @param {Api.Incident[]} incidents @param {boolean} showsAll */
 export function showProblems(problems, incidents, showsAll) {
+  const ranked = [...problems].sort((a, b) => urgencyRank(a) - urgencyRank(b));
   // An incident takes the place of its most severe problem.
-  const all = [...new Set(problems.map(problem => incidents.find(({ uplink }) => uplink === problem.incident) ?? problem))];
+  const all = [...new Set(ranked.map(problem => incidents.find(({ uplink }) => uplink === problem.incident) ?? problem))];
   // A line that says "and 1 more" might as well show it.
   const shown = showsAll || all.length <= PROBLEMS_MAX + 1 ? all : all.slice(0, PROBLEMS_MAX);
   const lines = shown.map(one => ("uplink" in one ? incidentLine(one) : problemLine(one)));

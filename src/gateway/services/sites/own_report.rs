@@ -91,7 +91,7 @@ fn news(report: &SiteReport) -> String {
 impl View<'_> {
     /// The report, without its sequence number, interval and completeness.
     fn own_report(&self, now: Now) -> SiteReport {
-        let problems = self.problems(now);
+        let problems = self.problems_to_report(now);
         // Whoever reads this report knows that it was not refused.
         let problems = || problems.iter().filter(|problem| problem.name != ProblemKind::ReportRefused.name());
         let all = AlarmFilter { rule: None, state: None, allowed: None };
