@@ -74,15 +74,9 @@ fn subjects(catalog: &Catalog, group: Option<&str>, since_ms: i64) -> Vec<Subjec
 #[must_use]
 pub fn fields_of(point: &Point) -> Vec<String> {
     let (caption, main) = (&point.entry.caption, point.main.as_deref());
-    let points = caption.point_keys();
     if let Some(own) = point.entry.point.as_deref() {
-        // Two points for two spellings of one meter must not count twice.
-        let is_repeated = matches!(caption.kind(own), PointKind::Counter | PointKind::Amount)
-            && points.iter().any(|other| {
-                *other > own
-                    && is_same_field(other, own)
-                    && caption.point_group(other) == caption.point_group(own)
-            });
+        let is_repeated =
+            later_spellings(point).any(|other| caption.point_group(other) == caption.point_group(own));
         return point.main.iter().filter(|_| !is_repeated).cloned().collect();
     }
 
@@ -97,8 +91,19 @@ pub fn fields_of(point: &Point) -> Vec<String> {
     // Of several spellings, a row has the last one, which is that with brackets.
     let others = distinct_fields(declared.into_iter().rev()).into_iter().rev();
     let others = others.filter(|key| main.is_none_or(|main| !is_same_field(main, key)));
+    let points = caption.point_keys();
     let has_tile = |key: &str| points.iter().any(|point| is_same_field(point, key));
     main.into_iter().chain(others).filter(|key| !has_tile(key)).map(str::to_owned).collect()
+}
+
+/// The other points of the same meter whose spelling sorts later. A total counts the meter once, in its last spelling.
+fn later_spellings(point: &Point) -> impl Iterator<Item = &str> {
+    let caption = &point.entry.caption;
+    let is_meter = move |key: &&str| caption.kind(key).has_consumption();
+    point.entry.point.as_deref().filter(is_meter).into_iter().flat_map(move |own| {
+        let meters = caption.point_keys().into_iter().filter(is_meter);
+        meters.filter(move |other| *other > own && is_same_field(other, own))
+    })
 }
 
 /// The record of one field as a part of a report.
@@ -108,6 +113,8 @@ pub struct Row {
     field_name: String,
     /// Those that are declared for the values of its state.
     words: BTreeMap<String, String>,
+    /// Whether a point of another group brings this meter into the total of the site.
+    is_counted_elsewhere: bool,
 }
 
 impl Row {
@@ -125,6 +132,11 @@ impl Row {
         }
 
         let caption = point.caption(&key);
-        Some(Self { record, field_name: caption.name.unwrap_or(key), words: caption.states })
+        Some(Self {
+            record,
+            field_name: caption.name.unwrap_or(key),
+            words: caption.states,
+            is_counted_elsewhere: later_spellings(point).next().is_some(),
+        })
     }
 }

@@ -45,8 +45,8 @@ impl ReportWriter {
 
     /// The piece of the next point.
     pub fn point(&mut self, row: Row) -> Vec<u8> {
-        let Row { mut record, field_name, words } = row;
-        self.add_to_totals(&mut record, &words);
+        let Row { mut record, field_name, words, is_counted_elsewhere } = row;
+        self.add_to_totals(&mut record, &words, is_counted_elsewhere);
         if let Some(csv) = &mut self.csv {
             return csv.point(&record, self.with_days);
         }
@@ -87,7 +87,12 @@ impl ReportWriter {
         json.split_off(if self.has_begun { JSON_START.len() } else { 0 }).into_bytes()
     }
 
-    fn add_to_totals(&mut self, record: &mut MonthlyRecord, words: &BTreeMap<String, String>) {
+    fn add_to_totals(
+        &mut self,
+        record: &mut MonthlyRecord,
+        words: &BTreeMap<String, String>,
+        is_counted_elsewhere: bool,
+    ) {
         let month = &record.total;
         let mut parts: BTreeMap<Measure, Vec<&RecordState>> = BTreeMap::new();
         if PointKind::of_name(&record.kind).has_consumption() {
@@ -105,7 +110,13 @@ impl ReportWriter {
         }
 
         let own_group = record.group.clone().filter(|group| self.report.group.is_none() && !group.is_empty());
-        for group in own_group.into_iter().map(Some).chain([None]) {
+        let is_in_grand_total = self.report.group.is_some() || !is_counted_elsewhere;
+        if !is_in_grand_total {
+            record
+                .notes
+                .push("another point has the same meter, which counts once in the site's total".to_owned());
+        }
+        for group in own_group.into_iter().map(Some).chain(is_in_grand_total.then_some(None)) {
             for (measure, states) in &parts {
                 let total = self.totals.entry((group.is_none(), group.clone(), measure.clone())).or_default();
                 total.group.clone_from(&group);

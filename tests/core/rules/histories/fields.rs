@@ -191,6 +191,36 @@ fn a_meter_with_two_spellings_is_listed_and_counted_once() {
 }
 
 #[test]
+fn a_meter_counts_although_its_other_spelling_is_a_gauge() {
+    let mut case = Case::with_captions(&[
+        "name=D&field=p.0&counter=yes&unit=Wh&point=A",
+        "field=p[0]&counter=no&point=B",
+    ]);
+    for total in [100, 110] {
+        case.send_payload(json!({"p": [total]}));
+    }
+    assert_eq!(case.get("report?month=2026-12&zone=UTC")["totals"][0]["consumption"], 10.0);
+}
+
+#[test]
+fn a_meter_in_two_groups_counts_in_each_and_once_for_the_site() {
+    let mut case = Case::with_captions(&[
+        "name=D&field=p[0]&counter=yes&unit=kWh&point=P",
+        "field=p.0&point=Q&group=West",
+    ]);
+    for total in [100, 110] {
+        case.send_payload(json!({"p": [total]}));
+    }
+    case.0.caption("tile=P&group=East");
+    for (group, totals) in [("", 3), ("&group=East", 1), ("&group=West", 1)] {
+        let report = case.get(&format!("report?month=2026-12&zone=UTC{group}"));
+        let rows = report["totals"].as_array().unwrap().iter();
+        let consumptions: Vec<f64> = rows.filter_map(|row| row["consumption"].as_f64()).collect();
+        assert_eq!(consumptions, vec![10.0; totals], "{report}");
+    }
+}
+
+#[test]
 fn the_spelling_of_a_setting_does_not_change_the_main_field() {
     let mut case = Case::with_captions(&["name=D&field=p.1&unit=W"]);
     case.send_payload(json!({"p": [1, 2]}));
