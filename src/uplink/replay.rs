@@ -298,7 +298,7 @@ impl Machine {
         let name = &context.config.name;
         let mut log = |line| context.shared.outputs.push_back(UplinkOutput::Notice { troubled: false, line });
         // A binding of a source queue may have gone since the replay was checked.
-        if done.readings() == 0 && done.selection != Selection::All {
+        if done.readings() == 0 && done.selection == Selection::Carried {
             log(format!(
                 "{name}  the replay has found no reading on the uplink's topics; --all sends the other topics too"
             ));

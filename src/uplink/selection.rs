@@ -15,9 +15,6 @@ use serde::{Deserialize, Serialize};
 use super::machine::Machine;
 use super::replay::{carries, source_queues, topic_of, topic_of_writes};
 
-/// Where rules publish their alarms by default.
-const ALARM_TOPICS: &str = "alarms/#";
-
 /// The readings of its span that a replay sends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -97,9 +94,7 @@ impl Machine {
         let of_queues = source_queues(config).next().filter(|_| is_advised).map(|_| "#");
         let mut collections = Vec::new();
         for name in names {
-            let mut skipped = self.skipped_filters(config, selection, &collections);
-            // Nobody is asked to run a command for the collection that keeps the alarms.
-            skipped.extend(is_advised.then(|| ALARM_TOPICS.to_owned()));
+            let skipped = self.skipped_filters(config, selection, &collections);
             let is_sent = |stored: &str| {
                 let mut shared =
                     config.filters().chain(of_queues).filter_map(|sent| intersection(sent, stored));

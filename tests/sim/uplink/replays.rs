@@ -110,6 +110,24 @@ fn the_key_and_the_advice_deliver_the_same_on_every_transport() {
 }
 
 #[test]
+fn the_advice_covers_what_a_device_has_published_under_the_topics_of_alarms() {
+    let table = format!("{AMQP}source = ['sensors/#', 'alarms/#']\n");
+    let routes = "[ingest.readings]\ntopics = ['sensors/#']\n[ingest.events]\ntopics = ['alarms/#']\n";
+    let mut site = Site::offline(&table, &format!("messages_max = 16\n{routes}"));
+    site.publish_to("alarms/plc", [4711]);
+    site.publish(0..40);
+    site.go_online();
+    site.pass(5);
+    assert!(!site.cloud.bodies().contains(&"4711"));
+
+    for replay in advised(&site) {
+        start(&mut site, replay, ReplayScope { only_carried: true, by_arrival: true });
+        site.pass(5);
+    }
+    assert!(site.cloud.bodies().contains(&"4711") && site.status().missed.is_empty());
+}
+
+#[test]
 fn a_replay_by_time_or_of_all_topics_still_sends_alarms_and_only_the_advised_one_waits_for_confirms() {
     for (only_carried, by_arrival) in [(true, true), (true, false), (false, true)] {
         let mut site = site_of(AMQP, false);
