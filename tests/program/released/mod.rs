@@ -24,7 +24,7 @@ use gateway_bench::ledger::Broker as _;
 
 use crate::daemon::{Daemon, free_address};
 
-const NEWEST: &str = "tests/program/released/0.8.0";
+const NEWEST: &str = "tests/program/released/0.9.0";
 
 /// Continues `[storage]`. The row log is so small that most messages wait in `backlog.redb`.
 const CONFIG: &str = r#"gateway_bytes_max = "17MiB"
@@ -42,6 +42,8 @@ retention = ""
 const WITHOUT_LATER_STATE: [&str; 3] = ["0.1.0", "0.2.0", "format-2"];
 /// Those that were made after it, and before `outage_state`.
 const WITHOUT_OUTAGE_STATE: [&str; 4] = ["0.4.0", "0.5.0", "0.6.0", "0.7.0"];
+/// The one that has an outage, but neither the grades of its losses nor the account of its uplink.
+const WITHOUT_ACCOUNT: &str = "0.8.0";
 
 #[test]
 fn state_of_a_clean_stop_opens_whole() {
@@ -108,7 +110,9 @@ fn verify(daemon: &mut Daemon, release: &Path) {
         state::verify(daemon, &[]);
     } else {
         state::verify(daemon, outage_state::LOSSES);
-        outage_state::verify(daemon);
+        // A restored state begins a new account.
+        let is_restored = daemon.folder().join("backup").exists();
+        outage_state::verify(daemon, !is_restored && !release.ends_with(WITHOUT_ACCOUNT));
     }
     later_state::verify(daemon);
 }

@@ -101,7 +101,7 @@ pub fn fill(daemon: &mut Daemon) {
 }
 
 /// Finds all of it in a running gateway, whose alarms have not changed since the recording.
-pub fn verify(daemon: &Daemon) {
+pub fn verify(daemon: &Daemon, has_account: bool) {
     assert!(has_failed_command(daemon));
 
     let panels = list(daemon, "/api/v1/collections/panels/query?format=json");
@@ -115,11 +115,11 @@ pub fn verify(daemon: &Daemon) {
     assert_eq!(well["main"]["kind"], "amount");
     assert_eq!(well["main"]["value"], 7.0);
 
-    verify_spool(daemon);
+    verify_spool(daemon, has_account);
 }
 
 /// Ends the outage. The remote broker gets the alarms and all levels, of which a backfill may repeat some.
-fn verify_spool(daemon: &Daemon) {
+fn verify_spool(daemon: &Daemon, has_account: bool) {
     let queues = list(daemon, "/api/v1/queues");
     assert!(queues.iter().any(|queue| queue["name"] == "amq.uplink.cloud/8" && queue["ready"] == 4));
 
@@ -137,4 +137,15 @@ fn verify_spool(daemon: &Daemon) {
         alarm_count += channel.drain("alarms").len();
         missing.is_empty() && alarm_count == 4
     });
+    if has_account {
+        verify_account(daemon);
+    }
+}
+
+/// Only the recorded account can prove that the backfill has made up for the loss.
+fn verify_account(daemon: &Daemon) {
+    let loss_of =
+        |queue: &str| list(daemon, "/api/v1/losses").into_iter().find(|loss| loss["queue"] == queue).unwrap();
+    assert_eq!(loss_of("wells")["grade"], "asked_for");
+    wait_until("the backfill has ended its loss", || loss_of("amq.uplink.cloud/1")["unacknowledged"] == 0);
 }
