@@ -89,6 +89,9 @@ def unpack(commit: str) -> Path:
     partial.mkdir(parents=True)
     archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=partial, check=True)
+    # Some of the tests ask git for the list of sources.
+    output_of("git", "init", "--quiet", cwd=partial)
+    output_of("git", "add", "--all", "--force", cwd=partial)
     for tools in [".venv", ".node"]:
         (partial / tools).symlink_to(ROOT / tools)
     # A new version number is no difference.
