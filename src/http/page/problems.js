@@ -68,7 +68,7 @@ const urgencyRank = ({ critical, grade }) => (critical ? 0 : 3) + ["minor", "ask
 
 /** @param {Api.Problem[]} problems @param {Api.Incident[]} incidents @param {boolean} showsAll */
 export function showProblems(problems, incidents, showsAll) {
-  const ranked = [...problems].sort((a, b) => urgencyRank(a) - urgencyRank(b));
+  const ranked = problems.toSorted((a, b) => urgencyRank(a) - urgencyRank(b));
   // An incident takes the place of its most severe problem.
   const all = [...new Set(ranked.map(problem => incidents.find(({ uplink }) => uplink === problem.incident) ?? problem))];
   // A line that says "and 1 more" might as well show it.
