@@ -160,11 +160,13 @@ def life(hub, router):
     assert answers()
 
     # The hub moves, and one of its name's new addresses is dead. The router lets only answers in.
-    shell(f"ip address delete {PUBLIC}/24 dev wan; ip address add {MOVED}/24 dev wan")
+    shell(f"ip address delete {PUBLIC}/24 dev wan")
     name_hub(DEAD, MOVED)
     assert board.pass_time(300, lambda: "no answer" in board.state())
     for address in (DEAD, MOVED):
         assert board.pass_time(60, lambda address=address: board.show("endpoints") == f"{address}:51820")
+    # The hub appears only now, since any packet from it would set the board's endpoint and hide the dead address.
+    shell(f"ip address add {MOVED}/24 dev wan")
     assert "refused" in board.connect(HUB, 9) and answers()
 
     # The router's entry for the board's port leads nowhere.
