@@ -298,6 +298,15 @@ impl Client {
         self.unanswered.clear();
     }
 
+    /// The gateway may have freed the identifiers of the publishes that it has not acknowledged.
+    pub fn allow_duplicates(&self, model: &mut Model) {
+        for outbound in self.outbound.iter().filter(|outbound| !outbound.released) {
+            if let Content::Message(instance) = outbound.content {
+                model.replaced(instance);
+            }
+        }
+    }
+
     /// What is still open though all has been quiet: nothing, if all went well.
     pub fn unfinished(&self) -> Check {
         if let Some(outbound) = self.outbound.front() {

@@ -52,6 +52,8 @@ pub struct Machine {
     pub written_anew: u64,
     /// The row log was written anew, and the model does not know it yet.
     pub has_unnoted_rewrite: bool,
+    /// From a failed write to the next batch on flash: the gateway's count of lost messages at the last look.
+    pub lost_in_outage: Option<u64>,
     /// How many readings waited when a flush failed and left the file closed, by the last transaction before it. The
     /// gateway cannot know whether such a flush took effect.
     pub flushes_in_doubt: BTreeMap<u64, u64>,
@@ -90,6 +92,7 @@ impl Machine {
             read_back: 0,
             written_anew: 0,
             has_unnoted_rewrite: false,
+            lost_in_outage: None,
             flushes_in_doubt: BTreeMap::new(),
             dropped_readings: DroppedReadings::default(),
         };
@@ -175,6 +178,9 @@ impl Machine {
             match &answer {
                 StoreAnswer::Persisted(_) if self.mistake == Some(Mistake::ReportEarly) => continue,
                 StoreAnswer::Persisted(_) => closed_at = self.closed.take(),
+                StoreAnswer::Failing(_) => {
+                    self.lost_in_outage.get_or_insert_with(|| self.gateway.broker().counters().lost);
+                }
                 StoreAnswer::Damaged(_) => {
                     self.written_anew += 1;
                     self.has_unnoted_rewrite = true;
@@ -188,6 +194,13 @@ impl Machine {
             answer.deliver(&mut self.gateway, now);
         }
         closed_at
+    }
+
+    /// True when the gateway has dropped a message during an outage of the flash, since the last call.
+    pub fn take_drop_in_outage(&mut self) -> bool {
+        let Some(noted) = &mut self.lost_in_outage else { return false };
+        let lost = self.gateway.broker().counters().lost;
+        std::mem::replace(noted, lost) < lost
     }
 
     /// The gateway learns what the series worker has answered. Without an answer, the worker tries again what has

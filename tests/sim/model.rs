@@ -43,7 +43,7 @@ pub struct Sending {
     /// The connection that carried it is gone, so it is not handled after this.
     pub ended_at: Option<u64>,
     pub sends: u32,
-    /// The publisher's session may have been replaced under way, so each time that it was sent may count.
+    /// The gateway may have forgotten its packet identifier, so each time that it was sent may count.
     pub doubtful: bool,
     /// Its transaction was not committed.
     pub withdrawn: bool,
@@ -327,7 +327,7 @@ impl Model {
         }
     }
 
-    /// Another session may have taken the place of the one that knew of the publish.
+    /// The session that knew of the publish may have been replaced, or may have freed its identifier.
     pub fn replaced(&mut self, instance: Instance) {
         if let Some(sending) = self.at_mut(instance.0).instances.get_mut(instance.1) {
             sending.doubtful = true;

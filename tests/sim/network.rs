@@ -321,6 +321,7 @@ impl World {
     /// What every call of the gateway may leave: connections with output, and things to do, which wait for
     /// the round.
     pub fn after_call(&mut self) {
+        self.note_drops_in_outage();
         while let Some(connection) = self.machine.gateway.poll_dirty() {
             if let Some(link) = self.links.values_mut().find(|link| link.connection == connection) {
                 link.has_output = true;

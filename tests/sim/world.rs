@@ -390,12 +390,23 @@ impl World {
     /// The gateway learns what the store worker has answered.
     pub fn report(&mut self) {
         if let Some(closed_at) = self.machine.report(&mut self.trace, self.now) {
+            self.note_drops_in_outage();
+            self.machine.lost_in_outage.take_if(|_| self.machine.gateway.is_healthy());
             self.wills.persisted(closed_at, &mut self.model);
             self.outcome.batches += 1;
         }
         checker::note_rewrite(self);
         self.kicked = true;
         self.after_call();
+    }
+
+    /// After such a drop the gateway routes the publisher's repeat again, also with QoS 2 (decision 86).
+    pub fn note_drops_in_outage(&mut self) {
+        if self.machine.take_drop_in_outage() {
+            for client in &self.clients {
+                client.allow_duplicates(&mut self.model);
+            }
+        }
     }
 
     /// Time passes, and what is due happens.
