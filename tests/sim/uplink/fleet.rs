@@ -39,9 +39,11 @@ struct Fleet {
     truths: [Truth; 2],
     /// For how long the centre has been connected without a break.
     centre_steady: u64,
-    /// For how long both clones have been so, and for how long the second has been off.
+    /// For how long both clones have been so.
     clones_steady: u64,
-    clone_absent: Option<u64>,
+    /// Which of the two has reported last, and the time since that last changed.
+    last_clone: usize,
+    since_alternation: Option<u64>,
     /// The readings of north.
     published: u64,
     arrived: BTreeSet<String>,
@@ -63,7 +65,8 @@ impl Fleet {
             truths: Default::default(),
             centre_steady: 0,
             clones_steady: 0,
-            clone_absent: None,
+            last_clone: 1,
+            since_alternation: None,
             published: 0,
             arrived: BTreeSet::new(),
         }
@@ -124,10 +127,14 @@ impl Fleet {
     }
 
     fn pass_minute(&mut self) {
-        for board in &mut self.boards {
+        for (index, board) in self.boards.iter_mut().enumerate() {
             board.pass(60);
             board.world.gateway.review_problems(board.world.now);
             for arrival in board.cloud.stored.drain(..) {
+                if arrival.key == "south.gateway.south.status" && self.last_clone != index {
+                    self.last_clone = index;
+                    self.since_alternation = Some(0);
+                }
                 if arrival.key.contains(".gateway.") {
                     self.queue.push(arrival);
                 } else {
@@ -154,7 +161,7 @@ impl Fleet {
 
         let [_, south, clone] = &self.boards;
         self.clones_steady += u64::from(south.is_online && clone.is_online);
-        self.clone_absent = if clone.is_online { Some(0) } else { self.clone_absent.map(|time| time + 1) };
+        self.since_alternation = self.since_alternation.map(|time| time + 1);
     }
 
     fn incident(&self, problem: &str) -> Option<Vec<u8>> {
@@ -178,11 +185,11 @@ impl Fleet {
         }
 
         assert!(self.incident("site_cloned:north").is_none(), "a restart is no clone");
-        let is_settled = |time: u64| time.min(self.centre_steady) >= 4 * INTERVAL + DELAY;
+        let has_lasted = |time: u64, intervals| time.min(self.centre_steady) >= intervals * INTERVAL + DELAY;
         if self.incident("site_cloned:south").is_some() {
-            assert!(self.clone_absent.is_some_and(|time| !is_settled(time)), "there is no clone");
+            assert!(self.since_alternation.is_some_and(|time| !has_lasted(time, 3)), "there is no clone");
         } else {
-            assert!(!is_settled(self.clones_steady), "the clone was missed");
+            assert!(!has_lasted(self.clones_steady, 4), "the clone was missed");
         }
     }
 }
