@@ -194,25 +194,32 @@ impl Fleet {
     }
 }
 
+fn hold(seed: u64) {
+    let random = &mut Random::new(seed);
+    let mut fleet = Fleet::new(random);
+    fleet.pass_minute();
+    for _ in 0..20 {
+        fleet.disturb(random);
+        for _ in 0..if random.below(4) == 0 { 25 } else { 2 + random.below(4) } {
+            fleet.pass_minute();
+            fleet.check();
+        }
+    }
+
+    fleet.centre.go_online();
+    fleet.boards[0].go_online();
+    (0..=INTERVAL).for_each(|_| fleet.pass_minute());
+    let missing = fleet.published - fleet.arrived.len() as u64;
+    assert_eq!(list(&mut fleet.centre).sites[0].lost_unacknowledged, missing);
+    assert_eq!(fleet.incident("site_loss:north").is_some(), missing > 0);
+}
+
 #[test]
 fn the_centre_pages_for_dark_sites_clones_and_losses_and_for_nothing_else() {
-    Seeds::new(0..effort(1, 30)).run(|seed| {
-        let random = &mut Random::new(seed);
-        let mut fleet = Fleet::new(random);
-        fleet.pass_minute();
-        for _ in 0..20 {
-            fleet.disturb(random);
-            for _ in 0..if random.below(4) == 0 { 25 } else { 2 + random.below(4) } {
-                fleet.pass_minute();
-                fleet.check();
-            }
-        }
+    Seeds::new(0..effort(1, 30)).run(hold);
+}
 
-        fleet.centre.go_online();
-        fleet.boards[0].go_online();
-        (0..=INTERVAL).for_each(|_| fleet.pass_minute());
-        let missing = fleet.published - fleet.arrived.len() as u64;
-        assert_eq!(list(&mut fleet.centre).sites[0].lost_unacknowledged, missing);
-        assert_eq!(fleet.incident("site_loss:north").is_some(), missing > 0);
-    });
+#[test]
+fn an_original_that_returns_after_its_clone_has_left_prolongs_the_alarm() {
+    Seeds::listed([2_211_444_501]).run(hold);
 }

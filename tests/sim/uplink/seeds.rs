@@ -28,8 +28,8 @@ struct Run {
     is_orderly: bool,
     /// The answer that the cloud gives to every seventh reading, however often it comes.
     objection: Option<Answer>,
-    /// The messages that were parked at the moment of a cut, which looks like one more hang-up of the cloud.
-    parked_by_cuts: u64,
+    /// The readings that were parked at the moment of a cut, which looks like one more hang-up of the cloud.
+    parked_by_cuts: BTreeSet<u64>,
     published: u64,
     acknowledged: BTreeSet<u64>,
 }
@@ -60,11 +60,17 @@ fn objects_to_sevens(objection: Answer) -> impl FnMut(&Arrival) -> Answer {
     }
 }
 
-/// Returns how many messages the cut has parked.
-fn cut_line(site: &mut Site) -> u64 {
-    let before = site.status().parked_waiting;
+fn parked_readings(site: &Site) -> BTreeSet<u64> {
+    let broker = site.world.gateway.broker();
+    let parked = broker.find_queue("cloud.unroutable", None).into_iter().flat_map(|queue| broker.peek(queue));
+    parked.filter_map(|(held, ..)| serde_json::from_slice(&held.message.body).ok()).collect()
+}
+
+/// Returns the readings that the cut has parked.
+fn cut_line(site: &mut Site) -> BTreeSet<u64> {
+    let before = parked_readings(site);
     site.cut_line();
-    site.status().parked_waiting - before
+    &parked_readings(site) - &before
 }
 
 impl Run {
@@ -120,7 +126,7 @@ impl Run {
             window,
             is_orderly,
             objection,
-            parked_by_cuts: 0,
+            parked_by_cuts: BTreeSet::new(),
             published: 0,
             acknowledged: BTreeSet::new(),
         }
@@ -140,7 +146,7 @@ impl Run {
             50..105 => drop(site.carry_up(bytes)),
             105..150 => drop(site.carry_down(bytes)),
             150..170 => site.world.pass(Duration::from_millis(pick(random, &[5, 300, 2000, 2000, 35_000]))),
-            170..174 => self.parked_by_cuts += cut_line(site),
+            170..174 => self.parked_by_cuts.extend(cut_line(site)),
             174..182 if site.status().in_flight > 0 => {
                 if let Some((dial, session)) = site.abandoned.take() {
                     site.tell(dial, DialEvent::Received(&session.output));
@@ -162,7 +168,7 @@ impl Run {
             190 => {
                 // Long enough for rows to move to the backlog.
                 site.is_online = false;
-                self.parked_by_cuts += cut_line(site);
+                self.parked_by_cuts.extend(cut_line(site));
                 site.world.pass(Duration::from_secs(800));
                 site.is_online = true;
             }
@@ -199,12 +205,9 @@ impl Run {
         }
         let arrived: BTreeSet<u64> =
             self.site.cloud.stored.iter().flat_map(readings).map(|(n, _)| n).collect();
-        let held_up: Vec<_> = self.acknowledged.difference(&arrived).filter(|n| *n % 7 != 0).collect();
-        let status = self.site.status();
-        assert!(
-            held_up.len() as u64 <= self.parked_by_cuts,
-            "{objection:?} holds up {held_up:?}: {status:?}"
-        );
+        let is_due = |number: &&u64| *number % 7 != 0 && !self.parked_by_cuts.contains(number);
+        let held_up: Vec<_> = self.acknowledged.difference(&arrived).filter(is_due).collect();
+        assert!(held_up.is_empty(), "{objection:?} holds up {held_up:?}: {:?}", self.site.status());
         assert_eq!(self.site.world.gateway.broker().loss_receipts().count(), 0);
     }
 
