@@ -52,7 +52,7 @@ pub struct Machine {
     pub written_anew: u64,
     /// The row log was written anew, and the model does not know it yet.
     pub has_unnoted_rewrite: bool,
-    /// From a failed write to the next batch on flash: the gateway's count of lost messages at the last look.
+    /// From a failed write until the flash has caught up: the gateway's count of lost messages at the last look.
     pub lost_in_outage: Option<u64>,
     /// How many readings waited when a flush failed and left the file closed, by the last transaction before it. The
     /// gateway cannot know whether such a flush took effect.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now, Wall};
-use gatewayd_broker::Policy;
+use gatewayd_broker::{FlashFaults, Policy};
 use gatewayd_gateway::{GatewayOutput, StartError};
 use gatewayd_store::{OpenError, StoreError};
 
@@ -391,7 +391,7 @@ impl World {
     pub fn report(&mut self) {
         if let Some(closed_at) = self.machine.report(&mut self.trace, self.now) {
             self.note_drops_in_outage();
-            self.machine.lost_in_outage.take_if(|_| self.machine.gateway.is_healthy());
+            self.machine.lost_in_outage.take_if(|_| !self.machine.gateway.broker().has_outage());
             self.wills.persisted(closed_at, &mut self.model);
             self.outcome.batches += 1;
         }
