@@ -176,7 +176,8 @@ def life(hub, router):
     assert board.pass_time(900, lambda: board.show("listen-port") != stale)
     assert "refused" in board.connect(HUB, 9) and answers()
 
-    # The hub's name has only an IPv6 address.
+    # The hub has only an IPv6 address.
+    shell(f"ip address delete {MOVED}/24 dev wan")
     shell(f"ip link add six up type veth peer name six netns {board.holder.pid}")
     shell("ip address add 2001:db8::1/64 dev six nodad")
     board.shell("ip link set six up; ip address add 2001:db8::2/64 dev six nodad")
