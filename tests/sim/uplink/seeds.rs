@@ -205,7 +205,7 @@ impl Run {
         }
         let arrived: BTreeSet<u64> =
             self.site.cloud.stored.iter().flat_map(readings).map(|(n, _)| n).collect();
-        let is_due = |number: &&u64| *number % 7 != 0 && !self.parked_by_cuts.contains(number);
+        let is_due = |number: &&u64| !number.is_multiple_of(7) && !self.parked_by_cuts.contains(number);
         let held_up: Vec<_> = self.acknowledged.difference(&arrived).filter(is_due).collect();
         assert!(held_up.is_empty(), "{objection:?} holds up {held_up:?}: {:?}", self.site.status());
         assert_eq!(self.site.world.gateway.broker().loss_receipts().count(), 0);
