@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use gatewayd_base::sort::CollectTree;
-use gatewayd_series::{Aggregate, ExactTime, Function, Member, Query, Scan, Value};
+use gatewayd_series::{Aggregate, ExactTime, Frequencies, Function, Member, Query, Scan, Value};
 
 use super::budget::MemoryBudget;
 use super::integral::Integral;
@@ -238,8 +238,7 @@ impl Table<'_> {
                 // a number.
                 let point =
                     if *value == Value::Null { Some(Value::Missing) } else { input.typed(value.clone()) };
-                let is_end = matches!(input.reducer, Some(Reducer::Plain(Function::First | Function::Last)));
-                if is_end && point.is_none() && *value != Value::Missing {
+                if point.is_none() && *value != Value::Missing {
                     mistyped.insert(*column);
                 }
                 let is_empty_count = is_count(input) && *value == Value::Number(0.0);
@@ -251,7 +250,13 @@ impl Table<'_> {
             self.check().is_ok()
         })?;
         self.check()?;
-        mistyped.into_iter().try_for_each(|column| self.pick_within_type(scan, query, column))
+        mistyped.into_iter().try_for_each(|column| match self.plan.inputs[column].reducer {
+            Some(Reducer::Plain(Function::First | Function::Last)) => {
+                self.pick_within_type(scan, query, column)
+            }
+            Some(Reducer::Plain(Function::Mode)) => self.mode_within_type(scan, query, column),
+            _ => Ok(()),
+        })
     }
 
     /// Computes a column of `first` or `last` again, from the values that have its type. The store picks among all
@@ -285,6 +290,38 @@ impl Table<'_> {
             self.columns[column].reverse();
             self.picked.reverse();
         }
+        self.check()
+    }
+
+    /// As [`Table::pick_within_type`], for a column of `mode`.
+    fn mode_within_type(&mut self, scan: &mut Scan<'_>, query: &Query, column: usize) -> Result<(), Error> {
+        let (plan, members) = (self.plan, self.members);
+        let input = &plan.inputs[column];
+        let asked = Query { newest_first: false, ..to_read(plan, query, input.lead) };
+        self.columns[column].clear();
+
+        let end_window = |table: &mut Self, start, counted: Frequencies| {
+            if let Some(mode) = input.typed(counted.mode()) {
+                table.push(start, column, mode);
+            }
+        };
+        let mut start = plan.start(query);
+        let mut counted = Frequencies::default();
+        let field_refs = std::slice::from_ref(&input.field_ref);
+        scan.exact_fields(members, &asked, plan.span(&asked), field_refs, &mut |at, values| {
+            let window = query.every_ms.map(|every_ms| query.alignment.window(every_ms, at.ms).start);
+            if let Some(next) = window.map(ExactTime::of_ms).filter(|next| *next != start) {
+                end_window(self, start, std::mem::take(&mut counted));
+                start = next;
+            }
+            if input.typed(values[0].clone()).is_some() {
+                counted.add((at, 0), &values[0]);
+            }
+            self.budget.set_overhead(counted.bytes());
+            self.check().is_ok()
+        })?;
+        end_window(self, start, counted);
+        self.budget.set_overhead(0);
         self.check()
     }
 

@@ -33,6 +33,7 @@ pub use output::record::{ReportCsv, record_csv, record_time};
 pub use query::aggregate::{Aggregate, Argument, Function};
 pub use query::calculation::{CalculatingSink, Calculation, Columns, NoValue};
 pub use query::condition::{Condition, ConditionError, FieldRef};
+pub use query::frequencies::Frequencies;
 pub use query::gaps::{GapCause, Gaps, SeriesGap, WatchedSource, report_nameless_gaps};
 pub use query::history;
 pub use query::last_fields::{LastFields, LookBack, SoughtFields};

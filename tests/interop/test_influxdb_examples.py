@@ -4,6 +4,7 @@ import itertools
 import json
 import random
 import re
+import statistics
 import tomllib
 
 from helpers.gateway import ROOT
@@ -60,7 +61,7 @@ def test_a_sensor_that_is_unavailable_keeps_its_row(gateway):
     assert values("SELECT last(v) FROM m GROUP BY k") == [[T0, 3]]
 
 
-def test_first_and_last_answer_as_if_texts_among_numbers_were_not_written(gateway):
+def test_first_last_and_mode_answer_as_if_texts_among_numbers_were_not_written(gateway):
     """InfluxDB would have rejected those texts."""
     gateway.start()
     draw = random.Random(chosen_seed(1))
@@ -72,10 +73,36 @@ def test_first_and_last_answer_as_if_texts_among_numbers_were_not_written(gatewa
     for database, kept in [("mixed", lines), ("numbers", [line for line in lines if '"' not in line])]:
         assert call("/write", "\n".join(kept), db=database, precision="ms")[0] == 204
 
-    columns = ["first(v)", "last(v)", "last(v), other", "first(v), last(v), max(v)"]
+    columns = ["first(v)", "last(v)", "last(v), other", "first(v), last(v), max(v)", "mode(v)", "mode(v), last(v)"]
     windows = [f"GROUP BY time(100ms), k fill({fill})" for fill in ("null", "none", "previous", "0")]
     shapes = [*itertools.product(columns, ["", "GROUP BY k", *windows]), *itertools.product(["difference(last(v))"], windows)]
     for (column, groups), order in itertools.product(shapes, ["ASC", "DESC"]):
         span = f"time >= {T0 + draw.randrange(300)}ms AND time < {T0 + 1000 - draw.randrange(300)}ms"
         query = f"SELECT {column} FROM m WHERE {span} {groups} ORDER BY time {order}"
         assert ask(query, db="mixed")["series"] == ask(query, db="numbers")["series"], query
+
+
+def test_mode_is_the_smallest_of_the_most_frequent_values(gateway):
+    gateway.start()
+    draw = random.Random(chosen_seed(1))
+    choices = {
+        "texts": ["on", "on hold", "Error", "Error 2"],
+        "floats": [0.0, -0.0, 9.5, 10.5],
+        "integers": [-(2**53), -(2**53) - 1, 2**53, 2**53 + 1],
+        "booleans": [False, True],
+    }
+    for name, possible in choices.items():
+        groups = [draw.choices(possible, k=draw.randint(1, 6)) for _ in range(60)]
+        suffix = "i" if name == "integers" else ""
+        lines = [
+            f"{name},k={key:02} v={json.dumps(value)}{suffix} {T0 + offset_ms}"
+            for key, group in enumerate(groups)
+            for offset_ms, value in enumerate(group)
+        ]
+        assert call("/write", "\n".join(lines), db="d", precision="ms")[0] == 204
+        found = [row[1:] for row in values(f"SELECT mode(v), count(distinct(v)) FROM {name} GROUP BY k")]
+        assert found == [[min(statistics.multimode(group)), len(set(group))] for group in groups], name
+
+    lines = [f"zeros v={value} {T0 + offset_ms}" for offset_ms, value in enumerate([-0.0, 0, 0, 1, 1])]
+    assert call("/write", "\n".join(lines), db="d", precision="ms")[0] == 204
+    assert values("SELECT mode(v::string) FROM zeros") == [[0, "0"]]

@@ -1,10 +1,9 @@
 //! The running aggregates of one field in one window and group.
 
-use std::collections::BTreeMap;
-
 use crate::encoding::chunk::Moment;
 use crate::query::aggregate::{Aggregate, Argument, Function};
 use crate::query::condition::decimal_near;
+use crate::query::frequencies::Frequencies;
 use crate::query::states::{STATES_MAX, StateTotal, StateTotals};
 use crate::terms::time::ExactTime;
 use crate::terms::value::Value;
@@ -91,15 +90,6 @@ impl Sum {
     }
 }
 
-/// One of the different values of a field.
-#[derive(Clone, Debug)]
-struct Occurrence {
-    /// The earliest reading that has the value.
-    earliest: Moment,
-    count: u64,
-    value: Value,
-}
-
 #[derive(Clone, Debug, Default)]
 struct Extremes {
     min: Extreme,
@@ -151,9 +141,7 @@ struct Statistics {
     held_ms: f64,
     states: StateTotals,
     percentiles: Percentiles,
-    /// The different values, by their JSON text.
-    distinct: BTreeMap<String, Occurrence>,
-    distinct_bytes: usize,
+    frequencies: Frequencies,
 }
 
 impl Cell {
@@ -268,7 +256,7 @@ impl Cell {
             }
         }
         if let Some(statistics) = self.statistics.as_mut().filter(|statistics| statistics.needs.distinct) {
-            statistics.add_distinct(moment, value);
+            statistics.frequencies.add(moment, value);
         }
     }
 
@@ -310,9 +298,9 @@ impl Cell {
         let extreme = |of: &Extreme| of.digits.clone().map_or(Value::Number(of.number), Value::Large);
         Some(Value::of(match aggregate.function {
             Function::Count => self.values as f64,
-            Function::CountDistinct => statistics?.distinct.len() as f64,
-            Function::Distinct => return Some(statistics?.distinct_values()),
-            Function::Mode => return Some(statistics?.mode()),
+            Function::CountDistinct => statistics?.frequencies.distinct_count() as f64,
+            Function::Distinct => return Some(statistics?.frequencies.distinct_values()),
+            Function::Mode => return Some(statistics?.frequencies.mode()),
             Function::First => return Some(self.ends.as_ref()?.first.1.clone()),
             Function::Last => return Some(self.ends.as_ref()?.last.1.clone()),
             Function::TimeAverage if held_ms > 0.0 => area / held_ms,
@@ -367,7 +355,7 @@ impl Statistics {
     fn bytes(&self) -> usize {
         size_of::<Self>()
             + self.percentiles.bytes()
-            + self.distinct_bytes
+            + self.frequencies.bytes()
             + usize::from(self.needs.states) * STATES_MAX * StateTotal::BYTES_MAX
     }
 
@@ -385,32 +373,8 @@ impl Statistics {
         }
     }
 
-    fn add_distinct(&mut self, moment: Moment, value: &Value) {
-        let Occurrence { earliest, count, .. } = self.distinct.entry(value.json()).or_insert_with(|| {
-            self.distinct_bytes += 2 * (size_of::<String>() + value.bytes());
-            Occurrence { earliest: moment, count: 0, value: value.clone() }
-        });
-        *count += 1;
-        *earliest = moment.min(*earliest);
-    }
-
     fn increase(&self) -> f64 {
         in_decimal(self.increase.total(), self.risen_to)
-    }
-
-    fn mode(&self) -> Value {
-        let most = self.distinct.values().reduce(|most, next| {
-            let is_smaller = next.value.number() < most.value.number();
-            let wins = next.count > most.count || (next.count == most.count && is_smaller);
-            if wins { next } else { most }
-        });
-        most.map(|occurrence| occurrence.value.clone()).unwrap_or_default()
-    }
-
-    fn distinct_values(&self) -> Value {
-        let mut values: Vec<_> = self.distinct.values().collect();
-        values.sort_unstable_by_key(|occurrence| occurrence.earliest);
-        Value::List(values.into_iter().map(|occurrence| occurrence.value.clone()).collect())
     }
 }
 

@@ -15,6 +15,7 @@ mod cell;
 pub mod condition;
 pub(crate) mod counter;
 pub(crate) mod default_field;
+pub(crate) mod frequencies;
 pub(crate) mod gaps;
 mod held;
 pub mod history;
