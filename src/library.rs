@@ -207,18 +207,18 @@ pub mod config {
 }
 
 pub mod documents {
-    pub use gatewayd_documents::compat::{Alarm, Alarms, Loss, Reloaded, Trace, UplinkStatus};
+    pub use gatewayd_documents::compat::{Alarm, Alarms, Loss, Queue, Reloaded, Trace, UplinkStatus};
     pub use gatewayd_documents::compat::{Problem, Published, QueuedMessage, RuleRun, RuleStatus, Status};
     pub use gatewayd_documents::{
         Acknowledged, AclLines, Ban, BanAdded, Binding, Caller, Certificate, Cleared, Client, Clock,
         Collection, Configuration, Connections, Death, Declared, Deleted, Denial, Disconnect, Document,
         Error, ErrorLane, Example, Exchange, FailingRoute, Finding, Flash, FollowedMessage, Forgotten,
         Kicked, LatestReading, Lifted, Listener, Login, Logout, Lost, MalformedPayload, Member, NearMiss,
-        Overview, Page, Pager, Publisher, Purged, Queue, QueueFill, QueueMinute, Readings, Recovery,
-        ReloadRefused, Remedy, Removals, Report, Retained, RetainedMessage, RetainedValue, RuleMessage,
-        Selection, Series, Session, SessionDetails, SessionRemoved, Sessions, Settled, Shape, Step,
-        Subscription, TakenMessage, Topic, TopicNode, Topology, TracedPayload, TracedSeries, Traffic,
-        TrafficPeriod, UplinkTest, UplinkTestStep, User,
+        Overview, Page, Pager, Publisher, Purged, QueueFill, QueueMinute, Readings, Recovery, ReloadRefused,
+        Remedy, Removals, Report, Retained, RetainedMessage, RetainedValue, RuleMessage, Selection, Series,
+        Session, SessionDetails, SessionRemoved, Sessions, Settled, Shape, Step, Subscription, TakenMessage,
+        Topic, TopicNode, Topology, TracedPayload, TracedSeries, Traffic, TrafficPeriod, UplinkTest,
+        UplinkTestStep, User,
     };
     pub mod json {
         pub use gatewayd_documents::json::{Object, float, put_array, quoted};

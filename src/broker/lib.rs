@@ -88,7 +88,9 @@ pub use calls::late_delivery::LateDelivery;
 pub use calls::loss_grades::LossGrades;
 pub use calls::memos::MemoSpace;
 pub use calls::moves::{MoveObstacle, MoveReport, MoveRules, MoveStep, QueueMove};
-pub use calls::progress::{QueueProgress, take_progress};
+pub use calls::progress::{
+    QueueConsumers, QueueProgress, UnacknowledgedDelivery, queue_consumers, take_progress,
+};
 pub use calls::reading_memory::bound_reading_memory;
 pub use calls::service_subscriptions::{
     ServiceMessage, ServiceSubscription, ServiceSubscriptions, SubscribingService, SubscriptionMode,

@@ -265,6 +265,7 @@ impl Show {
                 match find(request.method, path).map(|(route, _)| route.operation) {
                     Ok(Operation::Collections | Operation::Collection) => Self::Usage,
                     Ok(Operation::Losses) => Self::Columns(crate::losses::LOSS_COLUMNS),
+                    Ok(Operation::Queues) => Self::Columns(crate::queue::QUEUE_COLUMNS),
                     Ok(Operation::Trace) => Self::Trace,
                     Ok(Operation::PeekQueue) => Self::Columns(crate::peek::MESSAGE_COLUMNS),
                     Ok(Operation::Uplink(_)) => Self::Uplinks,

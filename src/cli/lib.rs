@@ -33,6 +33,7 @@ mod printer;
 mod profile;
 mod program;
 mod progress;
+mod queue;
 mod record;
 mod reload;
 mod remote;

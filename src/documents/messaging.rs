@@ -51,6 +51,26 @@ documents! {
         pub in_per_s: f64,
         /// Messages a second that were consumed from it, over the last ten seconds.
         pub out_per_s: f64,
+        /// The first 16 clients that take its messages, the one with the oldest unacknowledged delivery first.
+        pub consumer_clients: Vec<QueueConsumer>,
+        /// When a consumer last acknowledged a message; null if none has since the start.
+        pub last_acknowledged_at_ms: Option<u64>,
+    }
+
+    /// A client that takes messages from a queue.
+    pub struct QueueConsumer {
+        /// MQTT client identifier, or AMQP connection name; empty for an HTTP worker or an uplink.
+        pub client_identifier: String,
+        /// User that it logged in as.
+        pub user_name: Option<String>,
+        /// Protocol that it speaks, or `uplink`.
+        pub protocol: String,
+        /// Its address and port; null for an HTTP worker or an uplink.
+        pub peer: Option<String>,
+        /// Messages delivered to it and not acknowledged yet.
+        pub in_flight: usize,
+        /// How long it has held the oldest of these messages.
+        pub held_ms: Option<u64>,
     }
 
     /// A connected client.

@@ -18,7 +18,7 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{BrokerStatus, Policy, QueueKind, RecoverySummary};
 use gatewayd_config::Config;
-use gatewayd_documents::compat::{Loss, QueuedMessage, Trace, UplinkStatus, reshaped};
+use gatewayd_documents::compat::{Loss, Queue, QueuedMessage, Trace, UplinkStatus, reshaped};
 use gatewayd_documents::{self as documents, Page, Selection};
 use gatewayd_protocols::compat::PageRequest;
 use gatewayd_protocols::stream::ReaderId;
@@ -194,8 +194,9 @@ impl Gateway {
         kind: Option<&str>,
         order: Option<&str>,
         selection: &Selection,
-    ) -> Page<documents::Queue> {
-        self.view().queues(now, kind, order, selection)
+    ) -> Page<Queue> {
+        let Page { rows, total } = self.view().queues(now, kind, order, selection);
+        Page { rows: reshaped(&rows), total }
     }
 
     /// See [`View::clients`](crate::View::clients).

@@ -1,13 +1,16 @@
 //! Reports whether the consumers of each queue make progress. The caller keeps the time.
 
+use std::collections::BTreeMap;
+
 use gatewayd_base::ids::QueueId;
 use gatewayd_base::time::Mono;
 
 use crate::Broker;
 use crate::queue::Queue;
+use crate::queue::entry::Flight;
 use crate::queue::named::Consumer;
 use crate::terms::client::{Client, Service};
-use crate::terms::queue::QueueIndex;
+use crate::terms::queue::{NEVER, QueueIndex};
 
 /// A queue that holds messages.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +36,52 @@ pub fn take_progress(broker: &mut Broker, now: Mono) -> impl Iterator<Item = Que
             has_progressed,
         })
     })
+}
+
+/// Who takes messages from a queue, and which deliveries they still hold.
+#[derive(Debug, Default)]
+pub struct QueueConsumers {
+    /// The client and the handle of each consumer.
+    pub attached: Vec<(Client, u64)>,
+    pub unacknowledged: Vec<UnacknowledgedDelivery>,
+    /// `None` if no consumer has acknowledged a message since the start.
+    pub acknowledged_at: Option<Mono>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct UnacknowledgedDelivery {
+    pub tag: u64,
+    /// `None` if the message was polled, or its consumer has left.
+    pub client: Option<Client>,
+    pub sent_at: Mono,
+}
+
+/// The consumers of a queue or session. Those of a stream are its readers, each of which has a queue of its own.
+#[must_use]
+pub fn queue_consumers(broker: &Broker, index: QueueIndex) -> QueueConsumers {
+    let mut found = QueueConsumers::default();
+    let readers = broker.queue(index).and_then(Queue::log).into_iter().flat_map(|log| &log.readers);
+    for queue in [&index].into_iter().chain(readers).filter_map(|index| broker.queue(*index)) {
+        let of_session = queue.consumer().map(|attached| Client::Connection(attached.connection));
+        found.attached.extend(of_session.map(|client| (client, 0)));
+        let mut by_serial = BTreeMap::new();
+        for Consumer { subscriber, serial, .. } in
+            queue.named().into_iter().flat_map(|named| &named.consumers)
+        {
+            found.attached.push((subscriber.client, subscriber.handle));
+            by_serial.insert(*serial, subscriber.client);
+        }
+
+        for delivery in &queue.in_flight {
+            if let Flight::Sent(sent_at) = delivery.flight {
+                let client = of_session.or_else(|| by_serial.get(&delivery.consumer).copied());
+                found.unacknowledged.push(UnacknowledgedDelivery { tag: delivery.tag, client, sent_at });
+            }
+        }
+        found.acknowledged_at =
+            found.acknowledged_at.max(Some(queue.acknowledged_at).filter(|at| *at != NEVER));
+    }
+    found
 }
 
 /// A consumer may work on one message for as long as it likes. Its further deliveries count as waiting, because

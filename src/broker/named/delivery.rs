@@ -248,6 +248,7 @@ impl Queue {
     ) -> u64 {
         if settled {
             self.has_progressed.set(true);
+            self.acknowledged_at = context.now.mono;
             context.counters.settled += 1;
             context.trace(TraceStep::Acknowledged, &self.name, &entry.held, "it asked not to be waited for");
             self.discharge(&entry);
@@ -331,6 +332,7 @@ impl Queue {
         match settlement {
             Settlement::Accept => {
                 self.has_progressed.set(true);
+                self.acknowledged_at = context.now.mono;
                 if let Flight::Sent(at) = flight {
                     self.settled_after(at, context.now.mono);
                 }

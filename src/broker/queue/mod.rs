@@ -180,6 +180,8 @@ pub(crate) struct Queue {
     pub settle_us: u64,
     /// A consumer has acknowledged or rejected a message since [`crate::take_progress`] last looked.
     pub has_progressed: Cell<bool>,
+    /// When a consumer last acknowledged a message; [`NEVER`] if none has since the start.
+    pub acknowledged_at: Mono,
     pub dropped: u64,
     /// Copies that it took since the start, those that went straight to a consumer included. Wraps.
     pub entered: u32,
@@ -212,6 +214,7 @@ impl Queue {
             timer_at: NEVER,
             settle_us: 0,
             has_progressed: Cell::new(false),
+            acknowledged_at: NEVER,
             dropped: 0,
             entered: 0,
             in_flight_bytes: 0,

@@ -318,6 +318,7 @@ impl Queue {
         // Only the client's own answers name an assurance.
         if assurance.is_some() {
             self.has_progressed.set(true);
+            self.acknowledged_at = context.now.mono;
         }
         if let Flight::Sent(at) = in_flight.flight {
             self.settled_after(at, context.now.mono);

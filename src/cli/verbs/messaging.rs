@@ -4,28 +4,13 @@ use crate::argument::{Argument, Kind, WATCH, parameter, word};
 use crate::losses::RECEIPTS;
 use crate::peek::MESSAGES;
 use crate::printer::Layout::{Columns, Count, TextInZone};
+use crate::queue::QUEUE_LIST;
 use crate::trace::trace_text;
 use crate::verb::{Verb, ask, group};
 use gatewayd_http::routes::{InventoryOperation, Operation};
 
 const QUEUE: Argument = word("QUEUE", "Name of the queue or session");
 const QUEUE_KIND: Argument = parameter("kind").of(Kind::Choice(&["queue", "session"]));
-const QUEUE_COLUMNS: &[&str] = &[
-    "name",
-    "kind",
-    "ready",
-    "in_flight",
-    "bytes",
-    "fill_percent",
-    "oldest_ms",
-    "full_in_s",
-    "consumers",
-    "overflow",
-    "dropped",
-    "in_per_s",
-    "out_per_s",
-    "state",
-];
 const CLIENT_COLUMNS: &[&str] = &[
     "connection",
     "client_identifier",
@@ -61,7 +46,7 @@ pub(super) const QUEUES: Verb = group(
     "queue",
     "Inspect, purge and delete queues, and move their messages",
     &[
-        ask("ls", Operation::Queues, Columns(QUEUE_COLUMNS))
+        ask("ls", Operation::Queues, QUEUE_LIST)
             .only(&[parameter("search")])
             .examples(&["gatewayd queue ls", "gatewayd queue ls --search line-3 --json"]),
         ask("peek", Operation::PeekQueue, MESSAGES)

@@ -132,7 +132,7 @@ pub(super) async fn status(core: &Core, caller: Option<&Caller>) -> Response {
     let alarms = core.gateway().rules().overview(caller.and_then(|caller| caller.allowed.as_ref()));
     let mut status = documents::Status { collections, alarms, ..core.gateway().view().status(now) };
     if caller.is_some_and(|caller| caller.is_restricted(core)) {
-        scope::redact_status(&mut status);
+        scope::redact_status(core, &mut status);
     }
     ok(&status)
 }

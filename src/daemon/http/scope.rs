@@ -32,7 +32,7 @@ pub(super) fn check(core: &Core, call: &Call, caller: &Caller) -> Result<(), Api
 }
 
 /// Takes the topics and fields of devices out of the problems. Each problem stays, so health is the same for all.
-pub(super) fn redact_status(status: &mut Status) {
+pub(super) fn redact_status(core: &Core, status: &mut Status) {
     for problem in &mut status.problems {
         let Some(summary) = ProblemKind::named(&problem.name).and_then(redacted_summary) else { continue };
         if problem.subject == ProblemKind::SetpointUnknown.subject() {
@@ -48,7 +48,7 @@ pub(super) fn redact_status(status: &mut Status) {
                 .clone_into(&mut problem.advice);
         }
     }
-    for uplink in status.uplinks.iter_mut().filter(|uplink| may_quote_message(uplink)) {
+    for uplink in status.uplinks.iter_mut().filter(|uplink| may_quote_message(core, uplink)) {
         let incident = status.incidents.iter_mut().find(|incident| incident.uplink == uplink.name);
         if let Some((incident, reason)) = incident.zip(uplink.reason.as_ref()) {
             incident.what = incident.what.replace(reason, WITHHELD);
@@ -97,18 +97,24 @@ pub(super) fn drivers(core: &Core, caller: &Caller) -> Vec<DriverStatus> {
 
 /// The status of an uplink as the caller may see it.
 pub(super) fn uplink(core: &Core, caller: &Caller, mut status: UplinkStatus) -> UplinkStatus {
-    if may_quote_message(&status) && caller.is_restricted(core) {
+    if may_quote_message(core, &status) && caller.is_restricted(core) {
         redact_uplink(&mut status);
     }
     status
 }
 
 /// Whether the reason may be the refusal of a message, which names its topic.
-fn may_quote_message(uplink: &UplinkStatus) -> bool {
+fn may_quote_message(core: &Core, uplink: &UplinkStatus) -> bool {
     match uplink.state.as_str() {
-        "down" | "paused" | "removed" => false,
+        "paused" | "removed" => false,
+        // A remote broker may close the connection because of a message. The earlier steps send none.
+        "down" => uplink.reason.as_ref().is_some_and(|reason| reason.starts_with(Step::Transfer.name())),
         "blocked" | "throttled" => true,
-        _ => uplink.returned > 0 || uplink.parked_waiting > 0,
+        _ => {
+            uplink.returned > 0
+                || uplink.parked_waiting > 0
+                || core.gateway().uplinks().has_discarded_topic(&uplink.name)
+        }
     }
 }
 
@@ -127,23 +133,78 @@ pub(super) fn redact_uplink_test(test: &mut UplinkTest) {
     }
 }
 
-/// What stands in for the sentence of a problem that quotes devices.
+/// What stands in for the sentence of a problem that quotes devices. The match has no catch-all, so that each new
+/// kind must say whether it does.
 const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
+    use ProblemKind as K;
     match kind {
-        ProblemKind::QueueUnreadable => Some("its consumers may read none of its messages"),
-        ProblemKind::ReadingsDenied => Some("the ACL keeps denying its readings"),
-        ProblemKind::SitesMerged => Some("several gateways feed one series"),
-        ProblemKind::DeviceClock => Some("a device sends wrong timestamps"),
-        ProblemKind::RuleFault => Some("some readings or messages were not handled"),
-        ProblemKind::RuleWithoutReadings => Some("one of its topics has had no reading"),
-        ProblemKind::RuleWithoutFields => Some("its readings lack a field that it needs"),
-        ProblemKind::TileUnwatched => Some("its limits do not watch it"),
-        ProblemKind::DriverProblem => Some("it reports a problem"),
-        ProblemKind::DriverFieldsFailing => Some("its readings lack fields"),
-        ProblemKind::SetpointUnknown => Some("the result of a write is unknown"),
-        ProblemKind::SetpointDiffers => Some("a device has not taken its value"),
-        ProblemKind::SetpointConflict => Some("rules keep reversing each other"),
-        ProblemKind::SetpointLimit => Some("a device has reached per_day_max"),
-        _ => None,
+        K::QueueUnreadable => Some("its consumers may read none of its messages"),
+        K::ReadingsDenied => Some("the ACL keeps denying its readings"),
+        K::SitesMerged => Some("several gateways feed one series"),
+        K::DeviceClock => Some("a device sends wrong timestamps"),
+        K::RuleFault => Some("some readings or messages were not handled"),
+        K::RuleWithoutReadings => Some("one of its topics has had no reading"),
+        K::RuleWithoutFields => Some("its readings lack a field that it needs"),
+        K::TileUnwatched => Some("its limits do not watch it"),
+        K::DriverProblem => Some("it reports a problem"),
+        K::DriverFieldsFailing => Some("its readings lack fields"),
+        K::SetpointUnknown => Some("the result of a write is unknown"),
+        K::SetpointDiffers => Some("a device has not taken its value"),
+        K::SetpointConflict => Some("rules keep reversing each other"),
+        K::SetpointLimit => Some("a device has reached per_day_max"),
+        K::SetpointFailed => Some("a rule has not set a device"),
+        K::UplinkUnrouted => Some("the remote broker discards messages that nobody has subscribed to"),
+        // These name only queues, users, sites and settings. For a troubled uplink, `may_quote_message` decides.
+        K::UplinkTroubled
+        | K::FlashFails
+        | K::ReadingsNotStored
+        | K::FlashUnreadable
+        | K::FileDamaged
+        | K::FlashWorn
+        | K::NoRoom
+        | K::DiskLow
+        | K::StateInMemory
+        | K::BudgetOverspent
+        | K::Loss
+        | K::MinorLoss
+        | K::QueueFilling
+        | K::ConsumerStalled
+        | K::ListenerClosed
+        | K::ClientsRefused
+        | K::ClockUntrusted
+        | K::CertificateEnded
+        | K::CertificateEnding
+        | K::CertificateUnfit
+        | K::SettingsWrong
+        | K::SettingsNotLoaded
+        | K::RestartNeeded
+        | K::FileExposed
+        | K::RightsForNobody
+        | K::NotDeclared
+        | K::FutileBinding
+        | K::RouteMalformed
+        | K::ReadingsOverdue
+        | K::LastValuesFull
+        | K::RuleStalled
+        | K::RuleWaitsForClock
+        | K::RuleInput
+        | K::BusDown
+        | K::UnitSilent
+        | K::FieldsFailing
+        | K::PollSkipping
+        | K::DriverDown
+        | K::DriverSilent
+        | K::DriverBadLines
+        | K::DriverFlooding
+        | K::DriverSkipping
+        | K::UplinkBehind
+        | K::DownlinkRejecting
+        | K::SpoolFilling
+        | K::MessagesParked
+        | K::ReportRefused
+        | K::SiteDark
+        | K::SiteLoss
+        | K::SiteCloned
+        | K::SitesFull => None,
     }
 }

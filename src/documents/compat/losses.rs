@@ -1,8 +1,7 @@
 //! A loss receipt as it was in 0.7.0, and the trace that holds it.
 
-use crate::{
-    Denial, NearMiss, Publisher, Queue, RetainedValue, Step, TracedPayload, TracedSeries, documents,
-};
+use super::Queue;
+use crate::{Denial, NearMiss, Publisher, RetainedValue, Step, TracedPayload, TracedSeries, documents};
 
 documents! {
     /// Where the messages of a topic go.

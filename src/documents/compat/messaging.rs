@@ -1,8 +1,54 @@
-//! The documents of messages as they were in 0.6.0.
+//! The documents of messages as they were in 0.6.0, and a queue as it was in 0.9.0.
 
 use crate::documents;
 
 documents! {
+    /// An AMQP queue or stream, an MQTT session, or the intake of a collection.
+    pub struct Queue {
+        /// Queue name, or client identifier of the session.
+        pub name: String,
+        /// `queue` or `stream` (AMQP), `session` (MQTT) or `collection`.
+        pub kind: String,
+        /// Consumers that take messages from it.
+        pub consumers: usize,
+        /// It survives a restart.
+        pub durable: bool,
+        /// A client is connected to it.
+        pub connected: bool,
+        /// Topic filters of the session.
+        pub subscriptions: usize,
+        /// Messages that wait for delivery, or that a stream keeps.
+        pub ready: usize,
+        /// Messages delivered and not acknowledged yet.
+        pub in_flight: usize,
+        /// Size of its messages.
+        pub bytes: u64,
+        /// Its limit in messages.
+        pub messages_max: u32,
+        /// Its limit in bytes.
+        pub bytes_max: u64,
+        /// Offset of a stream's oldest message.
+        pub first_offset: Option<u64>,
+        /// Offset that a stream's next message will get.
+        pub next_offset: Option<u64>,
+        /// Share of its limit in messages or bytes, whichever is nearer.
+        pub fill_percent: u64,
+        /// Age of the oldest message.
+        pub oldest_ms: Option<u64>,
+        /// Estimated time until it reaches its limit.
+        pub full_in_s: Option<u64>,
+        /// What it does at its limit: `drop_oldest` or `reject`.
+        pub overflow: String,
+        /// Messages that it dropped since the start.
+        pub dropped: u64,
+        /// `dropping` if it lost messages within the last minute, `full` if it is at its limit, else `ok`.
+        pub state: String,
+        /// Messages a second that entered it, over the last ten seconds.
+        pub in_per_s: f64,
+        /// Messages a second that were consumed from it, over the last ten seconds.
+        pub out_per_s: f64,
+    }
+
     /// A message in a queue.
     pub struct QueuedMessage {
         /// Topic, or routing key with `/` between its words.

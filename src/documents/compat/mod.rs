@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use crate::Document;
 pub use alarms::{Alarm, Alarms};
 pub use losses::{Loss, Trace};
-pub use messaging::{Published, QueuedMessage};
+pub use messaging::{Published, Queue, QueuedMessage};
 pub use reload::Reloaded;
 pub use rules::{RuleRun, RuleStatus};
 pub use status::{Problem, Status};

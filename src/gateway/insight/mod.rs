@@ -5,6 +5,7 @@
 pub(crate) mod acknowledgements;
 mod activity;
 pub(crate) mod client_errors;
+mod consumers;
 mod denials;
 mod device_topics;
 mod disconnects;

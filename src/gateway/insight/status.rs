@@ -132,11 +132,11 @@ impl View<'_> {
     pub(super) fn queue_documents(&self, now: Now) -> impl Fn(&QueueStatus) -> documents::Queue {
         let dropping = self.dropping_queues(now);
         move |queue| {
-            queue_document(
-                queue,
-                self.insight.samples.activity.of_queue(queue),
-                dropping.contains(&*queue.name),
+            let rates = self.insight.samples.activity.of_queue(queue);
+            self.with_consumers(
                 now,
+                queue,
+                queue_document(queue, rates, dropping.contains(&*queue.name), now),
             )
         }
     }
@@ -425,6 +425,7 @@ fn queue_document(queue: &QueueStatus, rates: Rates, is_dropping: bool, now: Now
         state: state.to_owned(),
         in_per_s: rates.in_per_s,
         out_per_s: rates.out_per_s,
+        ..documents::Queue::default()
     }
 }
 

@@ -2,19 +2,25 @@
 //! the topic. Each step on the way shows how many messages reached it, the last example, and the setting that
 //! governs it.
 
+use std::time::Duration;
+
 use gatewayd_auth::{Denial, Denied};
+use gatewayd_base::text::excerpt;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::matches_text;
+use gatewayd_base::units::show_duration;
 use gatewayd_broker::{
     LossGrades, Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR,
     Watch,
 };
 use gatewayd_documents::{
-    self as documents, Collection, Example, RetainedValue, Step, Trace, TracedPayload, TracedSeries,
+    self as documents, Collection, Example, Queue, RetainedValue, Step, Trace, TracedPayload, TracedSeries,
+    UplinkStatus,
 };
 
 use super::View;
 use super::figures::fill;
+use super::incidents::uplink_of;
 
 /// The most topics of a filter whose takers and series are looked up.
 pub(crate) const TOPICS_MAX: usize = 32;
@@ -27,14 +33,15 @@ impl View<'_> {
         let losses = self
             .broker
             .graded_losses()
-            .filter(|loss| takers.iter().any(|taker| taker.name == loss.receipt.queue))
+            .filter(|loss| takers.iter().any(|taker| is_part_of(&loss.receipt.queue, taker)))
             .map(|loss| self.graded_document(&loss))
             .collect();
         let retained = self.broker.retained_value(topic).map(|held| RetainedValue {
             payload: String::from_utf8_lossy(&held.message.body).into_owned(),
             received_at_ms: held.message.received_at.0,
         });
-        let advice = self.advice(takers, !denials.is_empty());
+        let (documents, advice) = self.describe_takers(now, takers);
+        let advice = self.advice(advice, takers, !denials.is_empty());
         let collections = takers.iter().any(|taker| taker.kind == QueueKind::Collection);
         let steps = self.steps(watch, topic, collections);
         Trace {
@@ -44,7 +51,7 @@ impl View<'_> {
             watched_on_s: WATCHED_FOR.as_secs(),
             steps,
             publishers: watch.publishers.iter().map(publisher_document).collect::<Vec<_>>(),
-            takers: takers.iter().map(self.queue_documents(now)).collect::<Vec<_>>(),
+            takers: documents,
             retained,
             denials,
             refused_logins: logins,
@@ -54,8 +61,28 @@ impl View<'_> {
         }
     }
 
-    fn advice(&self, takers: &[QueueStatus], denied: bool) -> Vec<String> {
-        let mut advice: Vec<String> = takers.iter().flat_map(advice_of).collect();
+    /// The document of each taker, and the advice about them. A spool takes its topics through a queue that has neither
+    /// messages nor consumers, so its figures are those of its uplink.
+    fn describe_takers(&self, now: Now, takers: &[QueueStatus]) -> (Vec<Queue>, Vec<String>) {
+        let has_spool = takers.iter().any(|taker| spool_owner(taker).is_some());
+        let uplinks = if has_spool { self.uplink_status(now) } else { Vec::new() };
+        let document_of = self.queue_documents(now);
+        let (mut documents, mut advice) = (Vec::new(), Vec::new());
+        for taker in takers {
+            let document = document_of(taker);
+            if let Some(uplink) = uplinks.iter().find(|uplink| spool_owner(taker) == Some(&uplink.name)) {
+                advice.push(uplink_sentence(uplink));
+                documents.push(spool_document(document, uplink));
+            } else {
+                advice.extend(advice_of(taker));
+                advice.extend(holder_sentence(now, &document));
+                documents.push(document);
+            }
+        }
+        (documents, advice)
+    }
+
+    fn advice(&self, mut advice: Vec<String>, takers: &[QueueStatus], denied: bool) -> Vec<String> {
         if takers.is_empty() {
             advice.push(
                 "no session, queue or route wants this topic: messages are acknowledged and dropped; subscribe, bind to \
@@ -271,4 +298,60 @@ fn advice_of(taker: &QueueStatus) -> Vec<String> {
         advice.push(format!("{name}: it was full, {what} ({} so far); its bound is {key}", taker.dropped));
     }
     advice
+}
+
+/// The uplink whose spool a taker is. An MQTT client may have any name.
+fn spool_owner(taker: &QueueStatus) -> Option<&str> {
+    uplink_of(&taker.name).filter(|_| taker.kind == QueueKind::Named)
+}
+
+/// Whether a queue is the taker itself, or a segment of its spool.
+fn is_part_of(queue: &str, taker: &QueueStatus) -> bool {
+    *taker.name == *queue || spool_owner(taker).is_some_and(|uplink| uplink_of(queue) == Some(uplink))
+}
+
+/// Leaves the uplink's reason out, since it may name a topic that the caller may not read.
+fn uplink_sentence(uplink: &UplinkStatus) -> String {
+    let UplinkStatus { name, state, waiting_messages, .. } = uplink;
+    let hint = if uplink.reason.is_some() { "; gatewayd uplink ls says more" } else { "" };
+    format!("uplink {name} is {state}; {waiting_messages} messages wait{hint}")
+}
+
+fn spool_document(head: Queue, uplink: &UplinkStatus) -> Queue {
+    let count = |messages: u64| usize::try_from(messages).unwrap_or(usize::MAX);
+    let connected = ["running", "blocked", "throttled"].contains(&uplink.state.as_str());
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the fill is from 0 to 1")]
+    let fill_percent = (uplink.fill * 100.0) as u64;
+    Queue {
+        connected,
+        consumers: connected.into(),
+        ready: count(uplink.waiting_messages.saturating_sub(uplink.in_flight)),
+        in_flight: count(uplink.in_flight),
+        bytes: uplink.waiting_bytes,
+        fill_percent,
+        oldest_ms: uplink.oldest_age_ms,
+        full_in_s: uplink.full_in_s,
+        dropped: uplink.dropped,
+        ..head
+    }
+}
+
+/// Names the client that has held a delivery for longest, while other messages wait.
+fn holder_sentence(now: Now, queue: &Queue) -> Option<String> {
+    let holder = queue.consumer_clients.first().filter(|_| queue.ready > 0)?;
+    let span = |ms: u64| show_duration(Duration::from_secs(ms / 1000));
+    let names = [Some(&holder.client_identifier), holder.user_name.as_ref(), holder.peer.as_ref()];
+    let name = names.into_iter().flatten().find(|name| !name.is_empty()).unwrap_or(&holder.protocol);
+    let last = queue.last_acknowledged_at_ms.map_or_else(
+        || "nothing has been acknowledged since the start".to_owned(),
+        |at_ms| format!("the last acknowledgement was {} ago", span(now.wall.0.saturating_sub(at_ms))),
+    );
+    Some(format!(
+        "{} {}: {} holds {} messages, the oldest for {}; {last}",
+        queue.kind,
+        queue.name,
+        excerpt(name),
+        holder.in_flight,
+        span(holder.held_ms?)
+    ))
 }

@@ -115,6 +115,12 @@ function sessionFigures(session) {
   ];
 }
 
+/** @param {Api.QueueConsumer} consumer */
+function consumerLine({ client_identifier: client, user_name: user, peer, protocol, in_flight: held, held_ms: heldMs }) {
+  const name = shortened([client, user, peer ?? protocol].filter(Boolean).join(", "), 200);
+  return held > 0 ? `${name}: ${count(held)} unacked for ${duration(heldMs)}` : name;
+}
+
 /** @param {Api.Queue} queue */
 function queueFigures(queue) {
   const figure = figuresOf("Queue", queue);
@@ -126,6 +132,8 @@ function queueFigures(queue) {
     figure("fill", "fill_percent", percent => `${percent} %`),
     figure("oldest", "oldest_ms", duration),
     figure("consumers", "consumers", count),
+    figure("taken by", "consumer_clients", clients => (clients.length > 0 ? stacked(...clients.map(consumerLine)) : NONE)),
+    figure("last ack", "last_acknowledged_at_ms", time => (time === null ? NONE : localTime(time))),
     figure("when full", "overflow", words),
     figure("dropped", "dropped", count),
   ];

@@ -113,6 +113,16 @@ impl Service for Workers {
 }
 
 impl Workers {
+    /// The user of the waiting request with this consumer handle.
+    pub(crate) fn take_user(&self, handle: u64) -> Option<&Option<String>> {
+        self.takes.get(&handle).map(|take| &take.user)
+    }
+
+    /// The user who holds the delivery with this tag.
+    pub(crate) fn lease_user(&self, tag: u64) -> Option<&Option<String>> {
+        self.leases.get(&tag).map(|lease| &lease.user)
+    }
+
     /// Begins to collect up to `limit` messages. [`Workers::finish_take`] or [`Workers::abandon_take`] must
     /// follow.
     ///
