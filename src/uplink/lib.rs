@@ -393,8 +393,7 @@ impl Uplinks {
             .message_bytes_max
             .saturating_mul(UNSENT_MESSAGES_MAX)
             .saturating_add(UNSENT_SPARE_BYTES);
-        let waits_for_flash = receiver.owes_too_much() || receiver.owes() && broker.is_congested();
-        !waits_for_flash && self.output(dial).is_some_and(|output| output.len() < unsent_bytes_max)
+        !receiver.is_full(broker) && self.output(dial).is_some_and(|output| output.len() < unsent_bytes_max)
     }
 
     /// The configuration of an uplink, with its placeholders filled.

@@ -44,6 +44,8 @@ pub(super) struct Machine {
     /// The time in which messages from the far end could arrive, up to `heard_at`, when its last bytes came.
     pub listened: Duration,
     pub heard_at: Mono,
+    /// The receiver was full at the end of the last poll, so the connection has not been read since.
+    was_receiver_full: bool,
     pub sources: Sources,
     pub saved: SavedState,
     pub logged: LoggedState,
@@ -279,6 +281,12 @@ impl Machine {
 
     fn poll_connection(&mut self, context: &mut UplinkContext<'_>) -> Result<(), Failure> {
         let Some(connection) = &mut self.connector.connection else { return Ok(()) };
+        // The far end's heartbeats may be waiting in the socket. The silence proves nothing about the far end, or about
+        // the sites whose reports it holds.
+        if self.was_receiver_full || self.receiver.is_full(context.broker) {
+            connection.link.reset_silence(context.now.mono);
+            self.heard_at = context.now.mono;
+        }
         if connection.link_timeout().is_some_and(|at| at <= context.now.mono) {
             connection.link.handle_timeout(context.now, &mut connection.wire)?;
         }
@@ -290,6 +298,7 @@ impl Machine {
         let may_send =
             connection.blocked.is_none() && !is_leaving && !connection.is_receive_only && !self.saved.paused;
         self.take_events(context, false);
+        self.was_receiver_full = self.receiver.is_full(context.broker);
         self.wake(self.receiver.poll_timeout(context));
         if may_send && self.connector.ready().is_some() {
             self.send(context);

@@ -132,8 +132,11 @@ impl Rejection {
 }
 
 impl Receiver {
-    pub fn owes_too_much(&self) -> bool {
-        self.owed.len() + self.waiting.len() >= OWED_MAX || self.waiting_bytes >= WAITING_BYTES_MAX
+    /// True while the connection must not be read, because too many messages wait for flash or for room in a queue.
+    pub fn is_full(&self, broker: &Broker) -> bool {
+        self.owed.len() + self.waiting.len() >= OWED_MAX
+            || self.waiting_bytes >= WAITING_BYTES_MAX
+            || self.owes() && broker.is_congested()
     }
 
     pub fn owes(&self) -> bool {

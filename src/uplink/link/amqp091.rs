@@ -604,6 +604,10 @@ impl Link for Amqp091Link {
         }
     }
 
+    fn reset_silence(&mut self, now: Mono) {
+        self.last_received = now;
+    }
+
     fn poll_timeout(&self) -> Option<Mono> {
         (!self.heartbeat.is_zero())
             .then(|| (self.last_sent + self.heartbeat / 2).min(self.last_received + self.heartbeat * 2))

@@ -101,6 +101,9 @@ pub trait Link: fmt::Debug {
         false
     }
 
+    /// The gateway has not read the connection until `now`, so the far end's silence counts only from then on.
+    fn reset_silence(&mut self, _now: Mono) {}
+
     /// When [`Link::handle_timeout`] has something to do.
     fn poll_timeout(&self) -> Option<Mono>;
 

@@ -4,6 +4,8 @@
 //! QoS 2. The link obeys the limits in CONNACK. No Local, or the bridge bit in 3.1.1, keeps its own messages
 //! from coming back.
 
+mod reasons;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,12 +19,13 @@ use gatewayd_codec::mqtt::client::{
     self, Acknowledgement, ConnAck5, Connect, Publish, ServerPacket, SubAck, Will,
 };
 use gatewayd_codec::mqtt::{
-    ConnectReturnCode, Decoded, FixedHeader, PacketIdentifier, PacketType, Properties, PropertyId,
-    PropertyList, PropertyValue, ProtocolVersion, QualityOfService, ReasonCode, RetainHandling,
-    SubscribeReturnCode, SubscriptionRequest, publish_bytes,
+    Decoded, FixedHeader, PacketIdentifier, PacketType, Properties, PropertyId, PropertyList, PropertyValue,
+    ProtocolVersion, QualityOfService, ReasonCode, RetainHandling, SubscribeReturnCode, SubscriptionRequest,
+    publish_bytes,
 };
 use gatewayd_config::uplink::{Protocol, Uplink, Url};
 
+use self::reasons::{failure, outcome, reason_text, refusal};
 use super::retained::RetainedBurst;
 use super::{
     COMMANDS_IN_FLIGHT, Command, Failure, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token,
@@ -581,6 +584,10 @@ impl Link for MqttLink {
         self.refused.values().next().map(String::as_str)
     }
 
+    fn reset_silence(&mut self, _: Mono) {
+        self.pinged_at = None;
+    }
+
     fn poll_timeout(&self) -> Option<Mono> {
         let ping_at = (self.is_connected() && !self.keep_alive.is_zero())
             .then(|| self.pinged_at.unwrap_or(self.last_sent) + self.keep_alive);
@@ -659,40 +666,4 @@ fn command(now: Now, publish: &Publish<'_>) -> Command {
         expires_at: None,
         waited: false,
     }
-}
-
-fn outcome(puback: &Acknowledgement<'_>) -> Outcome {
-    let why = || reason_text(puback.reason, puback.properties);
-    match puback.reason {
-        reason if !reason.is_failure() => Outcome::Confirmed,
-        ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse => Outcome::Throttled(why(), None),
-        ReasonCode::TopicNameInvalid | ReasonCode::PayloadFormatInvalid => Outcome::Refused(why()),
-        // A right for this one topic may be on its way, as a binding may.
-        _ => Outcome::Unroutable(why()),
-    }
-}
-
-fn refusal(code: ConnectReturnCode) -> Option<Failure> {
-    match code {
-        ConnectReturnCode::Accepted => None,
-        ConnectReturnCode::ServerUnavailable => Some(Failure::broken(code.to_string())),
-        ConnectReturnCode::UnacceptableProtocolVersion => {
-            Some(Failure::denied(format!("{code}; set try_private = false")))
-        }
-        _ => Some(Failure::denied(code.to_string())),
-    }
-}
-
-fn failure(reason: ReasonCode, properties: Properties<'_>) -> Failure {
-    use ReasonCode::{BadUserNameOrPassword, Banned, ClientIdentifierNotValid, NotAuthorized};
-    let text = reason_text(reason, properties);
-    match reason {
-        BadUserNameOrPassword | Banned | ClientIdentifierNotValid | NotAuthorized => Failure::denied(text),
-        _ => Failure::broken(text),
-    }
-}
-
-fn reason_text(reason: ReasonCode, properties: Properties<'_>) -> String {
-    let detail = properties.text(PropertyId::ReasonString).unwrap_or_default();
-    format!("{:#04x} {reason:?} {detail}", reason.number()).trim_end().to_owned()
 }

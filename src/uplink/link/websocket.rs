@@ -115,6 +115,10 @@ impl Link for WebSocketLink {
         self.inner.inbound_refusal()
     }
 
+    fn reset_silence(&mut self, now: Mono) {
+        self.inner.reset_silence(now);
+    }
+
     fn poll_timeout(&self) -> Option<Mono> {
         self.inner.poll_timeout()
     }

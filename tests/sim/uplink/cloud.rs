@@ -208,6 +208,15 @@ impl Session {
         }
     }
 
+    /// Sends an encoded MQTT packet, in a frame if the connection is a WebSocket.
+    pub fn send_packet(&mut self, packet: &[u8]) {
+        if self.websocket.is_some() {
+            WebSocket::wrap(packet, &mut self.output);
+        } else {
+            self.output.extend(packet);
+        }
+    }
+
     /// Sends a command down an AMQP link.
     pub fn deliver(&mut self, key: &str, body: &str, id: Option<&str>, timestamp: Option<u64>) {
         self.deliver_with(

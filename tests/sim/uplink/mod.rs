@@ -17,6 +17,7 @@ mod discards;
 mod edits;
 mod escalation;
 mod fleet;
+mod held_back;
 mod http;
 mod incidents;
 mod keys;

@@ -207,7 +207,7 @@ impl Site {
         count > 0
     }
 
-    /// The same, to the gateway.
+    /// The same, to the gateway, unless its uplink has stopped reading.
     pub fn carry_down(&mut self, most: usize) -> bool {
         if self.line.as_ref().is_some_and(|(_, session)| session.has_hung_up && session.output.is_empty()) {
             self.cut_line();
@@ -217,6 +217,9 @@ impl Site {
         else {
             return false;
         };
+        if !self.world.gateway.uplinks().wants_read(self.world.gateway.broker(), *dial) {
+            return false;
+        }
         let (dial, count) = (*dial, session.output.len().min(most));
         let bytes: Vec<u8> = session.output.drain(..count).collect();
         self.tell(dial, DialEvent::Received(&bytes));

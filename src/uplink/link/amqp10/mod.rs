@@ -495,6 +495,10 @@ impl Link for Amqp10Link {
         self.advance(wire);
     }
 
+    fn reset_silence(&mut self, now: Mono) {
+        self.last_received = now;
+    }
+
     fn poll_timeout(&self) -> Option<Mono> {
         [self.silence_ends_at(), self.heartbeat_at(), self.renew_at].into_iter().flatten().min()
     }
