@@ -34,3 +34,16 @@
         stdin: "{{ lookup('template', 'definitions.yml.j2') | from_yaml | to_json }}"
       when: new_users != []
       no_log: true
+
+    - name: List the operator policies
+      ansible.builtin.command: rabbitmqctl list_operator_policies --formatter json
+      register: policies
+      changed_when: false
+      check_mode: false
+
+    # By default RabbitMQ 4 drops a message after 20 deliveries, which a centre with a full disk reaches within hours.
+    # Unlike an argument, a policy also applies to an existing queue. An operator policy displaces no ordinary policy.
+    - name: Keep the messages that the centre gives back
+      ansible.builtin.command:
+        argv: [rabbitmqctl, set_operator_policy, --apply-to, queues, sites-delivery-limit, ^sites$, '{"delivery-limit": 1000000000}']
+      when: "'sites-delivery-limit' not in policies.stdout"

@@ -2,6 +2,7 @@
 """Stores what gateways send to RabbitMQ in SQL, and tells whether a day is complete.
 
     consumer.py store                     runs until a connection fails; its service then starts it again
+    consumer.py declare                   only makes and binds the queue, as `store` does at its start
     consumer.py complete [FROM [TO]]      checks yesterday, one day, or the span between two ISO 8601 times
 
 AMQP_URL names RabbitMQ, and EXCHANGE the exchange of the uplinks. DATABASE is an SQLite file or a postgresql:// URL.
@@ -28,13 +29,16 @@ EXCHANGE = os.environ.get("EXCHANGE", "amq.topic")
 DATABASE = os.environ.get("DATABASE", "/var/lib/gateway-consumer/readings.db")
 
 QUEUE = "sql"
+# Takes the place of a queue `sql` that has other arguments, since RabbitMQ cannot change the arguments of a queue.
+SUCCESSOR = "sql.2"
 QUEUE_ARGUMENTS = {
     # A quorum queue writes a message to disk before RabbitMQ confirms it.
     "x-queue-type": "quorum",
     # A report vouches for the messages before it, so a second consumer must not store it ahead of them.
     "x-single-active-consumer": True,
-    # By default RabbitMQ drops a message after 20 deliveries, which a full database would soon cause.
-    "x-delivery-limit": -1,
+    # RabbitMQ 4 drops a message after 20 deliveries by default, which a full database would soon cause.
+    # The limit must not be -1: RabbitMQ 3 would then drop each message that a stopped consumer gives back.
+    "x-delivery-limit": 1_000_000_000,
 }
 PREFETCH = 500
 COMMIT_INTERVAL_S = 0.1
@@ -150,29 +154,59 @@ def decode(properties: Any, body: bytes) -> tuple[str, list[Row]]:
         return ADD_UNREADABLE, [(ascii(vars(properties)), ascii(error), base64.b64encode(body).decode())]
 
 
+def declare(connection: Any) -> list[str]:
+    """Makes and binds the queue. Returns the queues to read, the one with the oldest messages first."""
+
+    def is_accepted(queue: str, **options: Any) -> bool:
+        with contextlib.suppress(pika.exceptions.ChannelClosedByBroker), connection.channel() as channel:
+            return bool(channel.queue_declare(queue, **options))
+        return False
+
+    channel = connection.channel()
+    is_replaced = is_accepted(SUCCESSOR, passive=True) or (
+        is_accepted(QUEUE, passive=True) and not is_accepted(QUEUE, durable=True, arguments=QUEUE_ARGUMENTS)
+    )
+    queue = SUCCESSOR if is_replaced else QUEUE
+    channel.queue_declare(queue, durable=True, arguments=QUEUE_ARGUMENTS)
+    channel.queue_bind(queue, EXCHANGE, "#")
+    if is_replaced and is_accepted(QUEUE, passive=True):
+        channel.queue_unbind(QUEUE, EXCHANGE, "#")
+        return [QUEUE, SUCCESSOR]
+    return [queue]
+
+
 def store(database: Database) -> None:
     for statement in SCHEMA:
         database.execute(statement)
     database.connection.commit()
 
-    channel = pika.BlockingConnection(pika.URLParameters(AMQP_URL)).channel()
-    channel.queue_declare(QUEUE, durable=True, arguments=QUEUE_ARGUMENTS)
-    channel.queue_bind(QUEUE, EXCHANGE, "#")
+    connection = pika.BlockingConnection(pika.URLParameters(AMQP_URL))
+    queue, *later_queues = declare(connection)
+    tags = []
+
+    def on_message(_channel: Any, delivery: Any, properties: Any, body: bytes) -> None:
+        statement, rows = decode(properties, body)
+        for row in rows:
+            database.execute(statement, *row)
+        tags.append(delivery.delivery_tag)
+
+    channel = connection.channel()
     channel.basic_qos(prefetch_count=PREFETCH)
+    channel.basic_consume(queue, on_message)
     print(f"storing the messages of {EXCHANGE}", flush=True)
 
-    last_tag, commit_at = None, 0.0
-    for delivery, properties, body in channel.consume(QUEUE, inactivity_timeout=COMMIT_INTERVAL_S):
-        if delivery:
-            statement, rows = decode(properties, body)
-            for row in rows:
-                database.execute(statement, *row)
-            last_tag = delivery.delivery_tag
-        if last_tag and time.monotonic() >= commit_at:
+    commit_at = 0.0
+    while channel.consumer_tags:
+        connection.process_data_events(COMMIT_INTERVAL_S)
+        if tags and time.monotonic() >= commit_at:
             # A crash between the commit and the acknowledgement repeats messages, which their key then ignores.
             database.connection.commit()
-            channel.basic_ack(last_tag, multiple=True)
-            last_tag, commit_at = None, time.monotonic() + COMMIT_INTERVAL_S
+            channel.basic_ack(tags[-1], multiple=True)
+            tags.clear()
+            commit_at = time.monotonic() + COMMIT_INTERVAL_S
+        elif not tags and later_queues and channel.queue_declare(queue, passive=True).method.message_count == 0:
+            channel.basic_consume(later_queues.pop(), on_message)
+    sys.exit("RabbitMQ has ended the subscription, as it does when the queue is deleted")
 
 
 def shown(time_ms: int) -> str:
@@ -218,6 +252,9 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case ["store"]:
             store(Database(DATABASE))
+        case ["declare"]:
+            with pika.BlockingConnection(pika.URLParameters(AMQP_URL)) as rabbitmq:
+                print(f"the messages of {EXCHANGE} go to the queue {declare(rabbitmq)[-1]}")
         case ["complete", *span] if len(span) <= 2:
             sys.exit(0 if complete(Database(DATABASE), *span) else 1)
         case _:

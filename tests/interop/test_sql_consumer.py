@@ -1,9 +1,7 @@
 """examples/uplink/consumer.py behind a real RabbitMQ, while three sites, the broker and the consumer are killed."""
 
-import base64
 import contextlib
 import gzip
-import importlib.util
 import json
 import os
 import random
@@ -19,72 +17,16 @@ from pathlib import Path
 
 import pika
 import pytest
-from helpers.gateway import HOST, PATIENCE, ROOT, run, until, unused_ports
+from helpers import sql_consumer
+from helpers.gateway import HOST, PATIENCE, run, until, unused_ports
 from helpers.seeds import chosen_seed
-
-CONSUMER = ROOT / "examples/uplink/consumer.py"
-spec = importlib.util.spec_from_file_location("consumer", CONSUMER)
-example = importlib.util.module_from_spec(spec)
-spec.loader.exec_module(example)
+from helpers.sql_consumer import CONSUMER, RabbitMq, example
 
 BATCHES = {"batch.messages": 7, "batch.wait": "50ms"}
 FORMS = {"north": {}, "south": BATCHES | {"batch_topic": "batch/{id}", "compress": "gzip"}, "west": BATCHES}
 
 
-class RabbitMq:
-    def __init__(self):
-        # The server also takes the two ports above its own.
-        self.port = 10_000 + os.getpid() % 3000 * 3
-        self.url = f"amqp://127.0.0.1:{self.port}"
-
-    def start(self):
-        self.process = subprocess.Popen([ROOT / "tests/interop/suites/private-rabbitmq", "--4", "--keep", "rabbitmq", str(self.port)])
-        until(self.is_up, "RabbitMQ's start", patience=6 * PATIENCE)
-
-    def is_up(self):
-        assert self.process.poll() is None
-        with contextlib.suppress(pika.exceptions.AMQPError):
-            return pika.BlockingConnection(pika.URLParameters(self.url)).close() is None
-        time.sleep(0.2)
-
-    def kill(self):
-        os.kill(int(Path("rabbitmq/pid").read_text()), signal.SIGKILL)
-        self.process.wait()
-
-    def close(self):
-        self.process.terminate()
-        self.process.wait()
-
-
-class Consumer:
-    def __init__(self, amqp_url, database):
-        self.database = database
-        self.environment = os.environ | {"AMQP_URL": amqp_url, "DATABASE": database}
-        self.process = None
-
-    def keep_running(self):
-        """Stands in for `Restart=always`. True unless a start has failed."""
-        if self.process and self.process.poll() is None:
-            return True
-        self.process = subprocess.Popen([sys.executable, CONSUMER, "store"], env=self.environment, stdout=subprocess.PIPE)
-        with self.process.stdout as output:
-            return bool(output.readline())
-
-    def close(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    @contextlib.contextmanager
-    def connected(self):
-        database = example.Database(self.database)
-        with contextlib.closing(database.connection):
-            yield database
-
-    def rows(self, query):
-        with self.connected() as database:
-            return database.execute(query).fetchall()
-
+class Consumer(sql_consumer.Consumer):
     def wait_for(self, span, **answers):
         """Waits until the answer for each site begins as given, or is `complete`."""
         span_ms = [round(datetime.fromisoformat(moment).timestamp() * 1000) for moment in span]
@@ -97,10 +39,6 @@ class Consumer:
 
         until(is_answered, f"{span}: {answers}", patience=3 * PATIENCE)
         return run(sys.executable, CONSUMER, "complete", *span, env=self.environment, status=1 if answers else 0)
-
-    def stored(self):
-        rows = self.rows("SELECT site, topic, payload, payload_base64 FROM readings")
-        return Counter((site, topic, base64.b64decode(binary) if text is None else text.encode()) for site, topic, text, binary in rows)
 
 
 @pytest.fixture
