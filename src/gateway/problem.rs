@@ -89,6 +89,8 @@ problem_kinds! {
     RuleWithoutFields: "rule_without_fields", "rule", Warning;
     RuleInput: "rule_input", "rule", Warning;
     TileUnwatched: "tile_unwatched", "tile", Warning;
+    PointUnreadable: "point_unreadable", "tile", Warning;
+    WrongType: "wrong_type", "tile", Warning;
 
     BusDown: "bus_down", "bus", Warning;
     UnitSilent: "unit_silent", "poll", Warning;

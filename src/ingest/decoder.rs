@@ -20,7 +20,7 @@ use super::binary::{Layout, Verdict};
 use super::collector::Taken;
 use super::csv::{Row, Table};
 use super::fallback::Declined;
-use super::faults::{Fault, Faults, Noted};
+use super::faults::{Fault, Faults, NOT_FINITE, Noted};
 use super::line_protocol::{Line, Lines, WRITE_MESSAGE_BYTES};
 use super::route::{Decimal, PayloadFormat, Route, RouteSettings, TimeFormat};
 use super::senml::{self, Bases, Resolved, When};
@@ -217,13 +217,21 @@ impl<'d> Decoder<'d> {
             _ if not_utf8_at.is_some() => return self.bare(payload.clone()),
             _ => return self.bare_text(text),
         };
+        if let Some(json) = json::with_nulls(&text) {
+            self.note_encoding(not_utf8_at);
+            self.note_nulls(&text, &json);
+            return self.document(json.into());
+        }
         let Some(lines) = json::lines(&text) else {
             return Err(not_utf8_at.map_or_else(|| json::fault(&text, malformed), not_utf8));
         };
         self.note_encoding(not_utf8_at);
         for line in lines {
-            match check(line) {
-                Ok(()) => self.document(line.to_owned().into())?,
+            match json::valid(line) {
+                Ok(json) => {
+                    self.note_nulls(line, &json);
+                    self.document(json.into_owned().into())?;
+                }
                 Err(malformed) => self.keep_as_text(line, json::fault(line, malformed))?,
             }
         }
@@ -247,6 +255,13 @@ impl<'d> Decoder<'d> {
             Verdict::Declined(noted) => self.declined.push(Declined { at: self.readings.len(), noted }),
         }
         None
+    }
+
+    fn note_nulls(&mut self, sent: &str, stored: &str) {
+        if sent != stored {
+            self.faults
+                .note(NOT_FINITE, sent, || "JSON has no NaN or infinity, so null is stored".to_owned());
+        }
     }
 
     fn note_encoding(&mut self, not_utf8_at: Option<usize>) {
@@ -386,8 +401,9 @@ impl<'d> Decoder<'d> {
     fn senml(&mut self) -> Result<(), Fault> {
         let payload = &self.taken.payload;
         let is_cbor = matches!(payload.first(), Some(0x80..=0x9f));
-        let pack = if is_cbor { from_cbor(payload)?.into() } else { text::read(payload).text };
-        check(&pack).map_err(|malformed| json::fault(&pack, malformed))?;
+        let sent = if is_cbor { from_cbor(payload)?.into() } else { text::read(payload).text };
+        let pack = json::valid(&sent).map_err(|malformed| json::fault(&sent, malformed))?;
+        self.note_nulls(&sent, &pack);
         let mut bases = Bases::default();
         let records: Vec<&str> = elements(&pack).map_or_else(|| vec![&*pack], Iterator::collect);
         let with_several_units = senml::names_with_several_units(&records);

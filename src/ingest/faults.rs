@@ -14,6 +14,8 @@ pub(super) const SKIPPED_LINE: &str = "skipped_line";
 pub(super) const COLUMN_NAMES: &str = "column_names";
 /// A value such as `21.5 °C`, or `#DIV/0!` in a column of numbers, stays text.
 pub(super) const NOT_A_NUMBER: &str = "not_a_number";
+/// JSON has `NaN` or an infinity, which is stored as null.
+pub(super) const NOT_FINITE: &str = "not_finite";
 /// A birth of Sparkplug is filed at its arrival.
 pub(super) const BIRTH_OUT_OF_ORDER: &str = "birth_out_of_order";
 /// A time is older than the retention.
@@ -36,6 +38,7 @@ pub(super) fn is_remark(name: &str) -> bool {
         SKIPPED_LINE,
         COLUMN_NAMES,
         NOT_A_NUMBER,
+        NOT_FINITE,
         BIRTH_OUT_OF_ORDER,
         BEYOND_RETENTION,
         UNDECIDED,

@@ -1,8 +1,9 @@
-//! JSON as devices write it: why a text is none, and numbers that were written with a decimal comma.
+//! JSON as devices write it: why a text is none, numbers that are not finite, and numbers with a decimal comma.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
-use gatewayd_series::document::{Malformed, Payload};
+use gatewayd_series::document::{Malformed, check};
 
 use super::faults::Fault;
 use super::number::Numeral;
@@ -40,10 +41,40 @@ fn cause(text: &str, at: usize) -> Option<&'static str> {
     })
 }
 
+/// A text as valid JSON: itself, or a copy with null in place of `NaN` and the infinities, if that is its only fault.
+pub(super) fn valid(text: &str) -> Result<Cow<'_, str>, Malformed> {
+    check(text).map(|()| text.into()).or_else(|malformed| with_nulls(text).map(Cow::Owned).ok_or(malformed))
+}
+
+/// The document with null in place of each number that is not finite, as Python, C and Arduino print them. `None` if
+/// it has no such number, or another fault too.
+pub(super) fn with_nulls(text: &str) -> Option<String> {
+    // A bare `nan` or `INF` may be any text.
+    if !text.trim_start().starts_with(['{', '[']) {
+        return None;
+    }
+    let mut changed = String::new();
+    let mut copied = 0;
+    for string in strings(text).chain(std::iter::once(text.len()..text.len())) {
+        let is_separator = |c: char| c.is_ascii_whitespace() || "{}[],:".contains(c);
+        for piece in text.get(copied..string.start)?.split_inclusive(is_separator) {
+            let token = piece.trim_end_matches(is_separator);
+            let word = token.strip_prefix(['-', '+']).unwrap_or(token);
+            let is_not_finite = ["nan", "inf", "infinity"].iter().any(|name| word.eq_ignore_ascii_case(name));
+            changed.push_str(if is_not_finite { "null" } else { token });
+            changed.push_str(piece.get(token.len()..)?);
+        }
+        copied = string.end;
+        changed.push_str(text.get(string)?);
+    }
+    (changed != text && check(&changed).is_ok()).then_some(changed)
+}
+
 /// The lines of a text whose first line is a whole object, as in JSON Lines. `None` for any other text.
 pub(super) fn lines(text: &str) -> Option<impl Iterator<Item = &str>> {
     let lines = text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
-    matches!(Payload::of(lines.clone().next()?.as_bytes()), Payload::Object(_)).then_some(lines)
+    let first = lines.clone().next()?;
+    (first.starts_with('{') && valid(first).is_ok()).then_some(lines)
 }
 
 /// The number that a text with a comma stands for, such as `21,5` or `1.234,5`. Under [`Decimal::Auto`] it is

@@ -9,7 +9,7 @@ use gatewayd_broker::Broker;
 use gatewayd_config::rules::RuleKind;
 use gatewayd_series::{Item, Origin, Query, wants};
 
-use crate::alarm::{Alarms, Mutes, Survey, Timers};
+use crate::alarm::{Alarms, Mutes, Survey, Timers, series_of};
 use crate::computed::Computed;
 use crate::deadband::Deadband;
 use crate::memo::Group;
@@ -97,7 +97,7 @@ impl Rule {
             group,
             counters,
             missing_fields: MissingFields::new(&plan.settings),
-            wrong_types: WrongTypes::new(&plan.settings),
+            wrong_types: WrongTypes::new(&plan),
             unmatched_topics: UnmatchedTopics::new(&plan.settings.topics),
             machine,
             selection: None,
@@ -113,7 +113,7 @@ impl Rule {
         // The keys for those on call name no fields.
         if plan.settings.base != self.plan.settings.base {
             self.missing_fields = MissingFields::new(&plan.settings);
-            self.wrong_types = WrongTypes::new(&plan.settings);
+            self.wrong_types = WrongTypes::new(&plan);
             self.unmatched_topics = UnmatchedTopics::new(&plan.settings.topics);
         }
         match &mut self.machine {
@@ -248,8 +248,9 @@ impl Rule {
 
     /// Forgets series, and returns their number. A topic in `expect` begins its silence anew.
     pub fn forget(&mut self, around: &mut Surroundings<'_>, is_meant: &dyn Fn(&Origin) -> bool) -> usize {
+        let of_wrong_type = self.wrong_types.forget(&self.plan, is_meant);
         let (machine, mut step) = self.step(around);
-        match machine {
+        let with_state = match machine {
             Machine::Filter | Machine::Summaries(_) => 0,
             Machine::Computed(computed) => computed.forget(step.plan, step.moment.listened_ms, is_meant),
             Machine::Deadband(deadband) => {
@@ -260,9 +261,13 @@ impl Rule {
                 let indexes = alarms.table.select(|origin, _| is_meant(origin));
                 indexes.iter().for_each(|index| alarms.forget_until_heard(&mut step, *index));
                 alarms.begin_review(step.plan);
-                indexes.len()
+                let unreadable = alarms
+                    .unreadable
+                    .forget(&|sensor, streak| is_meant(&series_of(sensor.clone(), &streak.field)));
+                indexes.len().max(unreadable)
             }
-        }
+        };
+        with_state.max(of_wrong_type)
     }
 
     /// The numbers of the series that have state, and of those whose memo is out of date.
@@ -278,10 +283,14 @@ impl Rule {
 
     /// Prepares a checkpoint at `listened_ms`. Series that were last heard by `quiet_ms` count as quiet.
     pub fn prepare_checkpoint(&mut self, listened_ms: i64, quiet_ms: i64) {
+        self.wrong_types.streaks.tidy(listened_ms);
         match &mut self.machine {
             Machine::Filter | Machine::Summaries(_) => {}
             Machine::Deadband(deadband) => deadband.tidy(&self.plan, listened_ms),
-            Machine::Alarms(alarms) => alarms.save_quiet(quiet_ms),
+            Machine::Alarms(alarms) => {
+                alarms.unreadable.tidy(listened_ms);
+                alarms.save_quiet(quiet_ms);
+            }
             Machine::Computed(computed) => computed.tidy(&self.plan, listened_ms),
         }
     }

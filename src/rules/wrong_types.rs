@@ -1,10 +1,23 @@
-//! Notices the parts of a rule that meet only values of the wrong type, such as `running = 1` for `true`.
+//! Notices values of the wrong type, such as `true` for `running = 1`: in all readings of a rule, and in each series.
+//!
+//! An inspection looks each field up again, so a busy rule inspects only a sample of each sound series. After one wrong
+//! value it inspects every reading of that series.
 
+use gatewayd_base::hash_map::fingerprint;
 use gatewayd_config::rules::{Rule, RuleKind};
-use gatewayd_series::Item;
-use gatewayd_series::condition::{Mismatch, TypeCheck};
+use gatewayd_series::condition::{Mismatch, TypeCheck, WrongValue};
+use gatewayd_series::{Item, Origin};
 
+use crate::misreadings::{MisreadingCause, Streaks, sent_text};
 use crate::observation::{Observation, READINGS_MIN};
+use crate::plan::Plan;
+
+/// A series is inspected once in so many readings. It is a prime, so that the sample reaches all the series that share
+/// a counter, and all the messages that a device sends in turn.
+const INSPECTION_STRIDE: u8 = 31;
+const COUNTERS: usize = 1024;
+/// A reading that comes this long after the last inspection gets one too, so a quiet rule inspects all.
+const INSPECTION_PAUSE_MS: i64 = 1000;
 
 /// What a rule has seen of the types of its fields since it got its settings.
 #[derive(Debug)]
@@ -12,26 +25,26 @@ pub(crate) struct WrongTypes {
     check: TypeCheck,
     /// The readings that have failed `where`, and those that have met it. The latter may be rare.
     seen: [Observation; 2],
+    /// `check` drops the parts that have had an answer, and this one keeps all.
+    series_check: TypeCheck,
+    pub streaks: Streaks,
+    /// By the hash of a series, the readings to skip before its next inspection.
+    skips: Vec<u8>,
+    next_inspection_ms: i64,
 }
 
 impl WrongTypes {
-    pub fn new(rule: &Rule) -> Self {
-        let mut check = TypeCheck::default();
-        if let Some(condition) = &rule.condition {
-            check.add_selection("where", &condition.value);
+    pub fn new(plan: &Plan) -> Self {
+        // A point's values are checked against its limits instead.
+        let check = || if plan.is_limits() { TypeCheck::default() } else { check_of(&plan.settings) };
+        Self {
+            check: check(),
+            seen: Default::default(),
+            series_check: check(),
+            streaks: Streaks::default(),
+            skips: Vec::new(),
+            next_inspection_ms: i64::MIN,
         }
-        for (key, condition) in [("raise", &rule.raise), ("clear", &rule.clear)] {
-            if let Some(condition) = condition {
-                check.add_judgement(key, &condition.value);
-            }
-        }
-        // The fields of a summary are aggregates.
-        for (name, formula) in rule.fields.iter().filter(|_| rule.kind() != RuleKind::Summary) {
-            if let Ok(expression) = &formula.value.1 {
-                check.add_formula(format!("fields.{name}"), expression);
-            }
-        }
-        Self { check, seen: Default::default() }
     }
 
     /// Notes a reading on the rule's topics.
@@ -43,6 +56,46 @@ impl WrongTypes {
         {
             self.check.observe(item, is_selected);
         }
+        if !self.series_check.is_done() && self.is_due(item.origin, listened_ms) {
+            self.inspect(item, is_selected, listened_ms);
+        }
+    }
+
+    #[inline]
+    fn is_due(&mut self, series: &Origin, listened_ms: i64) -> bool {
+        self.skips.resize(COUNTERS, 0);
+        let skips = &mut self.skips[usize::try_from(fingerprint(series) % COUNTERS as u64).unwrap_or(0)];
+        let is_sampled = *skips == 0;
+        *skips = if is_sampled { INSPECTION_STRIDE - 1 } else { *skips - 1 };
+        is_sampled || listened_ms >= self.next_inspection_ms || self.streaks.has(series)
+    }
+
+    fn inspect(&mut self, item: &Item<'_>, is_selected: bool, listened_ms: i64) {
+        self.next_inspection_ms = listened_ms.saturating_add(INSPECTION_PAUSE_MS);
+        let streaks = &mut self.streaks;
+        self.series_check.inspect(item, is_selected, &mut |field, wrong| match wrong {
+            Some(WrongValue { key, found, wanted }) => {
+                let cause = MisreadingCause::WrongType { key: key.into(), found, wanted };
+                streaks.extend(
+                    item.origin,
+                    &field.key(),
+                    cause,
+                    &sent_text(&field.value(item), item),
+                    listened_ms,
+                );
+            }
+            None => streaks.end(item.origin, &|streak| *streak.field == field.key()),
+        });
+    }
+
+    /// Forgets the wrong types of some series, and returns their number. With the last of them, the rule's own
+    /// complaint goes too.
+    pub fn forget(&mut self, plan: &Plan, is_meant: &dyn Fn(&Origin) -> bool) -> usize {
+        let forgotten = self.streaks.forget(&|series, _| is_meant(series));
+        if forgotten > 0 && self.streaks.is_empty() {
+            *self = Self::new(plan);
+        }
+        forgotten
     }
 
     pub fn is_in_doubt(&self) -> bool {
@@ -54,4 +107,23 @@ impl WrongTypes {
         let Mismatch { reason, advice } = self.check.mismatch(READINGS_MIN)?;
         Some((format!("meets the wrong type: {reason}"), advice))
     }
+}
+
+fn check_of(rule: &Rule) -> TypeCheck {
+    let mut check = TypeCheck::default();
+    if let Some(condition) = &rule.condition {
+        check.add_selection("where", &condition.value);
+    }
+    for (key, condition) in [("raise", &rule.raise), ("clear", &rule.clear)] {
+        if let Some(condition) = condition {
+            check.add_judgement(key, &condition.value);
+        }
+    }
+    // The fields of a summary are aggregates.
+    for (name, formula) in rule.fields.iter().filter(|_| rule.kind() != RuleKind::Summary) {
+        if let Ok(expression) = &formula.value.1 {
+            check.add_formula(format!("fields.{name}"), expression);
+        }
+    }
+    check
 }

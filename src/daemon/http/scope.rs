@@ -42,7 +42,13 @@ pub(super) fn redact_status(core: &Core, status: &mut Status) {
             "gatewayd setpoint ls lists the devices that you may read".clone_into(&mut problem.advice);
         }
         problem.what = format!("{} {}: {summary}; {WITHHELD}", problem.subject, problem.about);
-        if problem.name == ProblemKind::TileUnwatched.name() {
+        if [ProblemKind::PointUnreadable, ProblemKind::WrongType]
+            .map(ProblemKind::name)
+            .contains(&&*problem.name)
+        {
+            // Its commands name the topic.
+            "ask an admin which device it is".clone_into(&mut problem.advice);
+        } else if problem.name == ProblemKind::TileUnwatched.name() {
             // Its commands name the topic.
             "gatewayd point ls --state unwatched lists those that you may read"
                 .clone_into(&mut problem.advice);
@@ -146,6 +152,8 @@ const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
         K::RuleWithoutReadings => Some("one of its topics has had no reading"),
         K::RuleWithoutFields => Some("its readings lack a field that it needs"),
         K::TileUnwatched => Some("its limits do not watch it"),
+        K::PointUnreadable => Some("its values are unreadable"),
+        K::WrongType => Some("it sends a type that a rule does not accept"),
         K::DriverProblem => Some("it reports a problem"),
         K::DriverFieldsFailing => Some("its readings lack fields"),
         K::SetpointUnknown => Some("the result of a write is unknown"),

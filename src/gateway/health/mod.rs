@@ -33,6 +33,7 @@ use stalls::Stalls;
 const SETTLING: Duration = Duration::from_secs(120);
 
 /// A start forgets the refusals, which need half an hour to become a problem again. Their alarms wait so long for that.
+/// So do the alarms about unusable readings, for the first such reading.
 const REFUSALS_SETTLING: Duration = Duration::from_hours(1);
 
 /// A configuration that was saved raises no alarm for this long, since a reload is likely to follow.
@@ -153,9 +154,12 @@ impl Health {
             let would_return = match kind {
                 Some(ProblemKind::BudgetOverspent) => is_budget_low(now.mono, broker),
                 Some(ProblemKind::ConsumerStalled) => self.stalls.is_paused(&id.1),
-                Some(ProblemKind::ClientsRefused | ProblemKind::ReadingsDenied) => {
-                    alarm.is_of_earlier_run && now.mono < self.started + REFUSALS_SETTLING
-                }
+                Some(
+                    ProblemKind::ClientsRefused
+                    | ProblemKind::ReadingsDenied
+                    | ProblemKind::PointUnreadable
+                    | ProblemKind::WrongType,
+                ) => alarm.is_of_earlier_run && now.mono < self.started + REFUSALS_SETTLING,
                 _ => false,
             };
             let is_present = self.open.contains_key(&id) || is_undecided || would_return;
@@ -310,7 +314,8 @@ impl Gateway {
         let id = |kind: ProblemKind| move |(rule, _): (&str, _)| (kind.name().to_owned(), rule.to_owned());
         let fields = gatewayd_rules::awaiting_fields(self.rules()).map(id(ProblemKind::RuleWithoutFields));
         let topics = gatewayd_rules::awaiting_topics(self.rules()).map(id(ProblemKind::RuleWithoutReadings));
-        let unproven = fields.chain(topics).collect_tree();
+        let misread = crate::services::misreadings::pending_problems(self.rules(), now);
+        let unproven = fields.chain(topics).chain(misread).collect_tree();
         let sites = self.services.sites.take_loss_news(now, &mut self.broker);
         self.insight.health.publish_site_news(now, &mut self.broker, &problems, &sites);
         self.insight.health.publish(now, &mut self.broker, &problems, &unproven);

@@ -8,6 +8,7 @@ pub(crate) mod captions;
 mod context;
 pub(crate) mod displays;
 pub(crate) mod drivers;
+pub(crate) mod misreadings;
 mod polling;
 pub(crate) mod readings;
 pub(crate) mod rules;

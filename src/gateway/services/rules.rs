@@ -194,6 +194,7 @@ impl Service for RuleService {
             problems.push(ProblemKind::RuleInput.about(name, format!("rule {name}: {complaint}"), advice));
         }
         problems.extend(super::unwatched::problems(&self.rules));
+        problems.extend(super::misreadings::problems(&self.rules, now));
         problems
     }
 }

@@ -8,6 +8,7 @@ use gatewayd_series::Origin;
 use gatewayd_series::captions::{Unwatched, UnwatchedCause};
 
 use super::captions::tile_id;
+use super::misreadings::SEND_NUMBER;
 use crate::problem::{NAMED_MAX, ProblemKind, REST, with_remedies};
 
 /// Thousands of members may miss a group's limit, so only those that the list will name get their sentences. They are
@@ -60,6 +61,10 @@ fn advice(sensor: &Origin, why: &Unwatched) -> String {
             format!(
                 "check the sensor, or change the limit to have it evaluated now; if the sensor is gone, run {exempt}"
             )
+        }
+        (_, UnwatchedCause::Own) if why.is_text => SEND_NUMBER.to_owned(),
+        (_, UnwatchedCause::Group) if why.is_text => {
+            format!("{SEND_NUMBER}; if it measures something else, run {exempt}")
         }
         (Some(candidate), _) => format!(
             "if {candidate} is its {limited}, run {}; if the limits are not meant for it, run {exempt}",

@@ -52,6 +52,7 @@ use gatewayd_base::units::HOUR;
 use gatewayd_documents::{Alarm, PointLimits};
 use gatewayd_series::{Item, Origin};
 
+use crate::misreadings::Streaks;
 use crate::on_call::Actor;
 use crate::plan::{Plan, millis};
 use crate::step::{Moment, Step};
@@ -83,6 +84,8 @@ pub(crate) struct Alarms {
     pub table: Table<Watch>,
     pub mutes: Mutes,
     pub survey: Survey,
+    /// The points of the built-in rule whose last values were unreadable.
+    pub unreadable: Streaks,
     /// The series that owns each alarm topic.
     owners: BTreeMap<Arc<str>, u32>,
     schedule: Schedule,
@@ -123,6 +126,7 @@ impl Alarms {
             table,
             mutes,
             survey,
+            unreadable: Streaks::default(),
             owners,
             schedule: Schedule::default(),
             counts,

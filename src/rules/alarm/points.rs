@@ -12,11 +12,13 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::captions::{
     DEFAULT_FIELD, Sample, Sampler, SeriesCaption, can_compare, has_tags, has_valid_range, is_housekeeping,
 };
+use gatewayd_series::document::Payload;
 use gatewayd_series::{FieldRef, Item, Origin, Path, Value, sparkplug};
 
 use super::Alarms;
 use super::terms::{Limits, SharedLimits};
 use super::watch::{Phase, Start, State};
+use crate::misreadings::{MisreadingCause, sent_text};
 use crate::plan::Plan;
 use crate::step::{Delivery, Step};
 
@@ -180,10 +182,16 @@ impl Alarms {
             extractors
         });
 
+        let was_unreadable = self.unreadable.has(sensor);
+        if was_unreadable {
+            self.unreadable.end(sensor, &|streak| extractors.iter().all(|one| one.key != *streak.field));
+        }
         let mut usable = Vec::new();
         let mut series = std::mem::take(&mut self.last_point);
         for extractor in &*extractors {
-            let is_usable = extractor.reading(item, is_birth).is_some_and(|payload| {
+            let reading = extractor.reading(item, is_birth);
+            let has_field = reading.is_some();
+            let is_usable = reading.is_some_and(|payload| {
                 set_series(&mut series, sensor, &extractor.key);
                 let item = Item { origin: &series, payload: payload.as_bytes(), ..*item };
                 self.read(step, &item, delivery, is_birth)
@@ -192,6 +200,9 @@ impl Alarms {
                 usable.push(extractor.key.as_str());
             } else if !is_usable && delivery.freshness == Freshness::Live {
                 self.note_unusable(step, extractor, item);
+            }
+            if (was_unreadable || !is_usable) && delivery.freshness == Freshness::Live {
+                self.note_readability(step, extractor, item, has_field);
             }
         }
         self.last_point = series;
@@ -209,6 +220,37 @@ impl Alarms {
         if is_in_doubt {
             self.survey.add_sensor(sensor);
         }
+    }
+
+    /// Extends or ends the streak of a point's unreadable values. A sound payload without the field does neither, since
+    /// many devices send their fields in separate messages.
+    fn note_readability(&mut self, step: &Step<'_>, extractor: &Extractor, item: &Item<'_>, has_field: bool) {
+        let (sensor, key) = (item.origin, extractor.key.as_str());
+        let value = if has_field { extractor.value(item).unwrap_or_default() } else { Value::Missing };
+        let is_readable = || {
+            let row = self.table.find(&extractor.series(sensor)).and_then(|index| self.table.get(index));
+            row.and_then(|(_, watch)| watch.limits()).is_none_or(|limits| can_compare(&limits.values, &value))
+        };
+        let cause = match (Payload::of(item.payload), &value) {
+            (Payload::Object(_) | Payload::Json(_), Value::Missing) => {
+                let is_of_payload = |cause: &_| *cause == MisreadingCause::UnreadablePayload;
+                return self
+                    .unreadable
+                    .end(sensor, &|streak| *streak.field == *key && is_of_payload(&streak.cause));
+            }
+            (Payload::Text(_, Some(_)), _) => MisreadingCause::UnreadablePayload,
+            // A member of a group may be a device that has never had this field, and sends a bare word.
+            (_, Value::Missing) if !self.has_heard(&extractor.series(sensor)) => return,
+            (Payload::Binary(_), _) | (_, Value::Missing) => MisreadingCause::UnreadablePayload,
+            _ if is_readable() => return self.unreadable.end(sensor, &|streak| *streak.field == *key),
+            // Zigbee2MQTT sends null for a battery level until the device has reported one.
+            (_, Value::Null) if is_housekeeping(key) => return,
+            (_, Value::Null) => MisreadingCause::UnreadableField { found: "null" },
+            (_, Value::Text(_)) => MisreadingCause::UnreadableField { found: "text" },
+            _ => MisreadingCause::UnreadableField { found: "an object or array" },
+        };
+        let shown = if cause == MisreadingCause::UnreadablePayload { &Value::Missing } else { &value };
+        self.unreadable.extend(sensor, key, cause, &sent_text(shown, item), step.moment.listened_ms);
     }
 
     /// Has the sensor surveyed once its readings have lacked the value of a point for too long.

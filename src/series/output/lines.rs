@@ -15,14 +15,12 @@ use crate::terms::origin::{MEASUREMENT_TAG, Origin};
 use crate::terms::path::Kind;
 use crate::terms::reading::Item;
 use crate::terms::time::ExactTime;
+use crate::terms::value::is_placeholder;
 
 /// Bytes of the names whose types an export remembers. Further names always get their type's suffix.
 const NAMES_BYTES_MAX: usize = 1 << 20;
 /// The series within one millisecond that an export tells apart.
 const SERIES_MAX: usize = 1 << 14;
-/// What devices send in place of a number. Such a text does not decide the type of its field.
-const PLACEHOLDERS: [&str; 10] =
-    ["", "-", "error", "n/a", "nan", "none", "null", "offline", "unavailable", "unknown"];
 
 /// The type of a field in InfluxDB.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -315,10 +313,6 @@ fn holds(field: LineType, found: LineType, value: &str) -> bool {
         (LineType::Integer, LineType::Float) => value.parse::<i64>().is_ok(),
         _ => field == found,
     }
-}
-
-fn is_placeholder(text: &str) -> bool {
-    PLACEHOLDERS.iter().any(|word| text.eq_ignore_ascii_case(word))
 }
 
 /// A line feed in a text becomes a backslash and an `n`, since some readers would begin a new point after it.

@@ -13,7 +13,8 @@ use crate::storage::kept::KeptValues;
 use crate::storage::last_live;
 use crate::storage::registry::Extent;
 use crate::terms::captions::{
-    SentField, SeriesCaption, field_key, has_other_spellings, is_same_field, ranked_keys,
+    DEFAULT_FIELD, SentField, SeriesCaption, can_compare, comparable_number, field_key, has_other_spellings,
+    is_same_field, ranked_keys,
 };
 use crate::terms::document::Payload;
 use crate::terms::fields::{FieldKey, each_value, parse_value};
@@ -46,6 +47,7 @@ pub struct LastFields {
     /// By [`field_key`]. Names that begin with `_` are the gateway's own, and are left out unless they are sought.
     pub values: BTreeMap<String, (Value, i64)>,
     /// The fields that a reading has since named without a value: as `null`, or among the `_errors` of a poll.
+    /// A field with limits also fails with a text in place of its number, and with an unreadable payload.
     pub failed: BTreeSet<String>,
     /// The time of the last live reading, or else of the newest; `None` if there is none.
     pub newest_ms: Option<i64>,
@@ -67,16 +69,26 @@ pub struct LastFields {
 pub struct SoughtFields<'k> {
     declared: Vec<FieldKey<'k>>,
     wanted: Vec<FieldKey<'k>>,
+    /// The keys of the fields whose limits need a number.
+    numeric: Vec<String>,
 }
 
 impl<'k> SoughtFields<'k> {
     /// The declared fields of a series and the `wanted` ones. Only for those does a search go beyond the last readings.
     #[must_use]
     pub fn new(caption: &'k SeriesCaption, wanted: &'k [String]) -> Self {
+        let text = Value::Text(Box::default());
+        let numeric = caption.limits().into_iter().filter(|(_, limits)| !can_compare(limits, &text));
         Self {
             declared: caption.declared_keys().into_iter().map(FieldKey::new).collect(),
             wanted: wanted.iter().map(|key| FieldKey::new(key)).collect(),
+            numeric: numeric.map(|(key, _)| key).collect(),
         }
+    }
+
+    /// Whether the limits of a field cannot be compared with a value. An older number is then shown in its place.
+    fn is_unreadable(&self, key: &str, value: &Value) -> bool {
+        self.numeric.iter().any(|numeric| numeric == key) && comparable_number(value).is_none()
     }
 
     fn has(&self, key: &str) -> bool {
@@ -173,7 +185,7 @@ impl LastFields {
         let Some(newest_ms) = self.newest_ms else { return Ok(()) };
         // A newest reading that is older than before means that readings were deleted, or their times corrected.
         let since = before.newest_ms.filter(|before_ms| *before_ms <= newest_ms);
-        let repeats_all = || before.values.keys().all(|key| self.values.contains_key(key));
+        let repeats_all = || before.values.keys().all(|key| self.has_readable(key, sought));
         let is_whole = since.is_some_and(|since_ms| since_ms == newest_ms || repeats_all())
             || self.look_back(scan, member, &Query { since, ..query.clone() }, sought)?;
         if since.is_some() {
@@ -282,7 +294,12 @@ impl LastFields {
             self.note(item, sought);
             readings += 1;
             bytes += item.payload.len();
+            let is_unreadable = |key: &String| {
+                (self.failed.contains(key) || self.values.contains_key(key))
+                    && !self.has_readable(key, sought)
+            };
             let has_wanted = sought.wanted.iter().all(|key| self.get(key.written).is_some())
+                && !sought.numeric.iter().any(is_unreadable)
                 && self.beside_ms.is_none_or(|beside_ms| item.time < beside_ms);
             goes_on = bytes < BYTES_MAX && readings < if has_wanted { READINGS_MAX } else { SEARCHED_MAX };
             goes_on
@@ -329,6 +346,10 @@ impl LastFields {
         }
     }
 
+    fn has_readable(&self, key: &str, sought: &SoughtFields<'_>) -> bool {
+        self.values.get(key).is_some_and(|(value, _)| !sought.is_unreadable(key, value))
+    }
+
     fn add_if_newer(&mut self, key: String, value: (Value, i64), sought: &SoughtFields<'_>) {
         match self.values.get_mut(&key) {
             Some(known) if known.1 < value.1 => *known = value,
@@ -340,6 +361,18 @@ impl LastFields {
     fn note(&mut self, item: &Item<'_>, sought: &SoughtFields<'_>) {
         self.newest_ms.get_or_insert(item.time);
         self.whole_since_ms = item.time;
+        if !sought.numeric.is_empty() {
+            let payload = Payload::of(item.payload);
+            let is_broken = matches!(payload, Payload::Text(_, Some(_)));
+            if matches!(payload, Payload::Text(..) | Payload::Binary(_)) {
+                // A bare text is the value of its field, and may be a number such as `+5`.
+                let lost = sought.numeric.iter().filter(|key| is_broken || *key != DEFAULT_FIELD);
+                lost.for_each(|key| self.add_failed(key.clone()));
+            }
+            if is_broken {
+                return;
+            }
+        }
         each_value(item.payload, &sought.declared, &mut |name, kind, text| {
             self.note_value(name, (kind, text), item.time, sought);
         });
@@ -365,7 +398,7 @@ impl LastFields {
             return self.add_failed(field_key(failed));
         }
         let is_internal = name.starts_with('_') && !sought.has(name);
-        if is_internal || name.len() > NAME_BYTES_MAX || self.values.contains_key(name) {
+        if is_internal || name.len() > NAME_BYTES_MAX || self.has_readable(name, sought) {
             return;
         }
         let value = match parse_value(kind, text) {
@@ -384,6 +417,15 @@ impl LastFields {
     }
 
     fn add(&mut self, key: String, value: (Value, i64), sought: &SoughtFields<'_>) {
+        if let Some(known) = self.values.get_mut(&key)
+            && sought.is_unreadable(&key, &known.0)
+            && !sought.is_unreadable(&key, &value.0)
+        {
+            *known = value;
+            self.failed.insert(key);
+            return;
+        }
+
         // The nested metadata of an envelope, such as a LoRaWAN uplink, must not crowd out the values that follow it.
         let is_nested = |key: &str| key.contains(['.', '[']);
         if self.values.len() >= FIELDS_MAX

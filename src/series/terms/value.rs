@@ -122,6 +122,13 @@ pub(crate) fn number_in(text: &str) -> Option<f64> {
     text.trim().parse().ok().filter(|number: &f64| number.is_finite())
 }
 
+/// Whether a text is a word that devices send when they have no value. It says nothing about the type of its field.
+pub(crate) fn is_placeholder(text: &str) -> bool {
+    const WORDS: [&str; 10] =
+        ["", "-", "error", "n/a", "nan", "none", "null", "offline", "unavailable", "unknown"];
+    WORDS.iter().any(|word| text.eq_ignore_ascii_case(word))
+}
+
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,7 +1,12 @@
 //! Limits that cannot apply to a member of a group, or to a replacement, are a problem until somebody resolves it.
 
+use std::collections::BTreeMap;
+
 use gatewayd_rules::LIMITS_RULE;
-use gatewayd_test_support::points::{Refused, advised_edit, edit, unwatched};
+use gatewayd_test_support::disk::Random;
+use gatewayd_test_support::effort;
+use gatewayd_test_support::points::{Refused, advised_edit, edit, shown_tiles, unwatched};
+use gatewayd_test_support::seeds::Seeds;
 use serde_json::json;
 
 use super::{HOUR, MINUTE, NOTHING, Site};
@@ -363,4 +368,145 @@ fn the_suggested_replacement_quotes_the_topic() {
     site.publish("sensors/baker's", "1");
     let warning = site.caption("topic=sensors/baker%27s&name=Oven");
     assert!(warning.ends_with(r"--with 'sensors/baker'\''s'"), "{warning}");
+}
+
+fn unreadable(site: &Site) -> Vec<String> {
+    let all = site.world.gateway.view().problems(site.world.now).into_iter();
+    all.filter(|problem| problem.name == "point_unreadable").map(|problem| problem.what).collect()
+}
+
+/// What a freezer has really sent.
+#[derive(Clone, Default)]
+struct Freezer {
+    /// Its last temperature, and when that came.
+    last: (i64, i64),
+    /// The times of the unreadable readings since then, or since the gateway started.
+    unreadable_ms: Vec<i64>,
+}
+
+/// Freezers whose probes and payloads fail at random. The oracle is what each has measured.
+#[test]
+fn each_readable_temperature_is_evaluated_and_a_point_that_stays_unreadable_is_a_problem() {
+    const NOT_FINITE: [&str; 7] = ["nan", "NaN", "-nan", "inf", "-inf", "Infinity", "-Infinity"];
+    Seeds::new(0..effort(4, 30)).run(|seed| {
+        let random = &mut Random::new(seed);
+        let mut pick = |count: usize| usize::try_from(random.below(count as u64)).unwrap();
+        let mut site = Site::new(COLD);
+        site.caption(GROUP_LIMIT);
+        let mut cache = BTreeMap::new();
+        let mut freezers = vec![Freezer::default(); 3];
+        for (at, freezer) in freezers.iter_mut().enumerate() {
+            freezer.last = (-20, site.now_ms());
+            site.publish(&format!("sensors/cold/f{at}"), r#"{"temperature":-20,"humidity":40}"#);
+        }
+
+        for step in 0..16 {
+            let (at, form, word) = (pick(freezers.len()), pick(9), NOT_FINITE[pick(NOT_FINITE.len())]);
+            let (count, pause) =
+                [(1, MINUTE), (2, 6 * MINUTE), (3, 3 * MINUTE), (4, MINUTE), (70, MINUTE / 60)][pick(5)];
+            for _ in 0..count {
+                site.world.pass(pause);
+                let degrees = i64::try_from(pick(40)).unwrap() - 30;
+                let payload = match form {
+                    0 => format!(r#"{{"temperature":{degrees},"humidity":40}}"#),
+                    1 => format!(r#"{{"temperature":{degrees},"humidity":{word}}}"#),
+                    2 => format!(r#"{{"probes":[{word},1],"note":"nan","temperature":{degrees}}}"#),
+                    3 => format!(r#"{{"temperature":{word},"humidity":40}}"#),
+                    4 => r#"{"temperature":null,"humidity":40}"#.to_owned(),
+                    5 => r#"{"temperature":"error","humidity":40}"#.to_owned(),
+                    6 => format!(r#"{{"temperature":"{degrees}°C","humidity":40}}"#),
+                    7 => format!(r#"{{"temperature":{degrees},"humi"#),
+                    _ => "ERR".to_owned(),
+                };
+                if form <= 2 {
+                    freezers[at] = Freezer { last: (degrees, site.now_ms()), unreadable_ms: Vec::new() };
+                } else {
+                    freezers[at].unreadable_ms.push(site.now_ms());
+                }
+                site.publish(&format!("sensors/cold/f{at}"), &payload);
+            }
+            match pick(8) {
+                0 => {
+                    site.world.pass(2 * MINUTE);
+                    site.power_off(0);
+                    freezers.iter_mut().for_each(|freezer| freezer.unreadable_ms.clear());
+                    cache.clear();
+                }
+                1 => cache.clear(),
+                _ => {}
+            }
+
+            let tiles = shown_tiles(&site.world, &mut cache);
+            for (at, Freezer { last: (degrees, time_ms), unreadable_ms }) in freezers.iter().enumerate() {
+                let topic = format!("sensors/cold/f{at}");
+                let case = format!("step {step}, {topic}, after form {form}");
+                assert_eq!(open(&site).contains(&format!("{topic} raised")), *degrees > -15, "{case}");
+
+                let has_lasted = unreadable_ms.len() >= 3
+                    && unreadable_ms[unreadable_ms.len() - 1] - unreadable_ms[0] >= 300_000;
+                assert_eq!(unreadable(&site).concat().contains(&topic), has_lasted, "{case}");
+
+                let main = tiles.iter().find(|tile| tile.topic == topic).unwrap().main.as_ref().unwrap();
+                assert_eq!(
+                    (&*main.field, main.value.as_f64()),
+                    ("temperature", Some(*degrees as f64)),
+                    "{case}"
+                );
+                assert!(main.time_ms.abs_diff(*time_ms) < 1000, "{case}");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_value_with_a_unit_is_said_to_be_text() {
+    let mut site = Site::new("");
+    site.caption("topic=sensors/a&field=value&high=25");
+    for _ in 0..3 {
+        site.world.pass(3 * MINUTE);
+        site.publish("sensors/a", "20.6 °C");
+    }
+    assert_eq!(
+        problems(&site),
+        ["sensors/a is not watched: its limits are for value, but that value is text, not a number"]
+    );
+    assert!(!unwatched(&site.world)[0].advice.contains("--exempt"));
+    assert_eq!(
+        unreadable(&site),
+        ["sensors/a is not compared with its limits: its value is text, not a number"]
+    );
+    assert_eq!(shown_tiles(&site.world, &mut BTreeMap::new())[0].main.as_ref().unwrap().value, "20.6 °C");
+
+    site.publish("sensors/a", "20.6");
+    assert_eq!((problems(&site), unreadable(&site)), (vec![], vec![]));
+}
+
+#[test]
+fn an_unreadable_tile_goes_stale_and_an_exemption_ends_its_problem() {
+    for payload in [r#"{"temperature":nan}"#, r#"{"temperature":"error"}"#, r#"{"temperature":-2"#] {
+        let mut site = Site::new(COLD);
+        site.caption(GROUP_LIMIT);
+        for minute in 0..20 {
+            site.world.pass(MINUTE);
+            site.publish("sensors/cold/a", if minute < 10 { r#"{"temperature":-20}"# } else { payload });
+        }
+        assert!(shown_tiles(&site.world, &mut BTreeMap::new())[0].stale, "{payload}");
+        assert_eq!(unreadable(&site).len(), 1, "{payload}");
+        site.caption("topic=sensors/cold/a&exempt=yes");
+        assert_eq!(unreadable(&site), NOTHING, "{payload}");
+    }
+}
+
+#[test]
+fn a_device_without_the_field_or_without_a_battery_level_is_not_unreadable() {
+    let mut site = Site::new(COLD);
+    site.caption(GROUP_LIMIT);
+    site.caption("in_group=Cold&field=battery&low=10");
+    for _ in 0..10 {
+        site.world.pass(MINUTE);
+        site.publish("sensors/cold/door", "open");
+        site.publish("sensors/cold/a", r#"{"temperature":-20,"battery":null}"#);
+        site.publish("sensors/cold/b", r#"{"humidity":40}"#);
+    }
+    assert_eq!(unreadable(&site), NOTHING);
 }

@@ -1,8 +1,12 @@
 //! Each comparison and formula either evaluates or is reported. The oracle is the manual's table of types.
 
+use gatewayd_rules::SeriesFilter;
 use gatewayd_series::{Bucket, Condition, Gaps, Item, Query, Sink};
+use gatewayd_test_support::disk::Random;
+use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
-use super::{MINUTE, NOTHING, Site};
+use super::{HOUR, MINUTE, NOTHING, Site};
 
 /// A letter for the tables below, a value, and what a problem calls its type.
 const VALUES: [(char, &str, &str); 7] = [
@@ -253,4 +257,150 @@ fn a_query_looks_past_the_numbers_that_a_guard_excludes() {
         send(&mut site, 1, &reading(x));
     }
     assert!(notice(&site, "x = 1 and kw = true").is_some());
+}
+
+/// The sentences of all problems that name a topic.
+fn naming(site: &Site, topic: &str) -> Vec<String> {
+    let all = site.world.gateway.view().problems(site.world.now).into_iter();
+    all.map(|problem| problem.what).filter(|what| what.contains(topic)).collect()
+}
+
+fn forget(site: &mut Site, topic: &str) -> usize {
+    let series = SeriesFilter::of_topics(topic);
+    site.operate(|rules, now, broker| rules.forget_series(now, broker, "hot", (&series, None))).unwrap()
+}
+
+/// The wrong values that one device has sent since its last suitable one.
+#[derive(Clone, Default)]
+struct WrongValues {
+    times_ms: Vec<i64>,
+    /// The position of the first that the rule cannot have missed.
+    noticed: Option<usize>,
+}
+
+fn is_enough(times_ms: &[i64]) -> bool {
+    times_ms.len() >= 20 || times_ms.len() >= 3 && times_ms[times_ms.len() - 1] - times_ms[0] >= 300_000
+}
+
+/// Devices change their types at random, slowly and in bursts. The oracle is the table of types, for each device.
+#[test]
+fn each_device_of_the_wrong_type_is_named_and_no_other() {
+    Seeds::new(0..effort(6, 30)).run(|seed| {
+        let random = &mut Random::new(seed);
+        let mut pick = |count: usize| usize::try_from(random.below(count as u64)).unwrap();
+        let (leaf, evaluates, _) = LEAVES[pick(LEAVES.len() - 2)];
+        let condition = &settings_of(leaf)[pick(3)];
+        let keys = [format!("raise = {condition:?}"), format!("where = {condition:?}")];
+        let mut site = Site::new(&format!(
+            "[rule.hot]\ntopics = ['sensors/+']\npublish = 'unheard/{{topic}}'\n{}",
+            keys[pick(2)]
+        ));
+        let mut devices = vec![WrongValues::default(); 3];
+
+        for step in 0..14 {
+            let at = pick(devices.len());
+            let (topic, device) = (format!("sensors/pump{at}"), &mut devices[at]);
+            let (letter, value, _) = VALUES[pick(VALUES.len())];
+            let (payload, is_wrong) = match pick(8) {
+                0 => (r#"{"temp":40,"kw":5}"#.to_owned(), None),
+                1 => (reading("\"Unavailable\""), None),
+                _ => (reading(value), (letter != '0').then(|| !evaluates.contains(letter))),
+            };
+            let (count, is_slow) = [(1, true), (2, true), (4, true), (3, false), (60, false)][pick(5)];
+            for _ in 0..count {
+                if is_slow {
+                    site.world.pass(2 * MINUTE);
+                }
+                site.queue(&topic, &payload);
+                match is_wrong {
+                    Some(true) => device.times_ms.push(site.now_ms()),
+                    Some(false) => *device = WrongValues::default(),
+                    None => {}
+                }
+                if is_wrong == Some(true) && (is_slow || count == 60 && device.times_ms.len() >= 34) {
+                    device.noticed.get_or_insert(device.times_ms.len() - 1);
+                }
+                if is_slow {
+                    site.world.settle();
+                }
+            }
+            site.world.settle();
+            if pick(10) == 0 {
+                forget(&mut site, &topic);
+                *device = WrongValues::default();
+            }
+
+            for (at, device) in devices.iter().enumerate() {
+                let named = naming(&site, &format!("sensors/pump{at}"));
+                let must = device.noticed.is_some_and(|from| is_enough(&device.times_ms[from..]));
+                let is_right = if named.is_empty() { !must } else { is_enough(&device.times_ms) };
+                assert!(
+                    is_right,
+                    "{condition}, step {step}, pump {at} after {:?}: {named:?}",
+                    device.times_ms
+                );
+            }
+        }
+    });
+}
+
+const PUMPS: &str = "[rule.hot]\ntopics = ['sensors/+']\npublish = 'alarms/{topic}'\nraise = 'temp > 80 and running = true'\n";
+
+#[test]
+fn a_pump_that_changes_its_type_among_busy_ones_is_named_until_it_is_forgotten() {
+    let mut site = Site::new(PUMPS);
+    for round in 0..700 {
+        site.queue("sensors/a", r#"{"temp":40,"running":true}"#);
+        site.queue(
+            "sensors/b",
+            if round < 640 { r#"{"temp":40,"running":true}"# } else { r#"{"temp":95,"running":1}"# },
+        );
+    }
+    site.world.settle();
+    assert_eq!(
+        naming(&site, "sensors/"),
+        ["sensors/b sends a number in running, but raise of rule hot needs a boolean"]
+    );
+    assert!(site.open_alarms().is_empty());
+    assert_eq!(forget(&mut site, "sensors/b"), 1);
+    assert_eq!(naming(&site, "sensors/"), NOTHING);
+}
+
+#[test]
+fn the_alarm_about_a_wrong_type_outlasts_a_power_cut_and_ends_with_the_device() {
+    let mut site = Site::new(&format!("{PUMPS}[health]\npublish = 'out/health/{{problem}}'\n"));
+    let mut states = Vec::new();
+    for hour in 0..62 {
+        if hour == 5 {
+            site.power_off(0);
+        }
+        for _ in 0..2 {
+            site.publish("sensors/a", r#"{"temp":40,"running":true}"#);
+            if hour < 10 {
+                site.publish("sensors/b", r#"{"temp":40,"running":1}"#);
+            }
+            site.world.pass(HOUR / 2);
+            site.world.gateway.review_problems(site.world.now);
+            site.world.settle();
+        }
+        let own = site
+            .published()
+            .into_iter()
+            .filter(|(topic, message)| topic.contains("wrong_type") && message.is_object());
+        states.extend(own.map(|(_, message)| format!("{hour} {}", message["state"].as_str().unwrap())));
+    }
+    assert_eq!(states, ["1 raised", "57 ok"]);
+}
+
+#[test]
+fn a_tag_or_a_guarded_field_is_no_wrong_type_of_a_device() {
+    let mut site = Site::new(
+        "[rule.hot]\ntopics = ['timed/+']\npublish = 'alarms/{topic}'\nraise = \"room = 7 or kind = 'temp' and v > 5\"",
+    );
+    for _ in 0..25 {
+        site.world.pass(MINUTE);
+        site.publish("timed/7", r#"{"kind":"temp","v":1}"#);
+        site.publish("timed/hall", r#"{"kind":"door","v":true}"#);
+    }
+    assert_eq!(naming(&site, "timed/"), NOTHING);
 }

@@ -83,11 +83,24 @@ impl Alarms {
                 && !has_lapsed(key, limits)
         };
         let mut tiles = captions.unwatched(&caption, &fields, &applies);
+        for tile in &mut tiles {
+            if let Some(point) =
+                points.iter().find(|point| point.is_text && caption.is_meant_by(tile, &point.key))
+            {
+                (tile.limited, tile.candidate, tile.is_text) = (vec![point.key.clone()], None, true);
+            }
+        }
         for key in &never_evaluated {
             let point = caption.point_keys().contains(key.as_str()).then(|| key.clone());
             if !caption.is_exempt(point.as_deref()) && tiles.iter().all(|tile| tile.point != point) {
                 let cause = UnwatchedCause::NeverEvaluated;
-                tiles.push(Unwatched { point, cause, limited: vec![key.clone()], candidate: None });
+                tiles.push(Unwatched {
+                    point,
+                    cause,
+                    limited: vec![key.clone()],
+                    candidate: None,
+                    is_text: false,
+                });
             }
         }
         if tiles.is_empty() {

@@ -10,7 +10,7 @@ use gatewayd_series::captions::{
     SentField, SeriesCaption, can_compare, has_valid_range, is_beyond, is_valid,
 };
 use gatewayd_series::{
-    Item, LastFields, LookBack, Member, Origin, Query, QueryError, Scan, SoughtFields, Source,
+    Item, LastFields, LookBack, Member, Origin, Query, QueryError, Scan, SoughtFields, Source, Value,
 };
 
 use crate::alarm::points::{Extractor, is_sensor};
@@ -86,6 +86,8 @@ pub(super) struct SurveyedPoint {
     pub is_comparable: bool,
     /// A later reading has had no such value.
     pub is_left_out: bool,
+    /// Its last value is a text that its limits cannot be compared with.
+    pub is_text: bool,
     /// Its last valid value, if that is beyond its limits.
     pub beyond: Option<StoredReading>,
     /// Its last value is outside its valid range.
@@ -255,6 +257,9 @@ impl Search {
             !self.found.is_comparable && value.as_ref().is_none_or(|value| !can_compare(&self.limits, value));
         let Some(value) = value else { return false };
         let time_ms = Some(item.time);
+        if time_ms > self.valid_ms.max(self.invalid_ms) {
+            self.found.is_text = matches!(value, Value::Text(_)) && !can_compare(&self.limits, &value);
+        }
         self.found.is_comparable |= can_compare(&self.limits, &value);
         if !is_valid(&self.limits, &value) {
             self.invalid_ms = self.invalid_ms.max(time_ms);

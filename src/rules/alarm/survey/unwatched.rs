@@ -51,7 +51,7 @@ impl UnwatchedSensors {
     /// Whether a reading with usable values for these fields is a reason to look at its sensor again.
     pub fn may_have_changed(&self, sensor: &Origin, usable: &[&str], now: Moment) -> bool {
         self.by_sensor.get(sensor).is_some_and(|missed| {
-            let lacks_candidate = missed.tiles.iter().any(|tile| tile.candidate.is_none());
+            let lacks_candidate = missed.tiles.iter().any(|tile| tile.candidate.is_none() && !tile.is_text);
             missed.awaited.iter().any(|key| usable.contains(&key.as_str()))
                 || lacks_candidate && now.listened_ms.saturating_sub(missed.checked_ms) >= CANDIDATE_MS
         })

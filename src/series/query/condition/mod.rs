@@ -31,7 +31,7 @@ pub use pattern::{Pattern, PatternBudget};
 pub use pruning::without_fields;
 pub use required::required_fields;
 pub(crate) use tag_filter::TagFilter;
-pub use type_check::{Mismatch, TypeCheck};
+pub use type_check::{Mismatch, TypeCheck, WrongValue};
 pub use unknown::{Unknown, ValueType};
 
 /// A condition on a reading.

@@ -10,7 +10,9 @@
 use gatewayd_base::text::excerpt;
 
 use super::{Condition, Expression, Field, FieldRef, Mode, Node, Operand, Unknown, ValueType};
+use crate::encoding::chunk::within;
 use crate::terms::reading::Item;
+use crate::terms::value::is_placeholder;
 
 /// The parts of one rule or query that have had no answer yet.
 #[derive(Debug, Default)]
@@ -71,6 +73,16 @@ pub struct Mismatch {
     pub reason: String,
     /// Names a form that works.
     pub advice: String,
+}
+
+/// A value of a type that no part of a rule accepts.
+#[derive(Clone, Copy, Debug)]
+pub struct WrongValue<'c> {
+    /// The key of the rule that needs another type, such as `raise`.
+    pub key: &'c str,
+    /// The names of both types, such as "a number".
+    pub found: &'static str,
+    pub wanted: &'static str,
 }
 
 impl TypeCheck {
@@ -184,6 +196,50 @@ impl TypeCheck {
         parts.retain(|part| part.failing_field().is_none_or(|field| !uses[field].is_evaluated));
     }
 
+    /// Checks one reading by itself, on a check that has [observed](Self::observe) none. Calls `each` with `None` for
+    /// every field that some part accepts, and with the mismatch for every field that all parts reject.
+    ///
+    /// Null, a word such as `"unavailable"`, a tag, and a value that guards exclude are neither accepted nor rejected.
+    pub fn inspect(
+        &mut self,
+        item: &Item<'_>,
+        is_selected: bool,
+        each: &mut dyn FnMut(&FieldRef, Option<WrongValue<'_>>),
+    ) {
+        let values: Vec<_> = self.fields.iter().map(|field| field.field(item)).collect();
+        let mut results = vec![(false, None); values.len()];
+        for part in &mut self.parts {
+            if !is_selected && !matches!(part.test, Test::Selection(..)) {
+                continue;
+            }
+            let positions = &self.positions[part.source];
+            part.resolve_word(positions, &values);
+            let (part, value) = (&*part, |at: usize| values[positions[at]].clone());
+
+            let mut rejected = None;
+            if let Some(Unknown::Type { place, found, wanted }) = part.test.unknown(&value) {
+                rejected = Some(positions[place]);
+                if !self.roots[part.source].as_ref().is_some_and(|root| part.is_guarded(root, &value)) {
+                    let wrong = WrongValue { key: &part.key, found: found.name(), wanted: wanted.name() };
+                    results[positions[place]].1.get_or_insert(wrong);
+                }
+            }
+            // A part that fails for one of its fields says nothing against the others.
+            part.test.each_place(&mut |at| results[positions[at]].0 |= rejected != Some(positions[at]));
+        }
+
+        for ((field, value), result) in self.fields.iter().zip(&values).zip(results) {
+            let is_in_payload = || field.paths().iter().any(|path| within(item.payload, path).is_some());
+            match (value, result) {
+                (None | Some(Field::Null), _) => {}
+                (Some(Field::Text(text)), _) if is_placeholder(text) => {}
+                (_, (true, _)) => each(field, None),
+                (_, (false, Some(wrong))) if is_in_payload() => each(field, Some(wrong)),
+                _ => {}
+            }
+        }
+    }
+
     /// The first part that has met only wrong types, in at least so many readings.
     #[must_use]
     pub fn mismatch(&self, readings_min: u64) -> Option<Mismatch> {
@@ -229,6 +285,17 @@ impl Part {
         })
     }
 
+    /// In `wanted != actual`, the word may turn out to be a field. An alarm recalls it where a reading lacks it.
+    fn resolve_word(&mut self, positions: &[usize], values: &[Option<Field<'_>>]) {
+        if let Test::Judgement(Node::Compare(_, _, right), _) = &mut self.test
+            && let Operand::Word(at, _) = *right
+            && values[positions[at]].is_some()
+        {
+            *right = Operand::Place(at);
+            self.failures = None;
+        }
+    }
+
     /// Returns whether the types have fitted.
     fn observe(
         &mut self,
@@ -237,14 +304,7 @@ impl Part {
         values: &[Option<Field<'_>>],
         uses: &mut [FieldUse],
     ) -> bool {
-        // In `wanted != actual`, the word has turned out to be a field. An alarm recalls it where a reading lacks it.
-        if let Test::Judgement(Node::Compare(_, _, right), _) = &mut self.test
-            && let Operand::Word(at, _) = *right
-            && values[positions[at]].is_some()
-        {
-            *right = Operand::Place(at);
-            self.failures = None;
-        }
+        self.resolve_word(positions, values);
 
         let is_guarded =
             || root.is_some_and(|root| self.is_guarded(root, &|at| values[positions[at]].clone()));

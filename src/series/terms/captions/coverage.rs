@@ -41,6 +41,8 @@ pub struct Unwatched {
     pub limited: Vec<String>,
     /// The field that may be the first of them under another name.
     pub candidate: Option<String>,
+    /// The sensor does send the only field in `limited`, but as a text that is no number.
+    pub is_text: bool,
 }
 
 impl Unwatched {
@@ -57,6 +59,9 @@ impl Unwatched {
                 );
             }
         };
+        if self.is_text {
+            return format!("{whose} limits are for {limited}, but that value is text, not a number");
+        }
         self.candidate.as_ref().map_or_else(
             || format!("{whose} limits are for {limited}, but it sends no such value"),
             |candidate| format!("{whose} limits are for {limited}, but it sends {candidate}"),
@@ -100,6 +105,13 @@ impl Captions {
 }
 
 impl SeriesCaption {
+    /// Whether the limits that a tile misses would apply to the field with this key.
+    #[must_use]
+    pub fn is_meant_by(&self, tile: &Unwatched, key: &str) -> bool {
+        tile.point.as_deref().is_none_or(|point| point == key)
+            && self.names_in_group(key).iter().any(|name| tile.limited.contains(name))
+    }
+
     /// Whether somebody has declared it no problem that limits cannot apply to the tile of the series, or of a point.
     #[must_use]
     pub fn is_exempt(&self, point: Option<&str>) -> bool {
@@ -218,7 +230,13 @@ fn unwatched(
     limited.compact_sort_by_key(|key| (rank_of_name(key), *key));
     limited.dedup();
     let limited: Vec<String> = limited.into_iter().map(str::to_owned).collect();
-    (!limited.is_empty()).then(|| Unwatched { point: point.map(str::to_owned), cause, limited, candidate })
+    (!limited.is_empty()).then(|| Unwatched {
+        point: point.map(str::to_owned),
+        cause,
+        limited,
+        candidate,
+        is_text: false,
+    })
 }
 
 #[cfg(test)]

@@ -1,0 +1,72 @@
+//! The problems of a device whose values its limits or a rule cannot use.
+
+use std::collections::BTreeSet;
+
+use gatewayd_base::text::{excerpt, shell_command};
+use gatewayd_base::time::Now;
+use gatewayd_documents::Problem;
+use gatewayd_rules::{Misreading, MisreadingCause, Rules, misreadings, pending_misreadings};
+
+use super::captions::tile_id;
+use crate::problem::ProblemKind;
+
+pub(super) const SEND_NUMBER: &str =
+    "have the device send only the number, with a decimal point and without a unit";
+
+/// A problem for each tile and rule. A broken payload is one problem, however many fields have limits.
+pub(super) fn problems(rules: &Rules, now: Now) -> Vec<Problem> {
+    let mut seen = BTreeSet::new();
+    let distinct = misreadings(rules, now).filter(|one| seen.insert((one.rule, tile_of(one))));
+    distinct.map(|one| misreading_problem(&one)).collect()
+}
+
+/// The name of the kind and the subject of each problem that further such readings would cause.
+pub(crate) fn pending_problems(rules: &Rules, now: Now) -> impl Iterator<Item = (String, String)> {
+    pending_misreadings(rules, now).map(|one| (kind_of(&one).name().to_owned(), tile_of(&one)))
+}
+
+/// The problem of a misreading. It names the device and the types, but quotes no value.
+pub(crate) fn misreading_problem(misreading: &Misreading<'_>) -> Problem {
+    let Misreading { rule, sensor, cause, .. } = misreading;
+    let (name, field) = (misreading.name(), excerpt(misreading.field));
+    let (what, advice) = match cause {
+        MisreadingCause::UnreadablePayload => (
+            format!("{name} is not compared with its limits: its payloads are unreadable"),
+            format!(
+                "correct the device's payload; `{}` shows it",
+                shell_command(&["gatewayd", "trace", &sensor.topic])
+            ),
+        ),
+        MisreadingCause::UnreadableField { found } => (
+            format!("{name} is not compared with its limits: its {field} is {found}, not a number"),
+            if *found == "null" {
+                "check the sensor's probe and wiring; NaN and infinity are stored as null".to_owned()
+            } else {
+                format!("check the sensor, or {SEND_NUMBER}")
+            },
+        ),
+        MisreadingCause::WrongType { key, found, wanted } => (
+            format!("{name} sends {found} in {field}, but {key} of rule {rule} needs {wanted}"),
+            format!(
+                "have the device send {wanted}, let the rule accept both types with `or`, or narrow its topics; if the \
+                 device is gone, run `{}`",
+                shell_command(&["gatewayd", "rule", "forget", rule, "--topic", &sensor.topic])
+            ),
+        ),
+    };
+    kind_of(misreading).about(&tile_of(misreading), what, &advice)
+}
+
+const fn kind_of(misreading: &Misreading<'_>) -> ProblemKind {
+    match misreading.cause {
+        MisreadingCause::UnreadablePayload | MisreadingCause::UnreadableField { .. } => {
+            ProblemKind::PointUnreadable
+        }
+        MisreadingCause::WrongType { .. } => ProblemKind::WrongType,
+    }
+}
+
+/// The id names no topic, so the metrics and a user who may not read the series can show it.
+fn tile_of(misreading: &Misreading<'_>) -> String {
+    tile_id(misreading.collection, misreading.sensor, misreading.is_point.then_some(misreading.field))
+}
