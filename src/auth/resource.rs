@@ -103,6 +103,11 @@ impl ResourceRules {
         self.0.iter().map(|rule| (rule.number, rule.met.is_noted()))
     }
 
+    /// Whether a rule lets the user read some queue.
+    pub fn allow_reading_a_queue(&self) -> bool {
+        self.0.iter().any(|rule| rule.resource == Resource::Queue && rule.rights & Right::Read as u8 != 0)
+    }
+
     /// Whether a rule for `*` gives the right and no rule denies a name.
     pub fn allow_every(&self, resource: Resource, right: Right) -> bool {
         let rules = || self.0.iter().filter(|rule| rule.resource == resource);

@@ -122,7 +122,8 @@ impl Broker {
         let traced = if self.is_tracing() { self.insight.traces.received(now, &held.message) } else { None };
         if envelope.exchange == ExchangeIndex::SHARED {
             self.insight.taps.show(&held.message);
-            self.insight.topics.note(now.mono, &held.message, self.policy.memory_max);
+            let publisher = source.map(|source| (source.interface, source.client));
+            self.insight.topics.note(now.mono, &held.message, publisher, self.policy.memory_max);
         }
         let mut retained_batch = None;
         let mut kept = None;

@@ -7,6 +7,7 @@ mod alarm_message;
 mod collections;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
+mod devices;
 mod drivers;
 mod inventory;
 pub mod json;
@@ -30,6 +31,7 @@ mod workers;
 pub use admission::*;
 pub use alarm_message::*;
 pub use collections::*;
+pub use devices::*;
 pub use drivers::*;
 pub use inventory::*;
 pub use messaging::*;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::documents;
+use super::{Device, documents};
 
 documents! {
     /// What people call the series of a topic or of a pattern. A member that is null is left to other captions.
@@ -270,6 +270,9 @@ documents! {
         /// It is no problem that limits cannot apply to it. Left out if false.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         pub exempt: bool,
+        /// Its device, if the verdict of that is a fault. Left out if unset.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub device: Option<Device>,
     }
 
     /// One value of a state during the last day: the active one of two, or else the present one.

@@ -1,6 +1,6 @@
 //! The document of `trace`.
 
-use super::{Denial, Loss, Queue, documents};
+use super::{Denial, Device, Loss, Queue, documents};
 
 documents! {
     /// Where the messages of a topic go.
@@ -25,7 +25,7 @@ documents! {
         pub near_misses: Vec<NearMiss>,
         /// Denied operations on the topic.
         pub denials: Vec<Denial>,
-        /// Refused logins of any client.
+        /// Refused logins of the topic's device. For a filter, or a topic without a device, those of any client.
         pub refused_logins: Vec<Denial>,
         /// Loss receipts of the takers.
         pub losses: Vec<Loss>,
@@ -35,6 +35,8 @@ documents! {
         pub series: Vec<TracedSeries>,
         /// The topic's last payloads that could not be parsed.
         pub malformed: Vec<TracedPayload>,
+        /// The first 20 devices of the topic, the worst verdict first.
+        pub devices: Vec<Device>,
     }
 
     /// A step on the path of a message.

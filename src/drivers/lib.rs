@@ -188,6 +188,14 @@ impl Drivers {
         self.drivers.iter().map(|driver| driver.status(now)).collect()
     }
 
+    /// The topics of a driver. Each has the problem that the driver reports for it, or else the fields that it keeps
+    /// lacking.
+    #[must_use]
+    pub fn topic_failures(&self, now: Mono, name: &str) -> Vec<(&str, Option<String>)> {
+        let named = self.drivers.iter().filter(|driver| driver.name == name);
+        named.flat_map(|driver| driver.topic_failures(now)).collect()
+    }
+
     /// What keeps drivers from delivering all their values.
     #[must_use]
     pub fn troubles(&self, now: Mono) -> Vec<Trouble<TroubleKind>> {

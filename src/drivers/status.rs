@@ -147,6 +147,16 @@ impl Driver {
         Some((name, topic.error.as_ref()?))
     }
 
+    /// See [`crate::Drivers::topic_failures`].
+    pub fn topic_failures(&self, now: Mono) -> impl Iterator<Item = (&str, Option<String>)> {
+        self.topics.known.iter().map(move |(name, topic)| {
+            let error = topic.error.as_ref().filter(|_| topic.incomplete_readings >= CYCLES_UNTIL_PROBLEM);
+            let lacking = || Some(format!("its readings lack fields, such as {}", error?));
+            let reported = topic.problem.as_ref().map(|text| format!("driver {} reports: {text}", self.name));
+            (&**name, reported.or_else(lacking).filter(|_| now < topic.seen_at + self.config.silence_max()))
+        })
+    }
+
     pub fn status(&self, now: Mono) -> DriverStatus {
         let Self { config, tally, .. } = self;
         let mut troubles = self.troubles(now);

@@ -23,6 +23,7 @@ use super::merged_sites::MergedSites;
 use super::points::{Point, Points};
 use super::route::{PayloadFormat, Route, gateway_tags};
 use super::sparkplug::{self, Births};
+use super::unreadable_topics::UnreadableTopics;
 use super::{DATABASE_TOPICS, RouteSettings, Routing, import, is_write_to, verbatim};
 
 /// Topics whose tags are remembered.
@@ -105,6 +106,7 @@ pub struct Collector {
     origins_bytes: usize,
     lanes: BTreeMap<Box<str>, Lane>,
     malformed: BTreeMap<Arc<str>, u64>,
+    pub(super) unreadable: UnreadableTopics,
     /// See [`take_unstored`].
     has_unstored: bool,
 }
@@ -124,6 +126,7 @@ impl Routing for Collector {
             origins_bytes: 0,
             lanes: BTreeMap::new(),
             malformed: BTreeMap::new(),
+            unreadable: UnreadableTopics::default(),
             has_unstored: false,
         }
     }
@@ -136,6 +139,7 @@ impl Routing for Collector {
         self.records = routes.iter().map(&mut record).collect();
         if self.routes != routes {
             self.merged_sites = MergedSites::default();
+            self.unreadable = UnreadableTopics::default();
         }
         self.routes = routes;
         // The retention may be longer now. A clock that is still wrong shows again with its next reading.
@@ -159,6 +163,7 @@ impl Routing for Collector {
         let twins = twins(&taken, own_route);
         if own_route.is_some_and(|route| verbatim::applies(&taken, route, &origin)) {
             self.note(&taken, route, &[]);
+            self.unreadable.note_readable(&taken);
             let mut taken = taken;
             let payload = std::mem::take(&mut taken.payload);
             let reading = taken.reading(origin, payload, None);
@@ -184,6 +189,7 @@ impl Routing for Collector {
         let own_route = route.map(|at| &self.routes[at]);
         outcome.readings.iter().for_each(|reading| self.merged_sites.note(reading, &taken));
 
+        self.unreadable.note(&taken, &outcome);
         let decoded = outcome.readings.len();
         // A write keeps any time, and its answer says which points were too old.
         if let Some(route) = own_route

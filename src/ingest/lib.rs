@@ -32,6 +32,7 @@ mod sparkplug;
 mod tags;
 mod text;
 mod time;
+mod unreadable_topics;
 mod verbatim;
 
 pub use collector::{Collector, Lane, Taken, fault, take_unstored};
@@ -40,6 +41,7 @@ pub use forwarded::Forwarded;
 pub use points::{Point, Points};
 pub use route::{Durability, Route};
 pub use route_settings::{RouteSettings, Routing};
+pub use unreadable_topics::{UnreadableTopic, UnreadableTopics};
 
 /// A write to InfluxDB's API is a message on this topic and the name of its database.
 pub const DATABASE_TOPICS: &str = gatewayd_series::DATABASE_TOPICS;

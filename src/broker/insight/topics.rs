@@ -1,4 +1,5 @@
-//! The topics that were published to since the start, each with a count and the beginning of its last payload.
+//! The topics that were published to since the start, each with a count, its last publisher and the beginning of its
+//! last payload.
 //!
 //! A message of a known topic costs one look-up and a short copy. The table is bounded in bytes. When it is
 //! full, a new topic takes the place of one that has been silent for a while, or is left out and counted.
@@ -9,7 +10,9 @@ use std::ops::Bound;
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_auth::Identity;
 use gatewayd_base::hash_map::{self, Map};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Wall};
 
@@ -22,6 +25,10 @@ const ENTRY_BYTES: usize = 192;
 const PAYLOAD_BYTES_MAX: usize = 192;
 /// Room for a payload grows in these steps, so that a value of varying length is seldom moved.
 const PAYLOAD_STEP_BYTES: usize = 16;
+/// The names of publishers may add this part to the table. They take no topic's place.
+const NAMES_SHARE: usize = 4;
+/// The memory of a publisher without its names.
+const PUBLISHER_BYTES: usize = 32;
 /// A longer topic is left out.
 const TOPIC_BYTES_MAX: usize = 512;
 /// A full table forgets the topics that have been silent for this long.
@@ -42,6 +49,31 @@ pub struct LastMessage {
     /// The length of the whole payload.
     pub payload_bytes: usize,
     seen_at: Mono,
+    publisher: Option<LastPublisher>,
+}
+
+/// Who published a topic's last message.
+#[derive(Debug)]
+struct LastPublisher {
+    interface: Interface,
+    /// The length of the user name, if there is one.
+    user_bytes: Option<u16>,
+    /// The user name, and then the client identifier.
+    names: Box<str>,
+}
+
+impl LastPublisher {
+    #[inline]
+    fn is(&self, interface: Interface, client: Identity<'_>) -> bool {
+        let (user, identifier) = self.names.as_bytes().split_at(self.user_bytes.unwrap_or(0).into());
+        self.interface == interface
+            && identifier == client.client_identifier.as_bytes()
+            && self.user_bytes.map(|_| user) == client.username.map(str::as_bytes)
+    }
+
+    fn charge(&self) -> usize {
+        PUBLISHER_BYTES + self.names.len()
+    }
 }
 
 /// The table of topics.
@@ -51,6 +83,8 @@ pub(crate) struct SeenTopics {
     /// The same topics in order, for lists. Only a new topic touches it.
     names: BTreeSet<Rc<str>>,
     bytes: usize,
+    /// The memory of the publishers, which is not part of `bytes`.
+    publisher_bytes: usize,
     /// Messages whose topic found no room.
     pub left_out: u64,
     sweep_at: Mono,
@@ -64,6 +98,7 @@ impl SeenTopics {
             last: hash_map::map(seed),
             names: BTreeSet::new(),
             bytes: 0,
+            publisher_bytes: 0,
             left_out: 0,
             sweep_at: Mono::ZERO,
             swept: None,
@@ -85,18 +120,39 @@ impl SeenTopics {
 
     /// Notes a message that was published to the exchange that all protocols share.
     #[inline]
-    pub fn note(&mut self, now: Mono, message: &Message, memory_max: u64) {
-        match self.last.get_mut(&*message.address) {
+    pub fn note(
+        &mut self,
+        now: Mono,
+        message: &Message,
+        source: Option<(Interface, Identity<'_>)>,
+        memory_max: u64,
+    ) {
+        let last = match self.last.get_mut(&*message.address) {
             Some(last) if last.payload.capacity() >= message.body.len().min(PAYLOAD_BYTES_MAX) => {
                 last.replace(now, message);
+                last
             }
-            _ => self.note_with_more_room(now, message, memory_max),
+            _ => {
+                self.note_with_more_room(now, message, memory_max);
+                let Some(last) = self.last.get_mut(&*message.address) else { return };
+                last
+            }
+        };
+        if let Some((interface, client)) = source
+            && !last.publisher.as_ref().is_some_and(|known| known.is(interface, client))
+        {
+            last.replace_publisher(
+                interface,
+                client,
+                &mut self.publisher_bytes,
+                table_bytes_max(memory_max) / NAMES_SHARE,
+            );
         }
     }
 
     #[cold]
     fn note_with_more_room(&mut self, now: Mono, message: &Message, memory_max: u64) {
-        let bytes_max = usize::try_from((memory_max / MEMORY_SHARE).min(TABLE_BYTES_MAX)).unwrap_or(0);
+        let bytes_max = table_bytes_max(memory_max);
         let topic = &*message.address;
         let capacity = message.body.len().min(PAYLOAD_BYTES_MAX).next_multiple_of(PAYLOAD_STEP_BYTES);
         if let Some(last) = self.last.get_mut(topic) {
@@ -134,10 +190,15 @@ impl SeenTopics {
                 && let Some(last) = self.last.remove(&name)
             {
                 self.bytes -= ENTRY_BYTES + name.len() + last.payload.capacity();
+                self.publisher_bytes -= last.publisher.as_ref().map_or(0, LastPublisher::charge);
                 self.names.remove(&name);
             }
         }
     }
+}
+
+fn table_bytes_max(memory_max: u64) -> usize {
+    usize::try_from((memory_max / MEMORY_SHARE).min(TABLE_BYTES_MAX)).unwrap_or(0)
 }
 
 /// Shows the size alone, since the table holds payloads and may have tens of thousands of entries.
@@ -148,6 +209,36 @@ impl fmt::Debug for SeenTopics {
 }
 
 impl LastMessage {
+    /// The interface, the user and the client identifier of its publisher. `None` if there was no room for them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn publisher(&self) -> Option<(Interface, Option<&str>, &str)> {
+        let LastPublisher { interface, user_bytes, names } = self.publisher.as_ref()?;
+        let (user, client) = names.split_at_checked(user_bytes.unwrap_or(0).into())?;
+        Some((*interface, user_bytes.map(|_| user), client))
+    }
+
+    /// `bytes` is the memory of all publishers.
+    #[inline(never)]
+    fn replace_publisher(
+        &mut self,
+        interface: Interface,
+        client: Identity<'_>,
+        bytes: &mut usize,
+        bytes_max: usize,
+    ) {
+        *bytes -= self.publisher.take().map_or(0, |old| old.charge());
+        let (user, identifier) = (client.username.unwrap_or_default(), client.client_identifier);
+        let names_bytes = user.len() + identifier.len();
+        if names_bytes <= TOPIC_BYTES_MAX && *bytes + PUBLISHER_BYTES + names_bytes <= bytes_max {
+            let user_bytes = client.username.and_then(|user| user.len().try_into().ok());
+            let publisher =
+                LastPublisher { interface, user_bytes, names: [user, identifier].concat().into() };
+            *bytes += publisher.charge();
+            self.publisher = Some(publisher);
+        }
+    }
+
     /// Takes as much of the payload as there is room for.
     #[inline]
     fn replace(&mut self, now: Mono, message: &Message) {
@@ -175,7 +266,7 @@ mod tests {
     fn a_topic_keeps_the_beginning_of_its_last_payload() {
         let mut topics = SeenTopics::new(1);
         for (payload_bytes, kept) in [(0, 0), (3, 3), (100, 100), (5000, PAYLOAD_BYTES_MAX), (2, 2)] {
-            topics.note(Mono::ZERO, &message("a", payload_bytes), MEMORY_MAX);
+            topics.note(Mono::ZERO, &message("a", payload_bytes), None, MEMORY_MAX);
             let last = topics.get("a").unwrap();
             assert_eq!((last.payload_bytes, last.payload.len()), (payload_bytes, kept));
         }
@@ -188,7 +279,7 @@ mod tests {
         let mut topics = SeenTopics::new(1);
         for number in 0..200_000 {
             let topic = format!("plant/hall/{number:06}/temp");
-            topics.note(Mono::ZERO, &message(&topic, 300), MEMORY_MAX);
+            topics.note(Mono::ZERO, &message(&topic, 300), None, MEMORY_MAX);
             assert!(number >= 20_000 || topics.left_out == 0);
         }
         assert!(topics.bytes as u64 <= TABLE_BYTES_MAX);
@@ -196,10 +287,27 @@ mod tests {
     }
 
     #[test]
+    fn a_topic_knows_its_last_publisher_and_long_names_take_bounded_memory() {
+        let mut topics = SeenTopics::new(1);
+        let mut note = |topic: &str, username, client_identifier: &str| {
+            let source = (Interface::Mqtt, Identity { username, client_identifier });
+            topics.note(Mono::ZERO, &message(topic, 1), Some(source), MEMORY_MAX);
+            let (_, user, client) = topics.get(topic)?.publisher()?;
+            Some((user.map(str::to_owned), client.to_owned()))
+        };
+        for (user, client) in [(Some("ab"), "c"), (Some("a"), "bc"), (None, "abc"), (Some(""), "abc")] {
+            assert_eq!(note("a", user, client), Some((user.map(str::to_owned), client.to_owned())));
+        }
+        let long = "x".repeat(400);
+        let kept = (0..10_000).filter(|number| note(&format!("t{number}"), None, &long).is_some()).count();
+        assert_eq!((kept, topics.len()), ((2 << 20) / 432, 10_001));
+    }
+
+    #[test]
     fn silent_topics_make_room_and_lively_ones_stay() {
         let mut topics = SeenTopics::new(1);
         let memory_max = MEMORY_SHARE * 2000 * (ENTRY_BYTES as u64 + 5);
-        let mut note = |now, topic: &str| topics.note(now, &message(topic, 0), memory_max);
+        let mut note = |now, topic: &str| topics.note(now, &message(topic, 0), None, memory_max);
         (0..2000).for_each(|number| note(Mono::ZERO, &format!("a{number:04}")));
         note(Mono::ZERO + SILENCE / 2, "a0007");
         note(Mono::ZERO + SILENCE / 2, "early");

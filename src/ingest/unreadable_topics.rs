@@ -1,0 +1,81 @@
+//! The topics whose last payload could not be decoded. The error lane keeps too few examples to tell that of each
+//! device.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::collector::{Collector, Taken};
+use super::decoder::Outcome;
+use super::faults::is_remark;
+
+/// The memory of all entries. Further topics are left out, and show only in their route's problem.
+const BYTES_MAX: usize = 1 << 20;
+/// The memory of an entry without its texts.
+const ENTRY_BYTES: usize = 112;
+/// How the reading of a binary payload or of a line of CSV begins if it was not decoded.
+const UNREAD_START: &[u8] = b"{\"_unread\"";
+
+/// A topic whose last payloads could not be decoded.
+#[derive(Clone, Debug)]
+pub struct UnreadableTopic {
+    collection: Arc<str>,
+    /// The arrival of the first of these payloads.
+    pub since_ms: i64,
+    /// What is wrong with the last one.
+    pub why: Box<str>,
+}
+
+/// All such topics. A copy shares its entries, so that a request can take one to another thread.
+#[derive(Clone, Debug, Default)]
+pub struct UnreadableTopics {
+    by_topic: Arc<BTreeMap<Box<str>, UnreadableTopic>>,
+    bytes: usize,
+}
+
+impl UnreadableTopics {
+    #[must_use]
+    pub fn of(collector: &Collector) -> Self {
+        collector.unreadable.clone()
+    }
+
+    #[must_use]
+    pub fn get(&self, topic: &str) -> Option<&UnreadableTopic> {
+        self.by_topic.get(topic)
+    }
+
+    /// Notes a message that the decoder has gone through.
+    pub(super) fn note(&mut self, taken: &Taken, outcome: &Outcome) {
+        let is_unread = || {
+            let mut payloads = outcome.readings.iter().map(|reading| &reading.payload);
+            !outcome.readings.is_empty() && payloads.all(|payload| payload.starts_with(UNREAD_START))
+        };
+        let fault = outcome.faults.iter().find(|noted| !is_remark(noted.name));
+        let Some(fault) = fault.filter(|_| outcome.has_failed || is_unread()) else {
+            return self.note_readable(taken);
+        };
+
+        let since_ms = self.remove(&taken.topic).map_or(taken.received_at, |known| known.since_ms);
+        let bytes = self.bytes + ENTRY_BYTES + taken.topic.len() + fault.why.len();
+        if bytes <= BYTES_MAX {
+            self.bytes = bytes;
+            let collection = Arc::clone(&taken.collection);
+            let entry = UnreadableTopic { collection, since_ms, why: fault.why.as_str().into() };
+            Arc::make_mut(&mut self.by_topic).insert(taken.topic.clone(), entry);
+        }
+    }
+
+    /// Two collections may take one topic, and only one of them may fail to read it.
+    #[inline]
+    pub(super) fn note_readable(&mut self, taken: &Taken) {
+        if self.bytes > 0 && self.get(&taken.topic).is_some_and(|known| known.collection == taken.collection)
+        {
+            self.remove(&taken.topic);
+        }
+    }
+
+    fn remove(&mut self, topic: &str) -> Option<UnreadableTopic> {
+        let known = Arc::make_mut(&mut self.by_topic).remove(topic)?;
+        self.bytes -= ENTRY_BYTES + topic.len() + known.why.len();
+        Some(known)
+    }
+}
