@@ -69,14 +69,15 @@ pub fn apply_settings(
 
 fn configured_limits(config: &Config) -> ConfiguredLimits {
     let queues = config.queues.named.iter().filter(|(_, queue)| queue.declare);
-    let defaults = crate::default_limits(config).retention;
-    let collections = config
-        .collections
-        .iter()
-        .filter(|(name, one)| one.retention.is_none() && !defaults.contains(name.as_str()));
+    let defaults = crate::default_limits(config);
+    let collections = config.collections.iter().filter(|(name, one)| {
+        let is_default =
+            defaults.retention.contains(name.as_str()) || defaults.bytes_max.contains(name.as_str());
+        one.retention.is_none() && !is_default
+    });
     ConfiguredLimits {
         queues: queues.map(|(name, _)| name.clone()).collect_tree(),
-        collections_without_retention: collections.map(|(name, _)| name.clone()).collect_tree(),
+        collections_limited_by_size: collections.map(|(name, _)| name.clone()).collect_tree(),
     }
 }
 

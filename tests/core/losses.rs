@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gatewayd_broker::LossGrades;
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
@@ -255,6 +256,18 @@ fn a_collection_that_is_limited_only_by_size_is_meant_to_be_full() {
         world.stop();
         assert_eq!(receipt(world, "readings")["grade"], "asked_for");
         assert_eq!([has_problem(world, "minor_loss"), has_problem(world, "loss")], [false, key.is_empty()]);
+    }
+}
+
+#[test]
+fn a_collection_that_is_kept_for_ever_warns_when_the_default_size_removes_readings() {
+    for (limit, grade) in [("", "minor"), ("bytes_max = '256MiB'", "asked_for")] {
+        let world = &mut world(&format!("{KEY}[collection.readings]\nretention = ''\n{limit}"));
+        // Filling the default size would take too long, so the test reports the removal as the series worker does.
+        let now = world.now;
+        world.gateway.import(now, |broker| broker.report_trimming(now, "readings", (5, 100), [now.wall; 2]));
+        assert_eq!(receipt(world, "readings")["grade"], grade);
+        assert_eq!(has_problem(world, "minor_loss"), grade == "minor");
     }
 }
 

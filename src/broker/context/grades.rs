@@ -43,15 +43,15 @@ impl DropCause {
 pub struct ConfiguredLimits {
     /// The queues that it declares. Their arguments are the operator's limits, like `messages_max`.
     pub queues: BTreeSet<String>,
-    /// The collections with `retention = ""`.
-    pub collections_without_retention: BTreeSet<String>,
+    /// The collections with `retention = ""` and a `bytes_max` that the operator has set.
+    pub collections_limited_by_size: BTreeSet<String>,
 }
 
 impl ConfiguredLimits {
     pub(crate) fn refine(&self, name: &str, cause: DropCause) -> DropCause {
         match cause {
             DropCause::DeclaredBound if self.queues.contains(name) => DropCause::Other,
-            DropCause::CollectionSize if self.collections_without_retention.contains(name) => {
+            DropCause::CollectionSize if self.collections_limited_by_size.contains(name) => {
                 DropCause::SizeAsRetention
             }
             _ => cause,
