@@ -165,7 +165,19 @@ impl Receiver {
 
     /// A collection does not refuse readings: it drops them unless their source is held back.
     fn can_publish(&self, context: &UplinkContext<'_>) -> bool {
-        !self.waiting.is_empty() && self.retry_at.is_none() && !context.broker.is_congested()
+        let broker = &*context.broker;
+        !self.waiting.is_empty()
+            && self.retry_at.is_none()
+            && !broker.is_congested()
+            && !(broker.is_outage_buffer_filling() && self.awaits_flash(broker))
+    }
+
+    /// True while the answer to the last published message waits for a write. A route with an interval needs none, so its
+    /// readings go on during an outage of the flash.
+    fn awaits_flash(&self, broker: &Broker) -> bool {
+        let of_batch = self.batch.as_ref().and_then(Progress::answer);
+        let mut answers = self.owed.back().map(|(_, handled)| handled).into_iter().chain(of_batch);
+        answers.any(|handled| !handled.gate.is_due(broker.acknowledged_batch()))
     }
 
     /// Publishes the messages that never expire, in order, as far as the local queues have room. The others stay

@@ -36,6 +36,10 @@ pub trait FlashFaults {
     /// That also waits while writes fail, once too many such copies are in memory.
     fn must_transfers_wait(&self) -> bool;
 
+    /// True during an outage once further messages might make a bound drop unwritten ones. A source that keeps its
+    /// messages until they are acknowledged loses nothing by waiting.
+    fn is_outage_buffer_filling(&self) -> bool;
+
     /// The connections that are owed an acknowledgement for a message that an outage has dropped. They must end before
     /// the broker hears of the next batch on flash.
     fn take_withheld_connections(&mut self, now: Now) -> BTreeSet<ConnectionId>;
@@ -94,6 +98,11 @@ pub trait FlashFaults {
 
 impl FlashFaults for Broker {
     fn set_writes_failing(&mut self, are_failing: bool) {
+        if are_failing && !self.has_outage() {
+            for index in Vec::from_iter(self.queues.collections.values().copied()) {
+                self.queues.get_mut(index).into_iter().for_each(Queue::begin_outage);
+            }
+        }
         // No row moves meanwhile, so the reads for consumers must not wait for that.
         self.backlog.are_writes_failing = are_failing;
         self.ledger.set_writes_failing(are_failing);
@@ -128,6 +137,16 @@ impl FlashFaults for Broker {
             return self.ledger.has_many_transfers() || self.gauges().is_window_filling();
         }
         self.is_congested()
+    }
+
+    fn is_outage_buffer_filling(&self) -> bool {
+        let usage = self.usage();
+        let mut collections = self.queues.collections.values().filter_map(|index| self.queues.get(*index));
+        self.has_outage()
+            && (self.ledger.is_congested()
+                || usage.is_window_nearly_full()
+                || usage.is_memory_short()
+                || collections.any(Queue::is_half_full))
     }
 
     fn take_withheld_connections(&mut self, now: Now) -> BTreeSet<ConnectionId> {

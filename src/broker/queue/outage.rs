@@ -60,6 +60,17 @@ impl Amount {
 }
 
 impl Queue {
+    /// Forgets what arrived during an earlier outage, so that only new readings make the collection ask for room.
+    pub fn begin_outage(&mut self) {
+        if let Some(collection) = self.role.collection_mut() {
+            collection.outage.arrived = Amount::default();
+        }
+    }
+
+    pub fn is_half_full(&self) -> bool {
+        Amount { messages: self.messages.into(), bytes: self.bytes }.exceeds(self.bounds_amount().share(2))
+    }
+
     /// Counts a message that arrives during an outage. False when even the overdraft has no room for it.
     pub fn admit_in_outage(&mut self, context: &mut QueueContext<'_>, held: &Held) -> bool {
         context.agenda.has_missed_flush = true;

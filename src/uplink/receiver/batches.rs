@@ -25,6 +25,16 @@ pub(super) enum Progress {
     Publishing(VecDeque<Message>, Handled),
 }
 
+impl Progress {
+    /// The answer for the lines that have been published.
+    pub const fn answer(&self) -> Option<&Handled> {
+        match self {
+            Self::Unpacking(_) => None,
+            Self::Publishing(_, answer) => Some(answer),
+        }
+    }
+}
+
 pub(super) fn is_batch(command: &Command) -> bool {
     command.message.address.starts_with(TOPIC_PREFIX)
 }

@@ -17,6 +17,7 @@ mod discards;
 mod edits;
 mod escalation;
 mod fleet;
+mod full_centre;
 mod held_back;
 mod http;
 mod incidents;
