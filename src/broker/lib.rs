@@ -75,7 +75,7 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
-pub use calls::accounts::{SpoolAccounts, SpoolCompleteness, StateHistory};
+pub use calls::accounts::{DropFigures, SpoolAccounts, SpoolCompleteness, StateHistory};
 pub use calls::acknowledgements::PublisherWindows;
 pub use calls::bypass::SpoolBypass;
 pub use calls::collections::{is_write_due, next_reading, reading_keys, take_recovered_readings};

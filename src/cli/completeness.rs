@@ -15,7 +15,8 @@ fn time(ms: u64, zone: Option<&TimeZone>) -> String {
 pub(crate) fn summary(completeness: &Completeness, zone: Option<&TimeZone>) -> String {
     let mut parts = vec![match completeness.since_ms.zip(completeness.until_ms) {
         Some((since_ms, until_ms)) => {
-            format!("complete from {} until {}", time(since_ms, zone), time(until_ms, zone))
+            let word = if completeness.missing.is_empty() { "complete" } else { "with gaps" };
+            format!("{word} from {} until {}", time(since_ms, zone), time(until_ms, zone))
         }
         None => "completeness unknown".to_owned(),
     }];
@@ -49,6 +50,7 @@ mod tests {
         known.until_ms = Some(60_000);
         let lines = lines(&known, None);
         assert!(lines[0].contains("00:01:00") && lines[0].contains("missing spans 9"), "{lines:?}");
+        assert!(!lines[0].contains("complete"), "{lines:?}");
         assert_eq!(lines.len(), 1 + SPANS_MAX);
     }
 }

@@ -8,8 +8,8 @@ use crate::local_time;
 use crate::table::render_table;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{
-    Certificate, Connections, Document, Incident, Listener, Problem, Recovery, Sessions, Status, Traffic,
-    TrialStatus,
+    Certificate, Connections, Document, Drops, Incident, Listener, Problem, Recovery, Sessions, Status,
+    Traffic, TrialStatus,
 };
 use gatewayd_gateway::MINOR_LOSSES_HINT;
 use gatewayd_host::display::{about_bytes, about_time, printable};
@@ -65,7 +65,7 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
         ("messages", messages(status)),
         ("alarms", alarms(status)),
         ("flash", flash(status)),
-        ("lost", format!("{} messages; {}", status.lost.messages, counted(&status.lost.by_reason))),
+        ("lost", losses(status)),
         ("memory", format!("{} in messages", about_bytes(status.memory_bytes))),
         ("settings", status.configuration.hash.clone()),
         ("trial", status.configuration.trial.as_ref().map(trial_summary).unwrap_or_default()),
@@ -90,6 +90,20 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
     push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS, zone);
     push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS, zone);
     out
+}
+
+/// The reasons are those of all drops, so they get a label once a backfill has a share in the figures.
+fn losses(status: &Status) -> String {
+    let reasons = counted(&status.lost.by_reason);
+    let Some(Drops { backfilled, to_backfill, lost }) = status
+        .drops
+        .clone()
+        .filter(|drops| drops.backfilled > 0 || drops.to_backfill > 0 || drops.lost != status.lost.messages)
+    else {
+        return format!("{} messages; {reasons}", status.lost.messages);
+    };
+    let figures = format!("{lost} messages; {backfilled} backfilled, {to_backfill} still to backfill");
+    if status.lost.by_reason.is_empty() { figures } else { format!("{figures}; dropped: {reasons}") }
 }
 
 fn push_problems(out: &mut String, status: &Status, grouping: Grouping, zone: Option<&TimeZone>) {
@@ -319,6 +333,16 @@ name  kind     fill percent  messages  bytes  oldest  full in
 c1    session  100%          12        900B   4s      -
 ";
         assert_eq!(status_screen(&status, Grouping::Problems, None), expected);
+    }
+
+    #[test]
+    fn backfilled_messages_are_not_lost() {
+        let status = r#"{"lost": {"messages": 700, "by_reason": {"queue_bound": 700}},
+                         "drops": {"backfilled": 280, "to_backfill": 20, "lost": 400}}"#;
+        assert_eq!(
+            losses(&serde_json::from_str(status).unwrap()),
+            "400 messages; 280 backfilled, 20 still to backfill; dropped: 700 queue bound"
+        );
     }
 
     #[test]

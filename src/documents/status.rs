@@ -63,6 +63,8 @@ documents! {
         pub flash: Flash,
         /// Dropped messages.
         pub lost: Lost,
+        /// What has become of the dropped messages; null from a gateway that does not report it.
+        pub drops: Option<Drops>,
         /// Collections, without their series.
         pub collections: Vec<Collection>,
         /// All problems with what to do, the critical ones first.
@@ -274,6 +276,16 @@ documents! {
         pub unacknowledged: u64,
         /// Queues that lost messages within the last minute.
         pub dropping: usize,
+    }
+
+    /// The messages that were dropped since the start, or that a backfill owed at the start. Each is in one figure.
+    pub struct Drops {
+        /// Dropped messages whose readings a backfill has delivered.
+        pub backfilled: u64,
+        /// Dropped messages that a backfill can still make up for.
+        pub to_backfill: u64,
+        /// Dropped messages that no backfill makes up for, or that are in doubt.
+        pub lost: u64,
     }
 
     /// A condition that needs attention.

@@ -157,7 +157,7 @@ pub fn start(
     // The spools come before the gateway, which publishes the wills of the last run.
     let policy = GatewayPolicy::new(config, (host.name)());
     let uplinks = config.uplink_settings(&policy.id);
-    gatewayd_uplink::open_spools_of(began, &mut broker, uplinks, seed);
+    gatewayd_uplink::open_spools_of(began, &mut broker, uplinks, &config.routes, seed);
     let mut gateway = Gateway::assemble(policy, settings.users.cloned(), broker, summary, seed, began);
     gateway.replay_readings(began, &mut series.worker);
     gateway.begin(began, settings.acl.cloned());

@@ -418,7 +418,8 @@ fn running(status: &Status, grouping: Grouping, found: &mut Findings) {
         0 => String::new(),
         count => format!(", {count} unacknowledged: see gatewayd losses ls"),
     };
-    let text = format!("losses: {} messages since the start{then}", status.lost.messages);
+    let lost = status.drops.as_ref().map_or(status.lost.messages, |drops| drops.lost);
+    let text = format!("losses: {lost} messages since the start{then}");
     let is_in_incidents = is_grouped && single().all(|problem| problem.name != ProblemKind::Loss.name());
     let level = if is_in_incidents && !then.is_empty() {
         Level::Note

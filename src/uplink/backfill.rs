@@ -43,16 +43,19 @@ impl Machine {
 
     pub(super) fn finish_backfill(&mut self, context: &mut UplinkContext<'_>, done: &ReplayJob) {
         let (messages, readings) = (done.messages, done.readings());
-        let is_proven =
+        let unproven =
             context.broker.finish_backfill(context.now, context.spool, messages, readings, done.is_whole);
         self.saved.write(context);
 
         let name = &context.config.name;
-        let doubt = if is_proven { "" } else { "; some may be missing, so the loss stays" };
+        let doubt = match unproven {
+            0 => String::new(),
+            _ => format!("; {unproven} of them may be missing, so their loss stays"),
+        };
         let line = format!(
             "{name}  the backfill has sent {readings} readings for {messages} dropped messages{doubt}"
         );
-        context.shared.outputs.push_back(UplinkOutput::Notice { troubled: !is_proven, line });
+        context.shared.outputs.push_back(UplinkOutput::Notice { troubled: unproven > 0, line });
         self.begin_backfill(
             context,
             done.earlier_messages.saturating_add(messages),

@@ -90,11 +90,13 @@ use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{
-    self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolBypass, SpoolIndex, SpoolPlan,
+    self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolAccounts, SpoolBypass,
+    SpoolIndex, SpoolPlan,
 };
 use gatewayd_config::uplink::{BridgeTopic, Markup, Transport, Uplink, Url};
 use gatewayd_config::{Config, Overflow, UplinkSettings};
 use gatewayd_documents::UplinkStatus;
+use gatewayd_ingest::Route;
 
 /// The spool of an uplink that is no longer configured is kept for this long.
 const REMOVED_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -569,7 +571,7 @@ impl Shared {
 /// Opens the configured spools of a recovered broker. This comes first at a start: the wills of the last run
 /// are published before any uplink runs.
 pub fn open_spools(now: Now, broker: &mut Broker, config: &Config, seed: u64) {
-    open_spools_of(now, broker, config.all_uplinks().cloned().map(Into::into), seed);
+    open_spools_of(now, broker, config.all_uplinks().cloned().map(Into::into), &config.routes, seed);
 }
 
 /// The same for uplinks whose placeholders are filled in.
@@ -577,6 +579,7 @@ pub fn open_spools_of(
     now: Now,
     broker: &mut Broker,
     uplinks: impl Iterator<Item = UplinkSettings>,
+    routes: &[Route],
     seed: u64,
 ) {
     let mut random = Random::new(seed);
@@ -585,6 +588,9 @@ pub fn open_spools_of(
         alarms::plan_queue(broker, spool, &uplink);
         broker.plan_spool(now, spool, Some(spool_plan(&uplink)));
         escalation::set_diversion(broker, spool, &uplink);
+        if uplink.options.backfill {
+            broker.set_backfill_coverage(now, spool, Some(selection::backfill_coverage(&uplink, routes)));
+        }
     }
 }
 

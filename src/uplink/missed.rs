@@ -52,7 +52,7 @@ impl Machine {
         // A removed uplink may come back with its backfill.
         let is_closed = |span: &LossSpan| match span.cause {
             SpanCause::Size => span.is_acknowledged && !config.options.backfill && self.ends_at.is_none(),
-            SpanCause::Other => span.is_acknowledged,
+            SpanCause::Other => span.is_acknowledged && !span.is_expiring(),
             // A job that reads them again has taken its own already.
             SpanCause::Replay => true,
         };

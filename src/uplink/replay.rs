@@ -29,7 +29,7 @@ use super::machine::Machine;
 use super::missed::backfill_notes;
 use super::parcel::REPLAY_MARK;
 use super::replay_job::ReplayJob;
-use super::selection::Selection;
+use super::selection::{Selection, backfill_coverage};
 use super::{Context, Entry, Order, Replay, UplinkContext, UplinkOutput, Uplinks};
 
 const PAGE_READINGS: u64 = 1000;
@@ -272,7 +272,7 @@ impl Uplinks {
             machine.sources.backfill_notes = backfill_notes(config, &site.routes);
             machine.sources.routes = Rc::clone(&all_routes);
             if config.enabled {
-                let coverage = config.options.backfill.then(|| machine.backfill_coverage(config));
+                let coverage = config.options.backfill.then(|| backfill_coverage(config, &site.routes));
                 context.broker.set_backfill_coverage(context.now, context.spool, coverage);
             }
         }

@@ -8,6 +8,7 @@ use gatewayd_base::topic::{TopicFilter, covers, matches_text};
 use gatewayd_broker::{BackfillCoverage, Broker};
 use gatewayd_config::UplinkSettings;
 use gatewayd_documents::AlarmMessage;
+use gatewayd_ingest::Route;
 use gatewayd_ingest::route::Durability;
 use gatewayd_series::{DATABASE_TOPICS, StreamReading};
 use serde::{Deserialize, Serialize};
@@ -108,39 +109,39 @@ impl Machine {
         collections
     }
 
-    /// What the spool must know to tell whether a backfill can make up for a message.
-    pub(super) fn backfill_coverage(&self, config: &UplinkSettings) -> BackfillCoverage {
-        let mut coverage = BackfillCoverage {
-            checksum: 0,
-            collections: Vec::new(),
-            filters: Vec::new(),
-            skipped: config.filters_without_backfill(),
-            replaceable: Vec::new(),
-            is_reading,
-            has_sync_interval: false,
-        };
-        let shared_with =
-            |stored: &str| Vec::from_iter(config.filters().filter_map(|sent| intersection(sent, stored)));
-        // A point of a write replaces an earlier one of its series and time.
-        coverage.filters = shared_with(&format!("{DATABASE_TOPICS}+"));
-        coverage.replaceable.clone_from(&coverage.filters);
-        for route in &*self.sources.routes {
-            for shared in route.filters.iter().flat_map(|stored| shared_with(&stored.plain)) {
-                coverage.collections.push(route.collection.clone());
-                coverage.has_sync_interval |= route.durability != Durability::Ack;
-                coverage.replaceable.extend(route.replace.then(|| shared.clone()));
-                coverage.filters.push(shared);
-            }
-        }
-        let lists = [&coverage.collections, &coverage.filters, &coverage.skipped, &coverage.replaceable];
-        coverage.checksum = crc32fast::hash(lists.map(|list| list.join("\0")).join("\n").as_bytes()).max(1);
-        coverage
-    }
-
     fn stored_filters(&self, collection: &str) -> impl Iterator<Item = &str> {
         let routes = self.sources.routes.iter().filter(move |route| route.collection == collection);
         routes.flat_map(|route| &route.filters).map(|filter| filter.plain.as_str())
     }
+}
+
+/// What the spool must know to tell whether a backfill can make up for a message.
+pub(super) fn backfill_coverage(config: &UplinkSettings, routes: &[Route]) -> BackfillCoverage {
+    let mut coverage = BackfillCoverage {
+        checksum: 0,
+        collections: Vec::new(),
+        filters: Vec::new(),
+        skipped: config.filters_without_backfill(),
+        replaceable: Vec::new(),
+        is_reading,
+        has_sync_interval: false,
+    };
+    let shared_with =
+        |stored: &str| Vec::from_iter(config.filters().filter_map(|sent| intersection(sent, stored)));
+    // A point of a write replaces an earlier one of its series and time.
+    coverage.filters = shared_with(&format!("{DATABASE_TOPICS}+"));
+    coverage.replaceable.clone_from(&coverage.filters);
+    for route in routes {
+        for shared in route.filters.iter().flat_map(|stored| shared_with(&stored.plain)) {
+            coverage.collections.push(route.collection.clone());
+            coverage.has_sync_interval |= route.durability != Durability::Ack;
+            coverage.replaceable.extend(route.replace.then(|| shared.clone()));
+            coverage.filters.push(shared);
+        }
+    }
+    let lists = [&coverage.collections, &coverage.filters, &coverage.skipped, &coverage.replaceable];
+    coverage.checksum = crc32fast::hash(lists.map(|list| list.join("\0")).join("\n").as_bytes()).max(1);
+    coverage
 }
 
 /// An empty retained message only clears its topic.

@@ -28,6 +28,16 @@ pub struct SpoolCompleteness {
     pub missing: Vec<(Wall, Wall)>,
 }
 
+/// What has become of the messages that were dropped since the start, or that a backfill owed at the start. Each is in
+/// exactly one of the figures.
+#[derive(Clone, Copy, Debug)]
+pub struct DropFigures {
+    pub backfilled: u64,
+    pub to_backfill: u64,
+    /// This includes the messages that are in doubt.
+    pub lost: u64,
+}
+
 /// It is a trait so that the frozen library does not gain these calls.
 pub trait SpoolAccounts {
     /// A start calls this before it opens the spools.
@@ -42,11 +52,14 @@ pub trait SpoolAccounts {
     /// Notes that a collection has not stored all readings of the messages that arrived in this span.
     fn note_unstored(&mut self, now: Now, collection: &str, first: Wall, last: Wall);
 
+    /// Notes that a collection has left out readings of so many messages, because it had them already.
+    fn note_repeats(&mut self, now: Now, collection: &str, messages: u64);
+
     /// Notes that readings of any arrival may be deleted from a collection. True if a backfill relies on it.
     fn note_deletion(&mut self, now: Now, collection: &str) -> bool;
 
     /// Ends the backfill of so many messages. `is_whole` says that it has skipped nothing, and that all its readings are
-    /// confirmed. True if that proves it, and has settled its share of the receipts.
+    /// confirmed. Settles the receipts for the messages that this proves, and returns the number of the others.
     fn finish_backfill(
         &mut self,
         now: Now,
@@ -54,7 +67,9 @@ pub trait SpoolAccounts {
         messages: u64,
         readings: u64,
         is_whole: bool,
-    ) -> bool;
+    ) -> u64;
+
+    fn drop_figures(&self) -> DropFigures;
 
     /// `sources` are the queues whose messages are still to enter the spool. This looks at every message in memory.
     fn completeness(&self, now: Now, spool: SpoolIndex, sources: &[QueueIndex]) -> SpoolCompleteness;
@@ -123,7 +138,7 @@ impl SpoolAccounts for Broker {
             has_changed = true;
         }
         let (waiting, _) = self.queues.spool_load(spool);
-        has_changed |= waiting == 0 && account.note_empty_spool();
+        has_changed |= waiting == 0 && spans.note_empty_spool();
         if has_changed {
             self.ledger.touch_all_soon(now.mono, records);
         }
@@ -131,6 +146,14 @@ impl SpoolAccounts for Broker {
 
     fn note_unstored(&mut self, now: Now, collection: &str, first: Wall, last: Wall) {
         let records = self.losses.spans.edit_all(|spans| spans.doubt_arrivals(collection, first, last));
+        self.ledger.touch_all_soon(now.mono, records);
+    }
+
+    fn note_repeats(&mut self, now: Now, collection: &str, messages: u64) {
+        let records = self.losses.spans.edit_all(|spans| {
+            let doubts = &mut spans.account.doubts;
+            doubts.relies_on(collection) && doubts.repeats.add(messages)
+        });
         self.ledger.touch_all_soon(now.mono, records);
     }
 
@@ -145,12 +168,27 @@ impl SpoolAccounts for Broker {
         messages: u64,
         readings: u64,
         is_whole: bool,
-    ) -> bool {
+    ) -> u64 {
         let (spans, records) = self.losses.spans.edit(&self.queues.spool_queue(spool.0).name);
         self.ledger.touch_all_soon(now.mono, records);
-        let Some(shares) = spans.finish_backfill(messages, readings, is_whole) else { return false };
-        self.ledger.touch_all_soon(now.mono, self.losses.settle(shares));
-        true
+        let unproven_before = spans.unproven();
+        let proven = spans.finish_backfill(messages, readings, is_whole);
+        let unproven = spans.unproven() - unproven_before;
+        if let Some((shares, backfilled)) = proven {
+            self.losses.backfilled = self.losses.backfilled.saturating_add(backfilled);
+            self.ledger.touch_all_soon(now.mono, self.losses.settle(shares));
+        }
+        unproven
+    }
+
+    fn drop_figures(&self) -> DropFigures {
+        let (backfilled, to_backfill) = (self.losses.backfilled, self.losses.spans.to_backfill());
+        let dropped = self.counters.lost.saturating_add(self.losses.owed_at_start);
+        DropFigures {
+            backfilled,
+            to_backfill,
+            lost: dropped.saturating_sub(backfilled).saturating_sub(to_backfill),
+        }
     }
 
     fn completeness(&self, now: Now, spool: SpoolIndex, sources: &[QueueIndex]) -> SpoolCompleteness {

@@ -2,6 +2,7 @@
 //!
 //! A message that leaves the spool unconfirmed is in one of three places: in the [`Debt`] of a loss span, among the
 //! parked ones, or among the lost ones. Only a proven backfill cancels a debt; any other end of its span makes it a loss.
+//! A message that was in doubt when it was dropped stays a loss in any case, but does not spoil the rest of its span.
 //!
 //! A span has the times that its messages bear, since it selects readings. The account has true times, since a consumer
 //! reads them. A message with an estimated time counts for the whole period in which the clock was not trusted.
@@ -87,10 +88,13 @@ pub(crate) struct Debt {
     pub arrivals: ArrivalSet<1>,
     /// What a proven backfill takes off the unacknowledged messages of the receipts.
     pub shares: Shares,
-    /// Nothing is known that would keep a backfill from sending all of it.
+    /// Nothing is known that would keep a backfill from sending all of it, apart from the doubted messages.
     pub is_provable: bool,
     /// At least so many of its messages had a topic that no backfill sends.
     pub unsendable: u64,
+    /// The messages that may have no stored reading. They are not in `shares`.
+    pub doubted: u64,
+    pub doubted_arrivals: ArrivalSet<4>,
 }
 
 impl Debt {
@@ -99,12 +103,15 @@ impl Debt {
         other.shares.0.iter().for_each(|share| self.shares.add(share));
         self.is_provable &= other.is_provable;
         self.unsendable = self.unsendable.saturating_add(other.unsendable);
+        self.doubted = self.doubted.saturating_add(other.doubted);
+        self.doubted_arrivals.add_all(&other.doubted_arrivals);
     }
 
     pub fn put(&self, out: &mut Vec<u8>) {
         self.arrivals.put(out);
         self.shares.put(out);
-        out.push(self.is_provable.into());
+        // Version 0.9.0 does not read the doubted messages, so it must not prove their span.
+        out.push((self.is_provable && self.doubted == 0).into());
         put_integer(out, self.unsendable);
     }
 
@@ -114,7 +121,21 @@ impl Debt {
             shares: Shares::read(reader)?,
             is_provable: reader.byte()? != 0,
             unsendable: reader.integer()?,
+            ..Self::default()
         })
+    }
+
+    /// Writes the members that follow the part of the record that version 0.9.0 reads.
+    pub fn put_doubted(&self, out: &mut Vec<u8>) {
+        out.push(self.is_provable.into());
+        put_integer(out, self.doubted);
+        self.doubted_arrivals.put(out);
+    }
+
+    pub fn read_doubted(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+        (self.is_provable, self.doubted, self.doubted_arrivals) =
+            (reader.byte()? != 0, reader.integer()?, ArrivalSet::read(reader)?);
+        Some(())
     }
 }
 
@@ -179,6 +200,16 @@ impl Account {
             _ => {}
         }
         arrivals
+    }
+
+    /// The first and the last true time of these arrivals. The last is `None` while the clock is not trusted.
+    pub fn bounds(&self, arrivals: &ArrivalSet<1>) -> Option<(Wall, Option<Wall>)> {
+        let dated = arrivals.ranges().first().copied();
+        if !arrivals.has_estimates {
+            return dated.map(|(first, last)| (first, Some(last)));
+        }
+        let first = self.untrusted.map_or(Wall(0), |period| period.first);
+        Some((dated.map_or(first, |dated| first.min(dated.0)), None))
     }
 
     pub fn add_lost(&mut self, now: Now, arrivals: ArrivalSet<1>) {

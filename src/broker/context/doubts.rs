@@ -13,6 +13,8 @@ use super::arrival_set::ArrivalSet;
 /// A lease doubles with each renewal, between these lengths.
 const LEASE_MS_MIN: u64 = 1000;
 const LEASE_MS_MAX: u64 = 3_600_000;
+/// The stored number of repeats is at least this far ahead when it is written, so that few repeats cause a write.
+const REPEATS_AHEAD_MIN: u64 = 16;
 
 /// Which messages a backfill finds again in a collection.
 #[derive(Clone, Debug)]
@@ -50,7 +52,7 @@ fn matches_any(filters: &[String], topic: &str) -> bool {
 /// The doubts of one spool. Their times are those that the messages bear, right or wrong.
 #[derive(Debug, Default)]
 pub(crate) struct Doubts {
-    /// `None` without `backfill`, and from a start until the uplink is configured.
+    /// `None` without `backfill`, and from a start until the spool is opened.
     pub coverage: Option<BackfillCoverage>,
     /// These two outlast a restart. The checksum is 0 without `backfill`.
     pub checksum: u32,
@@ -58,6 +60,34 @@ pub(crate) struct Doubts {
     arrivals: ArrivalSet<32>,
     lease_from: Wall,
     lease_ms: u64,
+    pub repeats: Repeats,
+}
+
+/// An upper bound on the spooled or dropped messages that a collection has left out as repeats of stored readings.
+///
+/// Such a message is no doubt, because its original is accounted for. But a backfill finds one reading less for it.
+#[derive(Debug, Default)]
+pub(crate) struct Repeats {
+    pub messages: u64,
+    /// The number on flash, which is never below `messages`.
+    pub stored: u64,
+}
+
+impl Repeats {
+    /// True if the record must be written.
+    pub fn add(&mut self, messages: u64) -> bool {
+        self.messages = self.messages.saturating_add(messages);
+        let is_due = self.messages > self.stored;
+        if is_due {
+            self.stored = self.messages.saturating_add((self.messages / 4).max(REPEATS_AHEAD_MIN));
+        }
+        is_due
+    }
+
+    /// No message waits for the remote broker or for a backfill any more.
+    pub fn clear(&mut self) {
+        (self.messages, self.stored) = (0, self.stored.min(REPEATS_AHEAD_MIN));
+    }
 }
 
 impl Doubts {

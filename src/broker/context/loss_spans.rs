@@ -46,6 +46,8 @@ pub struct LossSpan {
     pub replayed_until: BTreeMap<String, Wall>,
     /// The queue whose next drop extends the span.
     growing_in: Option<QueueId>,
+    /// Its messages have expired as their publishers asked. This is not stored: a start finds an acknowledged span.
+    is_asked_for: bool,
     pub(crate) debt: Debt,
 }
 
@@ -60,8 +62,25 @@ impl LossSpan {
             is_acknowledged: false,
             replayed_until: BTreeMap::new(),
             growing_in: None,
+            is_asked_for: false,
             debt: Debt::default(),
         }
+    }
+
+    /// Marks the messages as expired by their own time to live, so that nobody is asked to replay them.
+    pub(crate) const fn mark_asked_for(&mut self) {
+        (self.is_asked_for, self.is_acknowledged) = (true, true);
+    }
+
+    /// True while further expired messages may extend the span. It stays open so long, so that the account gets one
+    /// range of times, and not one for each message.
+    #[must_use]
+    pub const fn is_expiring(&self) -> bool {
+        self.is_asked_for && self.growing_in.is_some()
+    }
+
+    const fn undoubted(&self) -> u64 {
+        self.messages.saturating_sub(self.debt.doubted)
     }
 
     /// Takes in a span that does not begin earlier.
@@ -69,6 +88,7 @@ impl LossSpan {
         self.last = self.last.max(later.last);
         self.messages = self.messages.saturating_add(later.messages);
         self.is_acknowledged &= later.is_acknowledged;
+        self.is_asked_for &= later.is_asked_for;
         self.growing_in = self.growing_in.or(later.growing_in);
         self.debt.join(&later.debt);
         for until in self.replayed_until.values_mut() {
@@ -94,11 +114,18 @@ pub struct LossSpans {
 }
 
 impl LossSpans {
+    /// The first and the last true arrival time of the messages that the running backfill makes up for. The last is
+    /// `None` while the clock is not trusted. There is no answer for a span of version 0.8.0.
+    #[must_use]
+    pub fn backfill_arrivals(&self) -> Option<(Wall, Option<Wall>)> {
+        self.account.bounds(&self.backfilled.as_ref()?.debt.arrivals)
+    }
+
     /// Notes that `queue` has dropped these messages.
     pub(crate) fn add_drop(&mut self, queue: QueueId, mut new: LossSpan) {
         let is_continued = |span: &LossSpan| {
             span.growing_in == Some(queue)
-                && span.cause == new.cause
+                && (span.cause, span.is_asked_for) == (new.cause, new.is_asked_for)
                 && (span.first.0..=span.last.0.saturating_add(STEP_MS_MAX)).contains(&new.first.0)
         };
         if let Some(at) = self.open.iter().position(is_continued) {
@@ -344,13 +371,19 @@ impl SpansBySpool {
         Some(out)
     }
 
-    /// Takes the record of an account, after those of all spans. `None` when its spool is gone.
-    pub fn recover_account(&mut self, now: Now, number: u64, content: &[u8]) -> Option<()> {
+    /// The dropped messages of all spools that a backfill can still make up for.
+    pub fn to_backfill(&self) -> u64 {
+        self.0.values().map(|(_, spans)| spans.to_backfill()).fold(0, u64::saturating_add)
+    }
+
+    /// Takes the record of an account, after those of all spans. Returns the messages that its backfill still owes, or
+    /// `None` when its spool is gone.
+    pub fn recover_account(&mut self, now: Now, number: u64, content: &[u8]) -> Option<u64> {
         let (_, spans) = self.0.values_mut().find(|(memo, _)| account_memo(*memo) == number)?;
         if spans.read_account(&mut Reader::new(content), now).is_none() {
             spans.restart_account(now);
         }
-        Some(())
+        Some(spans.to_backfill())
     }
 
     /// Takes a record that a start has found. `None` when it is unreadable.

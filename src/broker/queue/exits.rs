@@ -100,7 +100,7 @@ impl Queue {
     ) {
         self.dropped += run.messages;
         context.count_lost(&self.name, self.kind(), reason, cause, run);
-        self.account_for_loss(context, reason, run);
+        self.account_for_loss(context, reason, cause, run);
         // Retention removes the oldest messages of a stream. Any other loss may take its newest.
         if self.messages == 0 || !matches!(reason, LossReason::Expired | LossReason::QueueBound) {
             self.write_floor(context);

@@ -9,6 +9,7 @@ use super::spool::REPLAY_SUFFIX;
 use crate::context::QueueContext;
 use crate::context::account::{Debt, Share, Shares};
 use crate::context::arrival_set::ArrivalSet;
+use crate::context::grades::DropCause;
 use crate::context::loss_spans::{LossSpan, SpanCause};
 use crate::context::receipt::LostRun;
 use crate::terms::counters::LossReason;
@@ -53,7 +54,13 @@ impl Queue {
         arrivals
     }
 
-    pub(super) fn account_for_loss(&self, context: &mut QueueContext<'_>, reason: LossReason, run: LostRun) {
+    pub(super) fn account_for_loss(
+        &self,
+        context: &mut QueueContext<'_>,
+        reason: LossReason,
+        cause: DropCause,
+        run: LostRun,
+    ) {
         if self.collection().is_some() {
             let records = context
                 .losses
@@ -61,11 +68,17 @@ impl Queue {
                 .edit_all(|spans| spans.doubt_arrivals(&self.name, run.first.1, run.last.1));
             context.ledger.touch_all_soon(context.now.mono, records);
         } else if self.is_accounted() || self.is_replay_queue() {
-            self.note_spool_loss(context, reason, run);
+            self.note_spool_loss(context, reason, cause, run);
         }
     }
 
-    fn note_spool_loss(&self, context: &mut QueueContext<'_>, reason: LossReason, run: LostRun) {
+    fn note_spool_loss(
+        &self,
+        context: &mut QueueContext<'_>,
+        reason: LossReason,
+        cause: DropCause,
+        run: LostRun,
+    ) {
         let now = context.now;
         let had_spans = context.losses.spans.get(&self.name).is_some();
         let spans = context.edit_loss_spans(&self.name);
@@ -79,6 +92,7 @@ impl Queue {
         let mut arrivals = ArrivalSet::of(share.first, share.last, run.is_estimated);
         // Of a lost chunk, not even the kind of its times is known.
         arrivals.has_estimates |= reason == LossReason::Damage && spans.account.untrusted.is_some();
+        let is_asked_for = cause == DropCause::Lifetime;
         let (cause, arrivals) = match reason {
             // A replayed reading is a copy, and bears the time of its measurement.
             _ if self.is_replay_queue() => (SpanCause::Replay, ArrivalSet::default()),
@@ -94,8 +108,16 @@ impl Queue {
             arrivals: spans.account.dated(now, arrivals),
             is_provable: !spans.account.doubts.concern(share.first, share.last),
             shares: Shares(vec![share]),
-            unsendable: 0,
+            ..Debt::default()
         };
+        if cause == SpanCause::Size && !span.debt.is_provable && spans.account.doubts.has_backfill() {
+            // The doubt is about these messages alone, so the backfill can still prove the others of their span.
+            span.debt.doubted_arrivals.add_all(&span.debt.arrivals);
+            span.debt =
+                Debt { is_provable: true, doubted: run.messages, shares: Shares::default(), ..span.debt };
+        } else if cause == SpanCause::Other && is_asked_for {
+            span.mark_asked_for();
+        }
         spans.add_drop(self.id, span);
     }
 

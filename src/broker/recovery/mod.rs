@@ -284,7 +284,10 @@ impl Recovered {
                     broker.losses.spans.recover(*number, content)
                 }
                 RecordKey::Memo(number) if MemoGroup::ACCOUNTS.contains(number) => {
-                    broker.losses.spans.recover_account(now, *number, content)
+                    let owed = broker.losses.spans.recover_account(now, *number, content);
+                    owed.map(|owed| {
+                        broker.losses.owed_at_start = broker.losses.owed_at_start.saturating_add(owed)
+                    })
                 }
                 RecordKey::Memo(number) => {
                     broker.hold_memo(*number, Some(content));

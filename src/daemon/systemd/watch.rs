@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::notify;
 use crate::core::Core;
 use crate::stores::collections;
+use gatewayd_broker::SpoolAccounts;
 use gatewayd_gateway::{Acknowledgements, StoreCondition, fill};
 
 /// The status line is updated this often.
@@ -75,8 +76,8 @@ fn status_line(core: &Core) -> String {
         let percent = u128::from(figures.store.bytes_today(now)) * 100 / u128::from(budget);
         line.push_str(&format!(", flash {percent} % of today's budget"));
     }
-    if figures.broker.counters.lost > 0 {
-        line.push_str(&format!(", {} lost", figures.broker.counters.lost));
+    if let lost @ 1.. = gateway.broker().drop_figures().lost {
+        line.push_str(&format!(", {lost} lost"));
     }
     line
 }

@@ -23,6 +23,8 @@ struct OpenLoss<'a> {
     kind: ProblemKind,
     grade: LossGrade,
     messages: u64,
+    /// Those of the messages that are critical although a backfill can still make up for them.
+    owed: u64,
     is_dropping: bool,
 }
 
@@ -42,6 +44,10 @@ impl<'a> OpenLoss<'a> {
         let (queue, count) = (self.queue(), self.messages);
         let reason = self.loss.receipt.reason.name().replace('_', " ");
         let is_warning = self.kind == ProblemKind::MinorLoss;
+        let figures = match self.owed {
+            0 => format!("{count} lost"),
+            owed => format!("{} lost, {owed} still to backfill", count - owed),
+        };
         match self.loss.receipt.reason {
             LossReason::Damage => format!("stored data was damaged: {queue}"),
             _ if queue == RETAINED_RECEIPT => {
@@ -55,8 +61,8 @@ impl<'a> OpenLoss<'a> {
                     "collection {queue} is full, and holds less than its retention allows: {count} old readings were removed"
                 )
             }
-            _ if self.is_dropping => format!("{queue} is dropping messages: {count} lost ({reason})"),
-            _ => format!("{queue} has dropped messages: {count} lost ({reason})"),
+            _ if self.is_dropping => format!("{queue} is dropping messages: {figures} ({reason})"),
+            _ => format!("{queue} has dropped messages: {figures} ({reason})"),
         }
     }
 }
@@ -79,6 +85,7 @@ impl View<'_> {
             kind: ProblemKind::Loss,
             grade: loss.grade(),
             messages: self.critical_messages(&loss),
+            owed: if self.insight.losses.tolerates_minor() { 0 } else { loss.owed },
             is_dropping: dropping.contains(&*loss.receipt.queue),
         });
         let warnings = self.broker.graded_losses().map(|loss| OpenLoss {
@@ -86,6 +93,7 @@ impl View<'_> {
             kind: ProblemKind::MinorLoss,
             grade: LossGrade::Minor,
             messages: self.warning_messages(now, &loss),
+            owed: 0,
             is_dropping: false,
         });
 

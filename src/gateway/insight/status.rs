@@ -8,7 +8,10 @@ use gatewayd_auth::Denied;
 use gatewayd_base::interface::{ByInterface, Interface};
 use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Now;
-use gatewayd_broker::{GradedLoss, LossGrades, LossReceipt, Overflow, QueueKind, QueueStatus, Traffic};
+use gatewayd_broker::{
+    DropFigures, GradedLoss, LossGrades, LossReceipt, Overflow, QueueKind, QueueStatus, SpoolAccounts,
+    Traffic,
+};
 use gatewayd_documents::{self as documents, Page, Selection};
 use gatewayd_uplink::UplinkControl;
 
@@ -86,6 +89,7 @@ impl View<'_> {
             memory_bytes: figures.broker.memory_bytes,
             flash: flash_document(&figures),
             lost: lost_document(self, &figures),
+            drops: Some(drops_document(self)),
             collections: Vec::new(),
         }
     }
@@ -336,6 +340,11 @@ fn flash_document(figures: &Figures<'_>) -> documents::Flash {
         budget_left_bytes: figures.broker.flash_budget.left_bytes(figures.now.mono),
         elided: figures.broker.elided,
     }
+}
+
+fn drops_document(gateway: &View<'_>) -> documents::Drops {
+    let DropFigures { backfilled, to_backfill, lost } = gateway.broker.drop_figures();
+    documents::Drops { backfilled, to_backfill, lost }
 }
 
 fn lost_document(gateway: &View<'_>, figures: &Figures<'_>) -> documents::Lost {

@@ -5,6 +5,7 @@
 
 pub(super) mod flush_goal;
 pub(super) mod recovery;
+pub(super) mod series_answer;
 pub(super) mod series_opening;
 pub(super) mod series_worker;
 pub(super) mod store_worker;

@@ -11,92 +11,26 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gatewayd_base::time::{Mono, Now, Wall};
+use gatewayd_base::time::{Mono, Wall};
 use gatewayd_base::units::DAY;
-use gatewayd_broker::SpoolAccounts;
 use gatewayd_config::SiteConfig;
 use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken, clocks, take_unstored};
 use gatewayd_series::{
     DefaultLimits, DroppedReadings, FlushTo, KeepPolicy, Margins, Notes, Origin, Query, QueryError, Reading,
-    ReadingsLost, Removals, Rules, Salvaging, SeriesStore, StreamPage, StreamPages, StreamStart,
+    Removals, Rules, Salvaging, SeriesCounters, SeriesStore, StreamPage, StreamPages, StreamStart,
 };
 use gatewayd_store::StoreError;
 use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
 
+use super::series_answer::{SeriesAnswer, report_repeat, report_unstored};
 use super::series_opening::{SeriesOpener, damage_notice};
 use super::timer::{RetryPauses, Timer};
-use crate::{Gateway, Maintenance, Notice, ScrubTarget, SeriesRequest, collection_rules, default_limits};
+use crate::{Notice, SeriesRequest, collection_rules, default_limits};
 
 /// The pauses before retries.
 const PAUSES: RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 /// The pause between two steps of a repair, in which requests are served.
 const REPAIR_PAUSE: Duration = Duration::from_millis(20);
-
-/// What the [`SeriesWorker`] reports to the gateway.
-#[derive(Debug)]
-pub enum SeriesAnswer {
-    /// The store that did not open at the start is open now.
-    Opened,
-    /// Another attempt to open it has failed.
-    NotOpened(String),
-    /// A flush is synced, with the transaction of this number or an earlier one.
-    Flushed(u64),
-    Failing(String),
-    Damaged(Vec<String>),
-    /// Readings that damage has cost, as of the transaction with this number.
-    Lost(Vec<ReadingsLost>, u64),
-    /// Whether the file has damage that is not repaired yet.
-    Unrepaired(bool),
-    Scrubbed(Scrubbed),
-    Removed(Removals),
-    /// The collection lacks readings of some messages that arrived between these times.
-    Unstored {
-        collection: Arc<str>,
-        first: Wall,
-        last: Wall,
-    },
-    /// Readings of this collection were deleted on request.
-    Deleted(Box<str>),
-    /// Bytes that went to the flash since the last such answer.
-    Written(u64),
-    /// Readings wait for the next message of their series. [`SeriesRequest::EndWaits`] is due after this deadline.
-    Waiting {
-        deadline_ms: i64,
-    },
-    /// The answer to [`SeriesRequest::FindNewest`].
-    Newest {
-        collection: Arc<str>,
-        sequences: Vec<u64>,
-        /// The end of the collection's stream.
-        stream_end: u64,
-    },
-}
-
-impl SeriesAnswer {
-    /// Gives the answer to the gateway.
-    pub fn deliver(self, gateway: &mut Gateway, now: Now) {
-        match self {
-            Self::Opened => gateway.set_series_closed(None),
-            Self::NotOpened(why) => gateway.set_series_closed(Some(why)),
-            Self::Flushed(transaction) => gateway.series_flushed_in(now, transaction),
-            Self::Failing(why) => gateway.series_failing(now, why),
-            Self::Damaged(damage) => gateway.report_damage(now, &damage),
-            Self::Lost(losses, transaction) => gateway.report_lost_readings(now, &losses, transaction),
-            Self::Unrepaired(is_damaged) => gateway.set_series_damaged(is_damaged),
-            Self::Scrubbed(scrubbed) => gateway.scrubbed(now, ScrubTarget::Series, scrubbed),
-            Self::Written(bytes) => gateway.flash_written(now, bytes),
-            Self::Waiting { deadline_ms } => gateway.services.readings.end_waits_at(now, deadline_ms),
-            Self::Newest { collection, sequences, stream_end } => {
-                gateway.services.readings.take_newest(now, &collection, sequences, stream_end);
-            }
-            Self::Unstored { collection, first, last } => {
-                gateway.broker.note_unstored(now, &collection, first, last)
-            }
-            Self::Deleted(collection) => _ = gateway.broker.note_deletion(now, &collection),
-            Self::Removed(removals) => gateway.report_all_removals(now, &removals),
-        }
-    }
-}
 
 impl SeriesRequest {
     /// Whether the request may write to the flash, and so may take long.
@@ -261,10 +195,12 @@ impl SeriesWorker {
         match (request, &mut self.state) {
             (SeriesRequest::Take(taken), SeriesState::Serving(store)) => {
                 let (collection, arrival_ms) = (Arc::clone(&taken.collection), taken.received_at);
-                let expired = store.counters().expired;
+                let SeriesCounters { expired, repeated, .. } = store.counters();
                 self.collector.ingest(taken, store, show);
                 if take_unstored(&mut self.collector) || store.counters().expired > expired {
-                    self.report_unstored(collection, Wall(arrival_ms.max(0).cast_unsigned()));
+                    report_unstored(&mut self.answers, collection, Wall(arrival_ms.max(0).cast_unsigned()));
+                } else if store.counters().repeated > repeated {
+                    report_repeat(&mut self.answers, collection);
                 }
                 self.report_deadline();
                 for warning in self.collector.take_warnings() {
@@ -678,15 +614,6 @@ impl SeriesWorker {
         let is_damaged = self.is_damaged();
         if std::mem::replace(&mut self.is_reported_damaged, is_damaged) != is_damaged {
             self.answers.push_back(SeriesAnswer::Unrepaired(is_damaged));
-        }
-    }
-
-    fn report_unstored(&mut self, name: Arc<str>, at: Wall) {
-        match self.answers.back_mut() {
-            Some(SeriesAnswer::Unstored { collection, first, last }) if *collection == name => {
-                (*first, *last) = (at.min(*first), at.max(*last));
-            }
-            _ => self.answers.push_back(SeriesAnswer::Unstored { collection: name, first: at, last: at }),
         }
     }
 

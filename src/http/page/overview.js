@@ -12,7 +12,7 @@ import { uplinkPill } from "./uplinks.js";
 const NAMED_MAX = 4;
 /** A shorter period gives no rate worth drawing. */
 const PERIOD_MS_MIN = 5 * SECOND;
-const RATES = /** @type {const} */ ([["received", "received"], ["lost", "lost"], ["delivered", "sent"], ["stored", "collections"], ["forwarded", "uplinks"]]);
+const RATES = /** @type {const} */ ([["received", "received"], ["dropped", "lost"], ["delivered", "sent"], ["stored", "collections"], ["forwarded", "uplinks"]]);
 
 const [deviceFigures, queueFigures, collectionFigures, uplinkFigures, flashFigures] =
   ["path-devices", "path-queues", "path-collections", "path-uplinks", "overview-flash"].map(id => new Figures(id));
@@ -21,6 +21,15 @@ const newestAlarms = new Table("newest-alarms", "Alarm", [...ALARM_COLUMNS, ageC
 
 /** @param {number | Record<string, number>} messages @param {Api.TrafficPeriod} period */
 const rateIn = (messages, period) => rate(typeof messages === "number" ? messages : total(messages), period.length_ms);
+
+/** The lost messages, and beside them those that a backfill has sent or still owes. @param {Api.Status} state */
+function dropFigures({ drops, lost: { unacknowledged } }) {
+  if (drops === null) return [];
+  const figure = figuresOf("Drops", drops);
+  const lost = figure("lost", "lost", messages => (unacknowledged > 0 ? pill("bad", count(messages)) : count(messages)));
+  if (drops.backfilled + drops.to_backfill === 0) return [lost];
+  return [lost, figure("still to backfill", "to_backfill", count), figure("backfilled", "backfilled", count)];
+}
 
 /** @param {Api.Status} state @param {Api.Overview} overview */
 function showPath(state, overview) {
@@ -36,7 +45,7 @@ function showPath(state, overview) {
   queueFigures.show([
     traffic("delivered", "sent", perSecond),
     traffic("waiting", "waiting", count),
-    figuresOf("Lost", state.lost)("lost", "messages", lost => (state.lost.unacknowledged > 0 ? pill("bad", count(lost)) : count(lost))),
+    ...dropFigures(state),
     ...state.fullest.slice(0, 1).map(queue => figuresOf("QueueFill", queue)("fullest", "fill_percent", percent => `${percent} %`)),
   ]);
   const collections = state.collections.toSorted((a, b) => b.readings - a.readings).slice(0, NAMED_MAX);

@@ -118,7 +118,7 @@ function showUplink(uplink) {
   messageFigures.show([
     figure("waiting", "waiting_messages", count),
     complete("owed", "owed_messages", count),
-    complete("complete until", "until_ms", time => (time === null ? NONE : localTime(time))),
+    complete("complete until", "until_ms", time => (time === null ? NONE : `${localTime(time)}${completeness.missing.length > 0 ? ", with gaps" : ""}`)),
     figure("oldest", "oldest_age_ms", duration),
     figure("full in", "full_in_s", seconds),
     figure("confirmed", "confirmed", count),

@@ -114,7 +114,7 @@ fn a_loss_after_a_healed_one_has_its_own_count_alarm_and_span_which_no_acknowled
             .collect::<Vec<_>>()
     };
     sense(&mut site, 0..50);
-    assert!(review(&mut site)[0].contains("40 lost"));
+    assert!(review(&mut site)[0].contains("0 lost, 40 still to backfill"));
     recover(&mut site);
     assert_eq!(review(&mut site).len(), 1, "the alarm ends");
 
@@ -217,7 +217,14 @@ fn any_doubt_leaves_the_loss() {
         pairs(&mut site, 3..25);
         let last = recover(&mut site);
         let (dropped, unacknowledged) = receipts(&site);
-        let expected = if doubt == "none" { (0, 0) } else { (dropped, 1) };
+        let expected = match doubt {
+            "none" => (0, 0),
+            "no route" => (2, 2),
+            "no reading" | "too old" => (1, 1),
+            // The three messages before the event are in doubt, and the one that shares its millisecond.
+            "deletion" | "damage" | "interval" | "filters" => (4, 4),
+            _ => (dropped, 1),
+        };
         assert_eq!((unacknowledged, last.missing.len()), expected, "{doubt}");
         let backfill = status(&site).backfill.unwrap();
         assert_eq!(
@@ -367,7 +374,8 @@ fn a_debt_is_a_warning_until_it_is_settled_and_serious_as_soon_as_it_cannot_be()
         |site| _ = send(site, "other/a", "#", 0..11),
         |site| site.reload(&config("", TOLERANT).replace("backfill = true", "")),
     ];
-    for (spoil, lost) in spoilers.into_iter().zip([51, 40]) {
+    // A message without a route is lost alone, so the backfill still owes the others.
+    for (spoil, expected) in spoilers.into_iter().zip([(true, 1), (false, 40)]) {
         let mut site = small("", TOLERANT);
         sense(&mut site, 0..50);
         site.restart(World::cut_power);
@@ -382,7 +390,7 @@ fn a_debt_is_a_warning_until_it_is_settled_and_serious_as_soon_as_it_cannot_be()
         sense(&mut site, 50..100);
         assert_eq!(grades(&site), (true, 0));
         spoil(&mut site);
-        assert_eq!(grades(&site), (false, lost));
+        assert_eq!(grades(&site), expected);
     }
 }
 

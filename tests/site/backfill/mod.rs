@@ -9,6 +9,7 @@
 
 mod cases;
 mod completeness;
+mod figures;
 mod oracle;
 mod site;
 

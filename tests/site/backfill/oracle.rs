@@ -26,6 +26,8 @@ pub struct Oracle {
     /// How often each number has arrived.
     pub received: BTreeMap<u64, u64>,
     pub replayed: BTreeSet<u64>,
+    /// The readings that their sensor has sent twice, so that they have two arrival times.
+    pub sent_twice: BTreeSet<u64>,
     /// The member `completeness` of the last report of the site's present state.
     pub promise: Value,
     /// Changes each report before it is checked, to show that the checks can fail.
@@ -78,7 +80,9 @@ impl Oracle {
             }
             self.check_report(&report, now_ms);
         } else if let Some(first) = numbers_in(packet).next() {
-            self.check_time(packet, first);
+            if !self.sent_twice.contains(&first) {
+                self.check_time(packet, first);
+            }
             numbers_in(packet).for_each(|number| *self.received.entry(number).or_default() += 1);
             self.replayed.extend(numbers_in(packet).filter(|_| packet.contains("x-replayed")));
             self.absent

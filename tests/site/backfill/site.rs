@@ -108,10 +108,34 @@ impl Site {
         self.publish_body(topic, &format!(r#"{{"id":"no.{}"}}"#, self.published), Some(time_to_live_ms));
     }
 
+    /// Publishes the next reading with a timestamp, and then repeats the message.
+    pub fn publish_twice(&mut self, topic: &str) {
+        let body = format!(r#"{{"id":"no.{}","ts":{}}}"#, self.published, self.true_ms());
+        self.oracle.sent_twice.insert(self.published);
+        self.publish_body(topic, &body, None);
+        self.pass(50);
+        self.send_body(topic, &body, None);
+    }
+
+    /// The next reading is the will of a client, which the gateway publishes when it starts again.
+    pub fn cut_power_with_will(&mut self, topic: &str) {
+        let number = self.published;
+        let will = format!("will_topic={topic} will_qos=1 will_payload=no.{number}");
+        self.near.send("boiler", &format!("CONNECT client=boiler keep_alive=0 {will}"));
+        self.pass(2000);
+        self.cut_power(Clock::Right);
+        self.published += 1;
+        self.oracle.published(number..self.published, self.true_ms(), false);
+    }
+
     fn publish_body(&mut self, topic: &str, body: &str, time_to_live_ms: Option<u64>) {
         let first = self.published;
         self.published += numbers_in(body).count() as u64;
         self.oracle.published(first..self.published, self.true_ms(), time_to_live_ms.is_some());
+        self.send_body(topic, body, time_to_live_ms);
+    }
+
+    fn send_body(&mut self, topic: &str, body: &str, time_to_live_ms: Option<u64>) {
         let (body, assurance) = (body.as_bytes(), Assurance::AtLeastOnce);
         let publish = DirectPublish { topic, body, assurance, time_to_live_ms, ..DirectPublish::default() };
         let acknowledged = self.near.kept.len();

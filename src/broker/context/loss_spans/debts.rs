@@ -6,6 +6,7 @@ use gatewayd_base::time::{Now, Wall};
 use super::{LossSpan, LossSpans, SpanCause};
 use crate::context::account::{Account, Debt, Shares};
 use crate::context::arrival_set::ArrivalSet;
+use crate::context::doubts::Repeats;
 use crate::context::receipt::LossReceipt;
 
 impl LossSpans {
@@ -41,20 +42,32 @@ impl LossSpans {
         for dropped in self.open.extract_if(.., |span| span.cause == SpanCause::Replay) {
             if let Some(span) = self.backfilled.as_mut().filter(|_| are_of_backfill) {
                 dropped.debt.shares.0.iter().for_each(|share| span.debt.shares.add(share));
+                span.messages = span.messages.saturating_add(dropped.messages);
             }
         }
     }
 
-    /// Ends the backfill of so many messages. Returns the shares to settle if it is proven.
-    pub(crate) fn finish_backfill(&mut self, messages: u64, readings: u64, is_whole: bool) -> Option<Shares> {
-        let debt = self.backfilled.take().map(|span| span.debt).unwrap_or_default();
-        // Repeats and split messages raise the count of readings, so it can only show that some are missing.
-        let not_stored = messages.saturating_sub(readings).max(debt.unsendable);
-        if is_whole && debt.is_provable && not_stored == 0 {
-            return Some(debt.shares);
-        }
+    /// Ends the backfill of `messages` dropped messages. If it is proven, returns the shares to settle, and the number of
+    /// messages that it has made up for.
+    pub(crate) fn finish_backfill(
+        &mut self,
+        messages: u64,
+        readings: u64,
+        is_whole: bool,
+    ) -> Option<(Shares, u64)> {
+        let (owed, debt) =
+            self.backfilled.take().map(|span| (span.undoubted(), span.debt)).unwrap_or_default();
+        // Split messages raise the count of readings, so it can only show that some are missing.
+        let found = readings.saturating_add(self.account.doubts.repeats.messages);
+        let not_stored = messages.saturating_sub(found).max(debt.unsendable);
         self.unrecovered = self.unrecovered.saturating_add(not_stored);
         self.account.not_stored = self.account.not_stored.saturating_add(not_stored);
+
+        if is_whole && debt.is_provable && not_stored <= debt.doubted && owed > 0 {
+            self.account.unproven = self.account.unproven.saturating_add(debt.doubted);
+            self.account.lost.add_all(&debt.doubted_arrivals);
+            return Some((debt.shares, owed));
+        }
         self.account.unproven = self.account.unproven.saturating_add(messages);
         self.account.lost.add_all(&debt.arrivals);
         None
@@ -80,19 +93,35 @@ impl LossSpans {
         }
     }
 
+    /// The spans that a backfill can still prove.
+    fn provable(&self) -> impl Iterator<Item = &LossSpan> {
+        let has_backfill = self.account.doubts.has_backfill() && !self.account.is_suspended;
+        let is_provable =
+            |span: &LossSpan| span.debt.is_provable && span.debt.unsendable <= span.debt.doubted;
+        self.open.iter().chain(&self.backfilled).filter(move |span| match span.cause {
+            SpanCause::Size => has_backfill && is_provable(span),
+            // The backfill reads these again.
+            SpanCause::Replay => has_backfill && self.backfilled.as_ref().is_some_and(is_provable),
+            SpanCause::Other => false,
+        })
+    }
+
+    /// The dropped messages that a backfill can still make up for, whether or not their loss is acknowledged.
+    pub(crate) fn to_backfill(&self) -> u64 {
+        self.provable().map(LossSpan::undoubted).fold(0, u64::saturating_add)
+    }
+
+    /// Forgets what only waiting and owed messages need. True if the record must be written.
+    pub(crate) fn note_empty_spool(&mut self) -> bool {
+        if self.to_backfill() == 0 {
+            self.account.doubts.repeats.clear();
+        }
+        self.account.note_empty_spool()
+    }
+
     /// The unacknowledged messages of a receipt that a backfill can still settle.
     pub(crate) fn owed(&self, receipt: &LossReceipt) -> u64 {
-        if !self.account.doubts.has_backfill() || self.account.is_suspended {
-            return 0;
-        }
-        let is_provable = |span: &LossSpan| span.debt.is_provable && span.debt.unsendable == 0;
-        let spans = self.open.iter().chain(&self.backfilled).filter(|span| match span.cause {
-            SpanCause::Size => is_provable(span),
-            // The backfill reads these again.
-            SpanCause::Replay => self.backfilled.as_ref().is_some_and(is_provable),
-            SpanCause::Other => false,
-        });
-        let shares = spans.flat_map(|span| &span.debt.shares.0);
+        let shares = self.provable().flat_map(|span| &span.debt.shares.0);
         let own = shares.filter(|share| share.queue == receipt.queue && share.reason == receipt.reason);
         own.map(|share| share.messages).fold(0, u64::saturating_add)
     }
@@ -207,6 +236,7 @@ impl LossSpans {
         if has_changed {
             for LossSpan { debt, .. } in self.open.iter_mut().chain(&mut self.backfilled) {
                 debt.arrivals = self.account.dated(now, std::mem::take(&mut debt.arrivals));
+                debt.doubted_arrivals = self.account.dated(now, std::mem::take(&mut debt.doubted_arrivals));
             }
         }
         has_changed
@@ -252,6 +282,8 @@ impl LossSpans {
             span.debt.put(out);
         }
         put_integer(out, self.account.parked_reports);
+        put_integer(out, self.account.doubts.repeats.stored);
+        self.open.iter().chain(&self.backfilled).for_each(|span| span.debt.put_doubted(out));
     }
 
     /// `None` if the record is unreadable, or older than the spans.
@@ -268,7 +300,9 @@ impl LossSpans {
         }
         // Older records end before this.
         self.account.parked_reports = reader.integer().unwrap_or(0);
-        Some(())
+        let Some(repeats) = reader.integer() else { return Some(()) };
+        self.account.doubts.repeats = Repeats { messages: repeats, stored: repeats };
+        self.spans_mut().try_for_each(|span| span.debt.read_doubted(reader))
     }
 }
 
@@ -301,6 +335,31 @@ mod tests {
         found.read_account(&mut Reader::new(&account), NOW).map(|()| found)
     }
 
+    /// The length of the part of a record that version 0.9.0 reads.
+    fn end_of_release_0_9(spans: &LossSpans, record: &[u8]) -> usize {
+        let mut later = vec![0];
+        spans.open[0].debt.put_doubted(&mut later);
+        record.len() - later.len()
+    }
+
+    #[test]
+    fn a_doubted_message_stays_missing_alone_but_a_rollback_doubts_its_whole_span() {
+        for (is_rolled_back, missing) in [(false, (Wall(2500), Wall(2500))), (true, (Wall(2000), Wall(3000)))]
+        {
+            let (mut spans, mut record) = (with_provable_span(), Vec::new());
+            spans.open[0].debt.doubted = 1;
+            spans.open[0].debt.doubted_arrivals.add(Wall(2500), Wall(2500));
+            spans.put_account(&mut record);
+            if is_rolled_back {
+                record.truncate(end_of_release_0_9(&spans, &record));
+            }
+            spans.read_account(&mut Reader::new(&record), NOW).unwrap();
+            spans.begin_backfill(0);
+            assert_eq!(spans.finish_backfill(10, 9, true).is_none(), is_rolled_back);
+            assert_eq!(spans.missing().ranges(), [missing]);
+        }
+    }
+
     #[test]
     fn only_a_whole_backfill_with_enough_readings_cancels_a_debt() {
         for (readings, is_whole, is_proven) in [(10, true, true), (9, true, false), (20, false, false)] {
@@ -328,7 +387,8 @@ mod tests {
         let (mut spans, mut record) = (with_provable_span(), Vec::new());
         (spans.account.parked_reports, spans.account.unproven) = (3, 7);
         spans.put_account(&mut record);
-        for (content, reports) in [(&record[..], 3), (&record[..record.len() - 1], 0)] {
+        let older = &record[..end_of_release_0_9(&spans, &record) - 1];
+        for (content, reports) in [(&record[..], 3), (older, 0)] {
             spans.read_account(&mut Reader::new(content), NOW).unwrap();
             assert_eq!((spans.account.parked_reports, spans.account.unproven), (reports, 7));
         }

@@ -1,0 +1,103 @@
+//! What the series worker reports to the gateway.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use gatewayd_base::time::{Now, Wall};
+use gatewayd_broker::SpoolAccounts;
+use gatewayd_series::{ReadingsLost, Removals};
+use gatewayd_store::scrub::Scrubbed;
+
+use crate::{Gateway, Maintenance, ScrubTarget};
+
+/// What the series worker reports to the gateway.
+#[derive(Debug)]
+pub enum SeriesAnswer {
+    /// The store that did not open at the start is open now.
+    Opened,
+    /// Another attempt to open it has failed.
+    NotOpened(String),
+    /// A flush is synced, with the transaction of this number or an earlier one.
+    Flushed(u64),
+    Failing(String),
+    Damaged(Vec<String>),
+    /// Readings that damage has cost, as of the transaction with this number.
+    Lost(Vec<ReadingsLost>, u64),
+    /// Whether the file has damage that is not repaired yet.
+    Unrepaired(bool),
+    Scrubbed(Scrubbed),
+    Removed(Removals),
+    /// The collection lacks readings of some messages that arrived between these times.
+    Unstored {
+        collection: Arc<str>,
+        first: Wall,
+        last: Wall,
+    },
+    /// The collection has left out readings of so many messages, because it had them already.
+    Repeated {
+        collection: Arc<str>,
+        messages: u64,
+    },
+    /// Readings of this collection were deleted on request.
+    Deleted(Box<str>),
+    /// Bytes that went to the flash since the last such answer.
+    Written(u64),
+    /// Readings wait for the next message of their series. [`crate::SeriesRequest::EndWaits`] is due after this deadline.
+    Waiting {
+        deadline_ms: i64,
+    },
+    /// The answer to [`crate::SeriesRequest::FindNewest`].
+    Newest {
+        collection: Arc<str>,
+        sequences: Vec<u64>,
+        /// The end of the collection's stream.
+        stream_end: u64,
+    },
+}
+
+impl SeriesAnswer {
+    /// Gives the answer to the gateway.
+    pub fn deliver(self, gateway: &mut Gateway, now: Now) {
+        match self {
+            Self::Opened => gateway.set_series_closed(None),
+            Self::NotOpened(why) => gateway.set_series_closed(Some(why)),
+            Self::Flushed(transaction) => gateway.series_flushed_in(now, transaction),
+            Self::Failing(why) => gateway.series_failing(now, why),
+            Self::Damaged(damage) => gateway.report_damage(now, &damage),
+            Self::Lost(losses, transaction) => gateway.report_lost_readings(now, &losses, transaction),
+            Self::Unrepaired(is_damaged) => gateway.set_series_damaged(is_damaged),
+            Self::Scrubbed(scrubbed) => gateway.scrubbed(now, ScrubTarget::Series, scrubbed),
+            Self::Written(bytes) => gateway.flash_written(now, bytes),
+            Self::Waiting { deadline_ms } => gateway.services.readings.end_waits_at(now, deadline_ms),
+            Self::Newest { collection, sequences, stream_end } => {
+                gateway.services.readings.take_newest(now, &collection, sequences, stream_end);
+            }
+            Self::Unstored { collection, first, last } => {
+                gateway.broker.note_unstored(now, &collection, first, last)
+            }
+            Self::Repeated { collection, messages } => {
+                gateway.broker.note_repeats(now, &collection, messages)
+            }
+            Self::Deleted(collection) => _ = gateway.broker.note_deletion(now, &collection),
+            Self::Removed(removals) => gateway.report_all_removals(now, &removals),
+        }
+    }
+}
+
+/// Reports a message that arrived at this time and was not stored whole. It extends the last answer if it can.
+pub(super) fn report_unstored(answers: &mut VecDeque<SeriesAnswer>, name: Arc<str>, at: Wall) {
+    match answers.back_mut() {
+        Some(SeriesAnswer::Unstored { collection, first, last }) if *collection == name => {
+            (*first, *last) = (at.min(*first), at.max(*last));
+        }
+        _ => answers.push_back(SeriesAnswer::Unstored { collection: name, first: at, last: at }),
+    }
+}
+
+/// Reports a message that repeats a stored reading. It extends the last answer if it can.
+pub(super) fn report_repeat(answers: &mut VecDeque<SeriesAnswer>, name: Arc<str>) {
+    match answers.back_mut() {
+        Some(SeriesAnswer::Repeated { collection, messages }) if *collection == name => *messages += 1,
+        _ => answers.push_back(SeriesAnswer::Repeated { collection: name, messages: 1 }),
+    }
+}
