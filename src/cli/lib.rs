@@ -13,6 +13,7 @@ pub mod compat;
 mod completeness;
 mod control;
 pub mod demo;
+mod device;
 mod discovery;
 mod dispatch;
 mod document;

@@ -134,7 +134,7 @@ pub(super) fn ask_to_replace(given: Given<'_>, layout: Layout) -> Command {
 }
 
 /// A table without the columns that are empty in every row.
-fn table(rows: &[Value], columns: &[&str], if_empty: &str) -> String {
+pub(super) fn table(rows: &[Value], columns: &[&str], if_empty: &str) -> String {
     if rows.is_empty() {
         return format!("{if_empty}\n");
     }
@@ -149,7 +149,7 @@ fn pairs(tags: &BTreeMap<String, String>) -> String {
     tags.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
 }
 
-fn value_text(TileValue { value, unit, decimals, word, .. }: &TileValue) -> String {
+pub(super) fn value_text(TileValue { value, unit, decimals, word, .. }: &TileValue) -> String {
     if let Some(word) = word {
         return word.clone();
     }
@@ -191,6 +191,10 @@ pub(super) fn tiles_text(answer: &[u8], is_for_terminal: bool, if_empty: &str) -
             Some(withheld) => format!("{state}, {withheld}"),
             None => state.to_owned(),
         };
+        // A no-data alarm already says that the device is silent.
+        let fault = tile.device.as_ref().filter(|device| is_for_terminal && device.verdict != "silent");
+        let parts = fault.map(|device| device.verdict.replace('_', " ")).into_iter().chain([state]);
+        let state = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");
         json!({
             "group": tile.group,
             "name": tile.name,

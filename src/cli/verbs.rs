@@ -17,7 +17,7 @@ use crate::verb::Verb;
 pub(super) const JOBS: &[(&str, &[&str])] = &[
     ("Get started", &["run", "demo", "setup", "import"]),
     ("Configure", &["check-config", "reload", "trial"]),
-    ("Diagnose", &["status", "doctor", "trace", "losses", "support"]),
+    ("Diagnose", &["status", "doctor", "device", "trace", "losses", "support"]),
     ("Readings", &["query", "tail", "export", "delete", "collection"]),
     ("Devices", &["ingest", "poll", "profile", "driver", "setpoint"]),
     ("Monitor", &["point", "alarm", "rule", "display"]),
@@ -38,6 +38,7 @@ pub(super) static VERBS: &[Verb] = &[
     gateway::CHECK_CONFIG,
     gateway::STATUS,
     gateway::DOCTOR,
+    crate::device::DEVICE,
     gateway::SUPPORT,
     messaging::QUEUES,
     crate::rule::ALARM,

@@ -33,6 +33,7 @@ pub fn apply_settings(
     gateway.broker.set_configured_limits(configured_limits(config));
     // The rules come first, because new bounds may cause deliveries.
     gateway.set_acl(now, settings.acl.cloned());
+    gateway.insight.device_settings.configure(now.wall, config, gateway.users.as_ref(), settings.users);
     let revoked = gateway.replace_users(now, settings.users.cloned(), anonymous);
     gateway.review_consumers(now, &revoked);
     gateway.overlap = config.mqtt.overlap;

@@ -10,12 +10,15 @@ mod certificates;
 mod client_errors;
 mod collections;
 mod deadlines;
+mod devices;
 mod drivers;
 mod memory;
 mod rules;
 mod serial;
 mod spools;
 mod unstored;
+
+pub use devices::FAULTY_DEVICES;
 mod uplinks;
 
 use std::io;
@@ -203,7 +206,8 @@ pub fn findings_with(
         Ok(status) => {
             write_rate(status, &mut found);
             routes(config, ask, &mut found);
-            client_errors::check(now, ask, &mut found);
+            let faulty = devices::check(examples, ask, &mut found);
+            client_errors::check(now, ask, &faulty, &mut found);
             unstored::check(ask, &mut found);
             collections::check(config, &status.collections, &mut found);
             collections::check_payloads(&status.collections, examples, ask, &mut found);

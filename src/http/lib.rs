@@ -6,6 +6,7 @@ pub mod collections;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod console;
+pub mod devices;
 pub mod drivers;
 pub mod influx;
 mod inventory;

@@ -83,6 +83,7 @@ pub enum Operation {
     Setpoint(super::setpoints::SetpointOperation),
     Trial(super::trial::TrialOperation),
     Site(super::sites::SiteOperation),
+    Device(super::devices::DeviceOperation),
 }
 
 /// The callers that may use a route.
@@ -225,6 +226,7 @@ static TABLES: &[&[Route]] = &[
     super::messaging::ROUTES,
     super::readings::ROUTES,
     super::plant::ROUTES,
+    super::devices::ROUTES,
     super::inventory::ROUTES,
     super::console::ROUTES,
     super::workers::ROUTES,

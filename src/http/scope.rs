@@ -3,6 +3,7 @@
 //! The matches have no catch-all, so a new route does not compile until it is declared here.
 //! `tests/program/http/scopes.rs` then checks the declaration against the running program.
 
+use super::devices::DeviceOperation;
 use super::drivers::DriverOperation;
 use super::plant::PlantOperation;
 use super::polls::PollOperation;
@@ -105,6 +106,7 @@ impl Scope {
             | O::TailCollection
             | O::InfluxQuery
             | O::InfluxForm
+            | O::Device(DeviceOperation::List | DeviceOperation::Show)
             | O::Site(SiteOperation::List | SiteOperation::Show)
             | O::Setpoint(SetpointOperation::List)
             | O::Driver(DriverOperation::List | DriverOperation::Test)

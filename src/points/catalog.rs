@@ -32,6 +32,11 @@ impl Catalog {
         }
     }
 
+    #[must_use]
+    pub fn index(&self) -> &Index {
+        &self.index
+    }
+
     pub(crate) const fn allowed(&self) -> Option<&Allowed> {
         self.allowed.as_ref()
     }

@@ -14,12 +14,14 @@
 //! | `history` | the sensors and the summaries of a point |
 //! | `point` | its fields, with their kinds and units |
 //! | `alarms` | the alarms that a tile and its chart show |
+//! | `devices` | the devices that the series and clients make up, and their verdicts |
 //! | `query`, `csv_names` | a query for a point, and the names in a CSV |
 //! | `record`, `report` | the month of one point, and of many |
 
 pub mod alarms;
 mod catalog;
 pub mod csv_names;
+pub mod devices;
 pub mod editing;
 mod history;
 mod point;

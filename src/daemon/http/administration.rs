@@ -16,7 +16,7 @@ use gatewayd_documents::{Configuration, Report};
 use gatewayd_gateway::unstored_topics;
 use gatewayd_host::admin::AdminTask;
 use gatewayd_host::client::Client;
-use gatewayd_host::doctor::{Examples, Grouping, findings_with};
+use gatewayd_host::doctor::{Examples, FAULTY_DEVICES, Grouping, findings_with};
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::Response;
 use gatewayd_http::routes::{Call, InventoryOperation, Operation, Route};
@@ -45,14 +45,17 @@ pub(super) async fn doctor(state: &HttpState, call: &Call, caller: &Caller) -> R
     reloader.host.refresh().await;
     let status = super::api::status(core, Some(caller)).await;
     let unstored = ok(&complete(core, unstored_topics(&config, caller.inspector())).await);
-    let prepared =
-        [(Operation::Status, status), (Operation::Inventory(InventoryOperation::UnstoredTopics), unstored)];
+    let faulty = super::devices::faulty(state, caller).await;
+    let prepared = [
+        (Route::of(Operation::Status).path, status),
+        (Route::of(Operation::Inventory(InventoryOperation::UnstoredTopics)).path, unstored),
+        (FAULTY_DEVICES, ok(&faulty)),
+    ];
 
     let now = core.now();
     run_exclusively(move || {
         let client = Client::local(config.control_socket());
-        let ask = |path: &str| match prepared.iter().find(|(operation, _)| Route::of(*operation).path == path)
-        {
+        let ask = |path: &str| match prepared.iter().find(|(prepared, _)| *prepared == path) {
             Some((_, answer)) => serde_json::from_str(&answer.body).map_err(|error| error.to_string()),
             None => client.document(path),
         };

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use crate::core::Core;
 use crate::guard::tokens::TokenId;
-use gatewayd_auth::{Identity, Role, may_read_everything};
+use gatewayd_auth::{Identity, Role};
 use gatewayd_gateway::Inspector;
 use gatewayd_series::Allowed;
 
@@ -55,8 +55,7 @@ impl Caller {
 
     /// Whether some topic must be kept from the caller. A backup would show an admin all of them anyway.
     pub fn is_restricted(&self, core: &Core) -> bool {
-        self.role < Some(Role::Admin)
-            && core.gateway().acl().is_some_and(|acl| !may_read_everything(acl, self.identity()))
+        self.inspector().is_restricted(&core.gateway())
     }
 
     /// Whether the caller may learn the names of all collections.

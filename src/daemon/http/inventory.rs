@@ -55,6 +55,7 @@ pub(super) async fn answer(
             Response::page(&core.gateway().view().disconnects(client, &selection.within(span_ms)))
         }
         InventoryOperation::ClientErrors => {
+            super::devices::notice_changed_files(state).await;
             let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
             Response::page(&core.gateway().view().client_errors(client, &selection.within(span_ms)))
         }

@@ -141,7 +141,8 @@ pub(super) fn no_queue() -> ApiError {
     ApiError::not_found("no queue or session of this name")
 }
 
-pub(super) async fn trace(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+pub(super) async fn trace(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let core = state.core();
     let topic = call.parameter("topic").unwrap_or_default();
     let allowed = if caller.role < Some(Role::Admin) { caller.allowed.as_ref() } else { None };
     let may_read = |topic: &str| allowed.is_none_or(|allowed| allowed.takes(topic));
@@ -174,6 +175,7 @@ pub(super) async fn trace(core: &Core, call: &Call, caller: &Caller) -> Result<R
             .advice
             .insert(0, format!("a client publishes to \"{topic}\", which is another topic: {difference}"));
     }
+    super::devices::add_to_trace(state, caller, &mut trace).await;
     Ok(ok(&trace))
 }
 

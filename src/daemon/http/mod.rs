@@ -10,6 +10,7 @@ mod caller;
 mod captions;
 mod collections;
 pub(super) mod connections;
+mod devices;
 mod displays;
 mod drivers;
 mod error;

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
 use super::connections::HttpConnections;
+use super::devices::TileFaults;
 use super::error::ApiError;
 use super::followers::Followers;
 use super::limits::RequestLimits;
@@ -31,6 +32,7 @@ pub(crate) struct HttpState {
     pub(super) request_limits: RequestLimits,
     pub(super) bodies: RequestBodies,
     pub(super) tiles: Rc<TileCache>,
+    pub(super) tile_faults: TileFaults,
     /// The reference is weak because the reloader owns the listeners, whose accept handler owns this state.
     reloader: RefCell<Weak<Reloader>>,
 }
@@ -54,6 +56,7 @@ impl HttpState {
             request_limits: RequestLimits::new(),
             bodies: RequestBodies::new(),
             tiles: Rc::default(),
+            tile_faults: TileFaults::default(),
             reloader: RefCell::default(),
         })
     }

@@ -7,7 +7,7 @@ use super::error::ApiError;
 use super::response::{HttpResponse, ok, whole};
 use super::rules::span_of;
 use super::state::HttpState;
-use super::{captions, displays, points};
+use super::{captions, devices, displays, points};
 use gatewayd_documents::{Tile, Tiles};
 use gatewayd_http::Response;
 use gatewayd_http::plant::PlantOperation;
@@ -31,8 +31,8 @@ pub(super) async fn answer(
 ) -> Result<HttpResponse, ApiError> {
     let core = state.core();
     Ok(whole(match operation {
-        PlantOperation::Tiles => return list(state, call, caller.allowed.as_ref()).await,
-        PlantOperation::Tile => ok(&one(state, call.name(), caller.allowed.as_ref()).await?),
+        PlantOperation::Tiles => return list(state, call, caller).await,
+        PlantOperation::Tile => ok(&one(state, call.name(), caller).await?),
         PlantOperation::TileAlarms => alarms(state, call, caller.allowed.as_ref()).await?,
         PlantOperation::Conditions => ok(&core.gateway().rules().conditions()),
         PlantOperation::Captions => captions::list(state, call, caller).await?,
@@ -48,8 +48,8 @@ pub(super) async fn answer(
     }))
 }
 
-async fn list(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Result<HttpResponse, ApiError> {
-    let core = state.core();
+async fn list(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpResponse, ApiError> {
+    let (core, allowed) = (state.core(), caller.allowed.as_ref());
     let filter = parse_filter(call, allowed).map_err(ApiError::BadRequest)?;
     let summaries_may_match = filter.with_hidden
         && filter.collection.is_none_or(|name| core.gateway().captions().summaries().contains(name));
@@ -64,7 +64,8 @@ async fn list(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Resu
     );
     let has_lines = call.parameter("lines") != Some("false");
     let wanted: Vec<Wanted> = page.into_iter().map(|entry| Wanted::new(entry, has_lines, allowed)).collect();
-    let (now_ms, tiles) = documents(state, &wanted, allowed).await?;
+    let (now_ms, mut tiles) = documents(state, &wanted, allowed).await?;
+    devices::add_to_tiles(state, caller, &index, &mut tiles).await;
     let line_start_ms = tiles::line_start_ms(now_ms);
     let answer = Tiles { now_ms, line_start_ms, line_step_ms: tiles::LINE_STEP_MS, tiles, ..counts };
     let mut response = whole(Response { total: Some(answer.total), ..ok(&answer) });
@@ -89,15 +90,17 @@ pub(super) async fn catalog_with(
 }
 
 /// The tile of an id or a name, without its line.
-async fn one(state: &HttpState, id_or_name: &str, allowed: Option<&Allowed>) -> Result<Tile, ApiError> {
+async fn one(state: &HttpState, id_or_name: &str, caller: &Caller) -> Result<Tile, ApiError> {
+    let allowed = caller.allowed.as_ref();
     let catalog = catalog_with(state, id_or_name, allowed).await?;
     let wanted = Wanted::new(catalog.tile(id_or_name)?, false, allowed);
     let (_, mut tiles) = documents(state, &[wanted], allowed).await?;
+    devices::add_to_tiles(state, caller, catalog.index(), &mut tiles).await;
     Ok(tiles.pop().expect("each wanted series has a tile"))
 }
 
 /// The present time, and the tiles at that time.
-async fn documents(
+pub(super) async fn documents(
     state: &HttpState,
     wanted: &[Wanted],
     allowed: Option<&Allowed>,

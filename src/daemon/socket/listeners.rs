@@ -520,7 +520,9 @@ impl ListeningSocket {
     async fn accept(&self) -> io::Result<(Stream, String)> {
         match self {
             Self::Tcp(socket) => {
-                let (stream, peer) = socket.accept().await?;
+                let (stream, mut peer) = socket.accept().await?;
+                // A listener on `[::]` sees an IPv4 client as `[::ffff:192.0.2.7]`.
+                peer.set_ip(peer.ip().to_canonical());
                 Ok((Stream::Tcp(stream), peer.to_string()))
             }
             Self::Unix(socket) => {

@@ -24,7 +24,7 @@ use gatewayd_gateway::{CollectionHealth, SeriesAnswer, SeriesBatch, SeriesSettin
 use gatewayd_host::clock::Clock;
 use gatewayd_http::metrics::SeriesFigures;
 use gatewayd_ingest::last_values::{self, Latest};
-use gatewayd_ingest::{Taken, import, overview};
+use gatewayd_ingest::{Taken, UnreadableTopics, import, overview};
 use gatewayd_series::copy::{CopyPage, last_page};
 use gatewayd_series::{
     Gaps, Margins, Query, QueryError, Reading, Salvaging, SeriesStore, Snapshot, Snapshots, StreamPage,
@@ -56,6 +56,7 @@ enum Request {
     Preview(ProposedLimits, oneshot::Sender<Vec<String>>),
     Overview(String, oneshot::Sender<Option<Collection>>),
     Latest(Latest, oneshot::Sender<Option<(Page<LatestReading>, Gaps)>>),
+    UnreadableTopics(oneshot::Sender<UnreadableTopics>),
     Figures(oneshot::Sender<(SeriesFigures, CollectionHealth)>),
     Delete(Box<Query>, Margins, oneshot::Sender<Result<u64, RequestError>>),
     Copy(SeriesStep, oneshot::Sender<Result<CopyPage, RequestError>>),
@@ -204,6 +205,13 @@ impl SeriesThread {
         let (reply, answer) = oneshot::channel();
         self.send(Request::Latest(latest, reply));
         answer.await.ok().flatten()
+    }
+
+    /// The topics whose last payload could not be decoded.
+    pub async fn unreadable_topics(&self) -> UnreadableTopics {
+        let (reply, answer) = oneshot::channel();
+        self.send(Request::UnreadableTopics(reply));
+        answer.await.unwrap_or_default()
     }
 
     /// The figures of all collections, for the metrics and the overviews.
@@ -397,6 +405,7 @@ impl SeriesServer {
                 let Some(store) = worker.readable_store() else { return };
                 drop(reply.send(latest.page(store).map(|page| (page, last_values::gaps(&latest, store)))));
             }
+            Request::UnreadableTopics(reply) => drop(reply.send(UnreadableTopics::of(worker.collector()))),
             Request::Figures(reply) => {
                 let Some(store) = worker.readable_store() else { return };
                 let collections = overview::collections(store, worker.collector());

@@ -14,12 +14,17 @@ use gatewayd_documents::{self as documents, Page, Selection};
 use gatewayd_protocols::client_error::{ClientError, ErrorKind};
 
 use super::View;
+use super::device_evidence::ListedError;
 use super::refusals::{RefusalKind, RefusedClient};
-use crate::Gateway;
+use crate::logins::WRONG_LOGIN;
+use crate::{Gateway, ProblemKind};
 
 /// Clients choose their names, and the names in a reason.
 pub(super) const NAME_CHARS_MAX: usize = 128;
 const REASON_CHARS_MAX: usize = 400;
+
+/// Follows the reason of a wrong login while the files of users and rights differ from those in force.
+const RELOAD_HINT: &str = "; if the user or the password is new, run gatewayd reload";
 
 /// An error that goes on is logged again after this time, with its count.
 const LOG_AGAIN_AFTER: Duration = Duration::from_mins(10);
@@ -196,6 +201,15 @@ impl ErrorList {
         }
     }
 
+    /// All rows, the newest first.
+    pub(super) fn listed(&self) -> impl Iterator<Item = ListedError<'_>> {
+        self.entries.iter().rev().map(|Entry { error, subject, share, .. }| ListedError {
+            error,
+            subject,
+            is_logged_in: *share != Share::Strangers,
+        })
+    }
+
     /// The refused logins and denied topics, the newest last.
     pub(super) fn denials(&self) -> impl Iterator<Item = Denial> {
         self.entries.iter().filter_map(|Entry { error, kind, subject, peer, .. }| {
@@ -265,7 +279,20 @@ impl<'a> View<'a> {
                 && selection.covers(error.last_at_ms.cast_signed())
                 && selection.matches(&[&error.client_identifier, user, &error.address, &error.reason])
         });
-        selection.page(&chosen.collect::<Vec<_>>(), |error| (*error).clone())
+        let hint = if self.is_auth_reload_due() { RELOAD_HINT } else { "" };
+        selection.page(&chosen.collect::<Vec<_>>(), |error| {
+            let mut error = (*error).clone();
+            error.reason += if error.reason == WRONG_LOGIN { hint } else { "" };
+            error
+        })
+    }
+
+    /// Whether `[auth]`, the password file or the ACL file has changed since the last reload.
+    pub(super) fn is_auth_reload_due(&self) -> bool {
+        let mut problems = self.insight.host_problems.iter();
+        problems.any(|problem| {
+            problem.name == ProblemKind::SettingsNotLoaded.name() && problem.what.contains("[auth]")
+        })
     }
 
     /// The number of clients that were turned away since the start, by the name of the [`RefusalKind`].

@@ -12,9 +12,10 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::shortened;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::Broker;
-use gatewayd_documents::{Disconnect, Page, Selection};
+use gatewayd_documents::{ClientError, Disconnect, Page, Selection};
 
 use super::client_errors::{Event, NAME_CHARS_MAX};
+use super::device_evidence::Visit;
 use super::refusals::{RefusalKind, RefusedClient};
 use super::{Insight, View};
 use crate::CloseReason;
@@ -42,6 +43,9 @@ struct Ending {
     end: CloseReason,
     /// The address of the connection before this one, if both were taken over.
     taken_from: Option<Box<str>>,
+    /// See [`Visit::later_refusal`]. The list of refusals cannot tell that: it has one row for all clients of a login at
+    /// an address, and strangers can push the row out.
+    later_refusal: Option<Box<ClientError>>,
 }
 
 /// The newest endings that fit into some bytes, one for each client.
@@ -75,6 +79,7 @@ impl Disconnects {
             interface: endpoint.protocol.interface(),
             end: end.clone(),
             taken_from: previous.map(|previous| address_of(&previous.peer).into()),
+            later_refusal: None,
         };
         let client = identity.client_identifier;
         self.transient.remove(client);
@@ -86,6 +91,39 @@ impl Disconnects {
         } else {
             self.transient.insert(client, ending, TRANSIENT_BYTES_MAX);
         }
+    }
+
+    /// Notes that a client was turned away, if one with its identifier was last connected from the same address.
+    pub(super) fn note_refusal(&mut self, client: &str, error: &ClientError) {
+        for (endings, bytes_max) in
+            [(&mut self.persistent, PERSISTENT_BYTES_MAX), (&mut self.transient, TRANSIENT_BYTES_MAX)]
+        {
+            let ending = endings.by_client.get_mut(client);
+            let Some(ending) = ending.filter(|ending| address_of(&ending.peer) == error.address) else {
+                continue;
+            };
+            endings.bytes -= ending.charge(client);
+            let (first_at_ms, count) = ending
+                .later_refusal
+                .as_ref()
+                .map_or((error.last_at_ms, 0), |known| (known.first_at_ms, known.count));
+            ending.later_refusal =
+                Some(Box::new(ClientError { first_at_ms, count: count + 1, ..error.clone() }));
+            endings.bytes += ending.charge(client);
+            endings.shrink_to(bytes_max);
+        }
+    }
+
+    pub(super) fn visits(&self) -> impl Iterator<Item = Visit<'_>> {
+        let endings = self.persistent.by_client.iter().chain(&self.transient.by_client);
+        endings.map(|(client, ending)| ending.visit(client))
+    }
+
+    pub(super) fn visit(&self, client: &str) -> Option<Visit<'_>> {
+        let found = [&self.transient, &self.persistent]
+            .into_iter()
+            .find_map(|one| one.by_client.get_key_value(client));
+        found.map(|(client, ending)| ending.visit(client))
     }
 
     /// The last disconnect of an MQTT client.
@@ -120,6 +158,10 @@ impl Endings {
         self.bytes += ending.charge(&client);
         self.by_number.insert(ending.number, Rc::clone(&client));
         self.by_client.insert(client, ending);
+        self.shrink_to(bytes_max);
+    }
+
+    fn shrink_to(&mut self, bytes_max: usize) {
         while self.bytes > bytes_max
             && let Some((_, oldest)) = self.by_number.pop_first()
         {
@@ -149,6 +191,24 @@ impl Ending {
             + self.peer.len()
             + self.user.as_deref().map_or(0, str::len)
             + self.taken_from.as_deref().map_or(0, str::len)
+            + self.later_refusal.as_ref().map_or(0, |error| {
+                ENTRY_BYTES
+                    + client.len()
+                    + error.reason.len()
+                    + error.user_name.as_ref().map_or(0, String::len)
+            })
+    }
+
+    fn visit<'a>(&'a self, client: &'a str) -> Visit<'a> {
+        let ended_ms = self.at.0.cast_signed();
+        Visit {
+            user: self.user.as_deref(),
+            client,
+            address: address_of(&self.peer),
+            began_ms: ended_ms.saturating_sub(i64::try_from(self.lasted.as_millis()).unwrap_or(i64::MAX)),
+            ended_ms: Some(ended_ms),
+            later_refusal: self.later_refusal.as_deref(),
+        }
     }
 
     fn document(&self, client: &str) -> Disconnect {

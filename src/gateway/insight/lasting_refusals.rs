@@ -112,7 +112,7 @@ impl LastingRefusals {
         self.users.insert(user.clone(), denied);
     }
 
-    fn is_stored(&self, topic: &str) -> bool {
+    pub(super) fn is_stored(&self, topic: &str) -> bool {
         !is_reserved(topic) && self.stored_filters.iter().any(|filter| matches_text(filter, topic))
     }
 }

@@ -7,6 +7,7 @@ mod activity;
 pub(crate) mod client_errors;
 mod consumers;
 mod denials;
+pub(crate) mod device_evidence;
 mod device_topics;
 mod disconnects;
 pub(crate) mod figures;
@@ -45,6 +46,7 @@ use crate::maintenance::Schedule;
 use crate::{CollectionHealth, GatewayCounters, GatewayPolicy, Services, Undeclared};
 use activity::Activity;
 use client_errors::ErrorList;
+use device_evidence::DeviceSettings;
 use disconnects::Disconnects;
 use figures::{Facts, StoreFigures};
 use lasting_refusals::LastingRefusals;
@@ -81,6 +83,7 @@ pub(crate) struct Insight {
     pub denials: Denials,
     pub client_errors: ErrorList,
     pub lasting_refusals: LastingRefusals,
+    pub device_settings: DeviceSettings,
     /// Why a listener does not listen, one text each.
     pub unbound_listeners: Vec<String>,
     /// The exchanges, queues and bindings of the configuration that were refused.
@@ -110,6 +113,7 @@ impl Insight {
             denials: Denials::default(),
             client_errors: ErrorList::default(),
             lasting_refusals: LastingRefusals::default(),
+            device_settings: DeviceSettings::default(),
             unbound_listeners: Vec::new(),
             undeclared: Vec::new(),
             futile_bindings: Vec::new(),

@@ -152,6 +152,9 @@ impl Insight {
             return;
         };
         self.client_errors.note_refusal(kind, Event::once(now, client, &reason));
+        if let Some(listed) = self.client_errors.listed().next().filter(|_| !client.is_logged_in) {
+            self.disconnects.note_refusal(client.identifier, listed.error);
+        }
     }
 }
 

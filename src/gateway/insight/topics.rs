@@ -4,7 +4,7 @@
 
 use std::ops::{Bound, ControlFlow};
 
-use gatewayd_auth::{Acl, Identity, Role, Shown};
+use gatewayd_auth::{Acl, Identity, Role, Shown, may_read_everything};
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{literal_beginning, matches_text, parse_typed};
@@ -34,6 +34,12 @@ impl Inspector {
     /// The rules that bind the inspector, if any do.
     pub(crate) fn rules<'a>(&self, acl: Option<&'a Acl>) -> Option<&'a Acl> {
         if self.role < Some(Role::Admin) { acl } else { None }
+    }
+
+    /// Whether the rules keep some topic from the inspector.
+    #[must_use]
+    pub fn is_restricted(&self, gateway: &crate::Gateway) -> bool {
+        self.rules(gateway.acl()).is_some_and(|acl| !may_read_everything(acl, self.identity()))
     }
 
     /// What the inspector may see of a topic: what a subscription would bring.

@@ -301,7 +301,7 @@ fn advice_of(taker: &QueueStatus) -> Vec<String> {
 }
 
 /// The uplink whose spool a taker is. An MQTT client may have any name.
-fn spool_owner(taker: &QueueStatus) -> Option<&str> {
+pub(super) fn spool_owner(taker: &QueueStatus) -> Option<&str> {
     uplink_of(&taker.name).filter(|_| taker.kind == QueueKind::Named)
 }
 

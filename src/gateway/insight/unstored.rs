@@ -53,8 +53,7 @@ pub fn unstored_topics(config: &SiteConfig, inspector: Inspector) -> Listing<Uns
 
 struct Survey {
     route_names: Vec<String>,
-    /// The filters of the routes, and of what the gateway publishes itself. No suggestion overlaps them, as it would
-    /// store readings twice or feed a rule its own output.
+    /// See [`taken_filters`]. No suggestion overlaps them, as it would store readings twice or feed a rule its own output.
     taken: Vec<String>,
     /// The shapes of the topics that carry no readings.
     unwanted_shapes: BTreeSet<(String, usize)>,
@@ -64,32 +63,10 @@ struct Survey {
 
 impl Survey {
     fn new(config: &SiteConfig) -> Self {
-        let mut taken = vec![format!("{DATABASE_TOPICS}+"), "alarms/#".to_owned()];
-        taken
-            .extend(config.routes.iter().flat_map(|route| &route.filters).map(|filter| filter.plain.clone()));
-        for (name, rule) in &config.rules {
-            let template = rule.output_topic().to_string().replace("{name}", name);
-            if let Some(rest) = template.strip_prefix("{topic}") {
-                let routes = config.routes.iter().filter(|route| route.collection == rule.collection);
-                let inputs = routes.flat_map(|route| &route.filters);
-                taken.extend(inputs.map(|input| filter_of(&format!("{}{rest}", input.plain))));
-            } else {
-                taken.push(filter_of(&template.replace("{topic}", "#")));
-            }
-        }
-        let others = config.presence.publish.iter().chain(&config.health.publish);
-        taken.extend(others.map(|template| filter_of(&template.to_string())));
-        if config.sites.enabled {
-            // What the list of sites takes is no reading.
-            for prefix in &config.sites.prefixes {
-                taken.extend(["status", "loss"].map(|end| filter_of(&format!("{prefix}gateway/+/{end}"))));
-            }
-        }
-
         let route_names = config.routes.iter().map(|route| route.name.clone()).collect();
         Self {
             route_names,
-            taken,
+            taken: taken_filters(config),
             unwanted_shapes: BTreeSet::new(),
             binary_topics: Vec::new(),
             found: UnstoredTopics::default(),
@@ -112,10 +89,7 @@ impl Survey {
     }
 
     fn count(&mut self, topic: &str, last: &LastMessage) {
-        if topic.starts_with('$')
-            || is_housekeeping(topic)
-            || self.taken.iter().any(|filter| matches_text(filter, topic))
-        {
+        if !is_unclaimed(&self.taken, topic) {
             return;
         }
         if is_binary(topic, &last.payload, last.payload_bytes) {
@@ -182,6 +156,45 @@ impl Survey {
             quoted.join(", ")
         ))
     }
+}
+
+/// The filters of the routes, and of what the gateway publishes itself.
+pub(super) fn taken_filters(config: &SiteConfig) -> Vec<String> {
+    let mut taken = vec![format!("{DATABASE_TOPICS}+"), "alarms/#".to_owned()];
+    taken.extend(config.routes.iter().flat_map(|route| &route.filters).map(|filter| filter.plain.clone()));
+    for (name, rule) in &config.rules {
+        let template = rule.output_topic().to_string().replace("{name}", name);
+        if let Some(rest) = template.strip_prefix("{topic}") {
+            let routes = config.routes.iter().filter(|route| route.collection == rule.collection);
+            let inputs = routes.flat_map(|route| &route.filters);
+            taken.extend(inputs.map(|input| filter_of(&format!("{}{rest}", input.plain))));
+        } else {
+            taken.push(filter_of(&template.replace("{topic}", "#")));
+        }
+    }
+    let others = config.presence.publish.iter().chain(&config.health.publish);
+    taken.extend(others.map(|template| filter_of(&template.to_string())));
+    if config.sites.enabled {
+        // What the list of sites takes is no reading.
+        for prefix in &config.sites.prefixes {
+            taken.extend(["status", "loss"].map(|end| filter_of(&format!("{prefix}gateway/+/{end}"))));
+        }
+    }
+    taken
+}
+
+/// Whether a topic may carry readings, and matches none of the `taken` filters.
+fn is_unclaimed(taken: &[String], topic: &str) -> bool {
+    !topic.starts_with('$')
+        && !taken.iter().any(|filter| matches_text(filter, topic))
+        && !is_housekeeping(topic)
+}
+
+/// Whether the survey would count a topic.
+pub(super) fn is_unstored_reading(taken: &[String], topic: &str, last: &LastMessage) -> bool {
+    last.payload_bytes > 0
+        && is_unclaimed(taken, topic)
+        && !is_binary(topic, &last.payload, last.payload_bytes)
 }
 
 /// Whether a payload is a file, such as a picture, raw or in Base64. A small one may be a reading in a binary format.

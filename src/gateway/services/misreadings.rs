@@ -26,7 +26,8 @@ pub(crate) fn pending_problems(rules: &Rules, now: Now) -> impl Iterator<Item = 
 }
 
 /// The problem of a misreading. It names the device and the types, but quotes no value.
-pub(crate) fn misreading_problem(misreading: &Misreading<'_>) -> Problem {
+#[must_use]
+pub fn misreading_problem(misreading: &Misreading<'_>) -> Problem {
     let Misreading { rule, sensor, cause, .. } = misreading;
     let (name, field) = (misreading.name(), excerpt(misreading.field));
     let (what, advice) = match cause {

@@ -14,7 +14,7 @@ pub(crate) mod readings;
 pub(crate) mod rules;
 pub(crate) mod setpoints;
 pub(crate) mod sites;
-mod unwatched;
+pub(crate) mod unwatched;
 pub(crate) mod uplinks;
 pub(crate) mod workers;
 

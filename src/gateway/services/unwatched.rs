@@ -25,7 +25,7 @@ pub(super) fn problems(rules: &Rules) -> Vec<Problem> {
         }
     }
 
-    let mut problems: Vec<Problem> = oldest.iter().map(problem).collect();
+    let mut problems: Vec<Problem> = oldest.iter().map(unwatched_problem).collect();
     if count > NAMED_MAX {
         let what = format!("{} more tiles are not watched by their limits", count - NAMED_MAX);
         problems.push(ProblemKind::TileUnwatched.about(
@@ -37,7 +37,9 @@ pub(super) fn problems(rules: &Rules) -> Vec<Problem> {
     problems
 }
 
-fn problem(tile: &UnwatchedTile<'_>) -> Problem {
+/// The problem of one tile that its limits do not watch.
+#[must_use]
+pub fn unwatched_problem(tile: &UnwatchedTile<'_>) -> Problem {
     // The id names no topic, so a user who may not read the series can see what the problem is about.
     let id = tile_id(tile.collection, tile.sensor, tile.why.point.as_deref());
     let what = format!("{} is not watched: {}", tile.name(), tile.why.reason());

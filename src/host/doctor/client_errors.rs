@@ -5,7 +5,7 @@ use super::{AskGateway, Findings, Level};
 use gatewayd_auth::Denied;
 use gatewayd_base::text::replace_controls;
 use gatewayd_base::time::Now;
-use gatewayd_documents::ClientError;
+use gatewayd_documents::{ClientError, Device};
 use gatewayd_gateway::RefusalKind;
 
 use crate::display::about_time;
@@ -25,10 +25,19 @@ const REFUSALS: [(RefusalKind, Option<&str>); 8] = [
     (RefusalKind::SharedIdentifier, Some("lost its session")),
 ];
 
-pub(super) fn check(now: Now, ask: &AskGateway<'_>, found: &mut Findings) {
+/// The refusals that are the verdict of one of the `faulty` devices have their note already.
+pub(super) fn check(now: Now, ask: &AskGateway<'_>, faulty: &[Device], found: &mut Findings) {
     let answer = ask("/api/v1/client-errors?limit=1000").ok();
-    let rows: Vec<ClientError> =
+    let mut rows: Vec<ClientError> =
         answer.and_then(|answer| serde_json::from_str(&answer.to_string()).ok()).unwrap_or_default();
+    rows.retain(|row| {
+        let who = format!("{} ", client_of(row, "a client"));
+        // The list may add advice to a reason.
+        let reason = row.reason.split("; ").next().unwrap_or_default();
+        !faulty.iter().any(|device| {
+            device.cause == row.reason || device.cause.starts_with(&who) && device.cause.contains(reason)
+        })
+    });
     let mut note = |text: String| found.push((Level::Note, replace_controls(&text, ' ').to_string()));
 
     let is_error = |row: &&ClientError| REFUSALS.iter().all(|(kind, _)| kind.name() != row.kind);
@@ -56,10 +65,13 @@ pub(super) fn check(now: Now, ask: &AskGateway<'_>, found: &mut Findings) {
     }
 }
 
+fn client_of(row: &ClientError, nameless: &str) -> String {
+    let who = row.user_name.as_ref().map_or_else(|| nameless.to_owned(), |name| format!("user {name}"));
+    if row.address.is_empty() { who } else { format!("{who} at {}", row.address) }
+}
+
 fn describe(now: Now, row: &ClientError, words: &str) -> String {
-    let who = row.user_name.as_ref().map_or_else(|| "one".to_owned(), |name| format!("user {name}"));
-    let place = if row.address.is_empty() { String::new() } else { format!(" at {}", row.address) };
     let times = if row.count == 1 { String::new() } else { format!(" {} times, last", row.count) };
     let age = about_time(now.wall.0.saturating_sub(row.last_at_ms));
-    format!("clients: {who}{place} {words}{times} {age} ago: {}", row.reason)
+    format!("clients: {} {words}{times} {age} ago: {}", client_of(row, "one"), row.reason)
 }

@@ -190,7 +190,7 @@ impl Entry {
     }
 
     /// Without the interval of its last reports it goes by the mean. A lone burst has none, and is stale after a day.
-    pub(super) fn stale_after_ms(&self, recent_interval_ms: Option<i64>) -> i64 {
+    pub(crate) fn stale_after_ms(&self, recent_interval_ms: Option<i64>) -> i64 {
         let Extent { first, last, readings, .. } = self.extent;
         if readings == 0 {
             return STALE_MS_MIN;

@@ -1,0 +1,172 @@
+//! `device`: the list of devices with their verdicts, and all that is known about one.
+
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+use unicode_width::UnicodeWidthStr;
+
+use crate::argument::word;
+use crate::local_time;
+use crate::plant::{table, value_text};
+use crate::printer::Layout::{Text, TextInZone};
+use crate::verb::{Verb, ask, group};
+use gatewayd_base::text::shortened;
+use gatewayd_documents::{Device, DeviceDetails, Devices, Tile};
+use gatewayd_host::display::{about_time, printable};
+use gatewayd_http::devices::DeviceOperation::{List, Show};
+use gatewayd_http::routes::Operation;
+
+const LINE_COLUMNS: usize = 80;
+/// The width of the labels in `device show`.
+const LABEL_COLUMNS: usize = 12;
+const VALUE_CHARS_MAX: usize = 16;
+const REFUSALS_HIDDEN: &str = "refused logins and denied topics are left out: they need the role operator";
+
+pub(super) const DEVICE: Verb = group(
+    "device",
+    "List devices, and find out why one is missing",
+    &[
+        ask("ls", Operation::Device(List), Text(list_text)).examples(&[
+            "gatewayd device ls",
+            "gatewayd device ls --verdict fault",
+            "gatewayd device ls --search freezer",
+        ]),
+        ask("show", Operation::Device(Show), TextInZone(details_text))
+            .with(&[word("NAME", "A device, user, client identifier, topic, point, poll or driver")])
+            .examples(&["gatewayd device show boiler", "gatewayd device show 'Fish freezer'"]),
+    ],
+);
+
+fn words(name: &str) -> String {
+    name.replace('_', " ")
+}
+
+fn age(now_ms: i64, at_ms: i64) -> String {
+    // Fractions of a second say nothing about a sensor.
+    about_time(now_ms.saturating_sub(at_ms).max(0).cast_unsigned() / 1000 * 1000)
+}
+
+fn device_table(devices: &[Device], now_ms: i64) -> String {
+    let row = |device: &Device| {
+        json!({
+            "device": device.name,
+            "verdict": words(&device.verdict),
+            "value": device.value.as_ref().map(|value| shortened(&value_text(value), VALUE_CHARS_MAX).to_owned()),
+            "age": device.last_at_ms.map(|at_ms| age(now_ms, at_ms)),
+            "point": device.point.as_deref().unwrap_or_default(),
+        })
+    };
+    let rows: Vec<Value> = devices.iter().map(row).collect();
+    table(&rows, &["device", "verdict", "value", "age", "point"], "no devices")
+}
+
+fn list_text(answer: &[u8]) -> serde_json::Result<String> {
+    let Devices { now_ms, total, counts, faults, unidentified, refusals_hidden, devices } =
+        serde_json::from_slice(answer)?;
+    let mut notes = Vec::new();
+    let counted =
+        Device::VERDICTS.iter().filter_map(|name| Some(format!("{} {}", counts.get(*name)?, words(name))));
+    notes.extend((!counts.is_empty()).then(|| counted.collect::<Vec<_>>().join(", ")));
+    if total > devices.len() {
+        notes.push(format!("these are {} of {total}; --offset shows others", devices.len()));
+    }
+    if faults > 0 {
+        notes.push("gatewayd device show NAME gives the cause and the fix".to_owned());
+    }
+    if unidentified > 0 {
+        notes.push("clients without a known name were refused; gatewayd client errors lists them".to_owned());
+    }
+    notes.extend(refusals_hidden.then(|| REFUSALS_HIDDEN.to_owned()));
+
+    let mut text = device_table(&devices, now_ms);
+    text.extend((!notes.is_empty()).then_some('\n'));
+    text.extend(notes.iter().map(|note| wrapped("", note)));
+    Ok(text)
+}
+
+/// `text` in lines of 80 columns, after a label. A command begins a new line rather than being split, so that it can be
+/// copied.
+fn wrapped(label: &str, text: &str) -> String {
+    let indent = if label.is_empty() { 0 } else { LABEL_COLUMNS };
+    let text = printable(text);
+    let words: Vec<&str> = text.split(' ').collect();
+    let (mut out, mut column) = (format!("{label:indent$}"), indent);
+    let mut rest = &words[..];
+    while let [first, ..] = rest {
+        let is_command = *first == "gatewayd" || first.starts_with('`');
+        let is_last_word = |word: &&str| word.ends_with([';', ',', '`']) || *word == "and";
+        let count =
+            if is_command { rest.iter().position(is_last_word).map_or(rest.len(), |at| at + 1) } else { 1 };
+        let piece = rest[..count].join(" ");
+        if column > indent {
+            let fits = column + 1 + piece.width() <= LINE_COLUMNS;
+            out += &if fits { " ".to_owned() } else { format!("\n{:indent$}", "") };
+            column = if fits { column + 1 } else { indent };
+        }
+        out += &piece;
+        column += piece.width();
+        rest = &rest[count..];
+    }
+    out + "\n"
+}
+
+fn point_text(tile: &Tile) -> String {
+    let value = tile.main.as_ref().map_or_else(|| "no value".to_owned(), value_text);
+    let alarm = tile.alarm.iter().map(|alarm| format!("; alarm: {}", alarm.text));
+    let unwatched = tile.unwatched.iter().map(|unwatched| format!("; not watched: {}", unwatched.text));
+    format!("{}: {value}", tile.name) + &alarm.chain(unwatched).collect::<String>()
+}
+
+fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    let details: DeviceDetails = serde_json::from_slice(answer)?;
+    let DeviceDetails { now_ms, device, .. } = &details;
+    let ago = |at_ms: i64| format!("{} ago", age(*now_ms, at_ms));
+
+    let mut text = wrapped("device", &device.name);
+    let since =
+        device.since_ms.map(|at_ms| format!(" since {} ({})", local_time::show(at_ms, zone), ago(at_ms)));
+    text += &wrapped("verdict", &(words(&device.verdict) + &since.unwrap_or_default()));
+    text += &wrapped("cause", &device.cause);
+    text.extend(device.fix.iter().map(|fix| wrapped("fix", fix)));
+
+    let mut lines: Vec<(&str, String)> = Vec::new();
+    lines.extend(details.user_name.clone().map(|user| ("login", user)));
+    lines.extend(details.client_identifier.clone().map(|client| ("client", client)));
+    if let Some(client) = &details.connection {
+        let when = ago(client.connected_at_ms.cast_signed());
+        lines.push(("connected", format!("{when}, from {} with {}", client.peer, client.protocol_version)));
+    }
+    if let Some(end) = &details.last_disconnect {
+        lines.push((
+            "disconnect",
+            format!("{}, from {}: {}", ago(end.ended_at_ms.cast_signed()), end.peer, end.why),
+        ));
+    }
+    for refusal in details.refusals.iter().filter(|refusal| !device.cause.contains(&refusal.reason)) {
+        let when = ago(refusal.last_at_ms.cast_signed());
+        lines.push(("refused", format!("{when}, from {}: {}", refusal.address, refusal.reason)));
+    }
+    for topic in &details.topics {
+        let when = topic.last_at_ms.map_or_else(|| "no message yet".to_owned(), ago);
+        let stored = topic
+            .collection
+            .as_ref()
+            .map_or_else(|| "not stored".to_owned(), |name| format!("stored in {name}"));
+        lines.push(("topic", format!("{}: {when}, {stored}", topic.topic)));
+        let encoding = topic.encoding.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+        lines.extend(topic.payload.as_ref().map(|payload| ("  payload", format!("{payload}{encoding}"))));
+    }
+    if let more @ 1.. = details.topic_count.saturating_sub(details.topics.len()) {
+        lines.push(("topic", format!("and {more} more")));
+    }
+    lines.extend(details.points.iter().map(|tile| ("point", point_text(tile))));
+    lines.extend((!details.uplinks.is_empty()).then(|| ("uplinks", details.uplinks.join(", "))));
+    lines.extend(details.refusals_hidden.then(|| ("note", REFUSALS_HIDDEN.to_owned())));
+    text.extend((!lines.is_empty()).then_some('\n'));
+    text.extend(lines.iter().map(|(label, line)| wrapped(label, line)));
+
+    if details.other_count > 0 {
+        text += &format!("\nthe name also fits {} more:\n", details.other_count);
+        text += &device_table(&details.others, *now_ms);
+    }
+    Ok(text)
+}

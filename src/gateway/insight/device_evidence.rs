@@ -1,0 +1,276 @@
+//! What the gateway knows about the clients and topics of devices, as far as a caller's role may see it.
+//!
+//! Each method needs the role of the route that lists the same facts. `gatewayd_points::devices` joins them, and
+//! applies the ACL.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use gatewayd_auth::{Identity, Role, Users, address_of};
+use gatewayd_base::message::is_reserved;
+use gatewayd_base::sort::CollectTree;
+use gatewayd_base::time::{Now, Wall};
+use gatewayd_broker::LastMessage;
+use gatewayd_config::SiteConfig;
+use gatewayd_documents::{Client, ClientError, DeviceTopic, Disconnect, Selection};
+
+use super::View;
+use super::device_topics::{SPARKPLUG, is_housekeeping};
+use super::trace::spool_owner;
+use super::unstored::{is_unstored_reading, taken_filters};
+use crate::Gateway;
+
+/// What the verdicts need to know of the settings.
+#[derive(Debug, Default)]
+pub(crate) struct DeviceSettings {
+    /// See [`taken_filters`].
+    taken_filters: Vec<String>,
+    /// The users that the configuration gives a role.
+    staff: BTreeSet<String>,
+    /// When a reload changed a user's password, or removed the user.
+    password_changes: BTreeMap<Box<str>, Wall>,
+}
+
+impl DeviceSettings {
+    pub fn configure(
+        &mut self,
+        now: Wall,
+        config: &SiteConfig,
+        before: Option<&Users>,
+        after: Option<&Users>,
+    ) {
+        let auth = &config.auth;
+        self.taken_filters = taken_filters(config);
+        self.staff = auth.admins.iter().chain(&auth.operators).chain(&auth.viewers).cloned().collect_tree();
+        self.password_changes.retain(|user, _| before.is_some_and(|users| users.entry(user).is_some()));
+        let changed = before.into_iter().flat_map(|users| users.differing(after));
+        self.password_changes.extend(changed.map(|user| (user.into(), now)));
+    }
+}
+
+/// The user and the client identifier of a publisher. The identifier is empty where the protocol has none.
+pub type PublisherNames<'a> = (Option<&'a str>, &'a str);
+
+/// The last message of a topic since the start.
+#[derive(Clone, Copy, Debug)]
+pub struct Heard<'a>(&'a LastMessage);
+
+impl<'a> Heard<'a> {
+    /// The user that has published it. It only decides which topics are one device, so it needs no role.
+    #[must_use]
+    pub fn user(self) -> Option<&'a str> {
+        self.0.publisher()?.1
+    }
+
+    #[must_use]
+    pub const fn at_ms(self) -> i64 {
+        self.0.received_at.0.cast_signed()
+    }
+
+    /// The document of the topic, without its collection.
+    #[must_use]
+    pub fn document(self, topic: &str) -> DeviceTopic {
+        let (payload, encoding) = super::payload::shown(&self.0.payload, self.0.payload_bytes, usize::MAX);
+        DeviceTopic {
+            topic: topic.to_owned(),
+            collection: None,
+            messages: self.0.messages,
+            last_at_ms: Some(self.at_ms()),
+            payload: Some(payload),
+            encoding,
+        }
+    }
+}
+
+/// A connection that has logged in: an open one, or the last one of its client identifier.
+#[derive(Clone, Copy, Debug)]
+pub struct Visit<'a> {
+    pub user: Option<&'a str>,
+    pub client: &'a str,
+    pub address: &'a str,
+    pub began_ms: i64,
+    /// `None` while it is open.
+    pub ended_ms: Option<i64>,
+    /// The last refusal since then of a client with the same identifier at the same address.
+    pub later_refusal: Option<&'a ClientError>,
+}
+
+/// A row of `client errors`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListedError<'a> {
+    pub error: &'a ClientError,
+    /// The denied topic, or the shared client identifier. Otherwise it is empty.
+    pub subject: &'a str,
+    /// Otherwise the names are only the client's claim.
+    pub is_logged_in: bool,
+}
+
+/// A gateway as one caller of the device routes may read it.
+#[derive(Clone, Copy, Debug)]
+pub struct DeviceEvidence<'a> {
+    view: View<'a>,
+    role: Option<Role>,
+    now: Now,
+}
+
+impl<'a> DeviceEvidence<'a> {
+    #[must_use]
+    pub const fn new(gateway: &'a Gateway, role: Option<Role>, now: Now) -> Self {
+        Self { view: gateway.view(), role, now }
+    }
+
+    /// Whether the caller may list connections, polls and drivers.
+    #[must_use]
+    pub const fn is_viewer(&self) -> bool {
+        self.role.is_some()
+    }
+
+    /// Whether the caller may list refusals, disconnects and publishers.
+    #[must_use]
+    pub fn is_operator(&self) -> bool {
+        self.role >= Some(Role::Operator)
+    }
+
+    /// Whether the caller may list users.
+    #[must_use]
+    pub fn is_admin(&self) -> bool {
+        self.role >= Some(Role::Admin)
+    }
+
+    /// When this run began, by the present clock.
+    #[must_use]
+    pub fn started_ms(&self) -> i64 {
+        self.ms_before_now(self.now.mono.since(self.view.insight.started.mono))
+    }
+
+    fn ms_before_now(&self, age: std::time::Duration) -> i64 {
+        self.now.wall.0.cast_signed().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
+    }
+
+    /// The topics that have had a message since the start, in order.
+    pub fn topics(&self) -> impl Iterator<Item = (&'a str, Heard<'a>)> + use<'a> {
+        self.view
+            .broker
+            .topics_from(Bound::Unbounded)
+            .filter_map(|view| Some((view.topic, Heard(view.last?))))
+    }
+
+    /// The client that has published a message. `None` for the gateway's own messages.
+    #[must_use]
+    pub fn publisher(&self, heard: Heard<'a>) -> Option<PublisherNames<'a>> {
+        let (interface, user, client) = heard.0.publisher().filter(|_| self.is_operator())?;
+        (!interface.is_own()).then_some((user, client))
+    }
+
+    /// Whether a route takes a topic.
+    #[must_use]
+    pub fn is_routed(&self, topic: &str) -> bool {
+        self.view.insight.lasting_refusals.is_stored(topic)
+    }
+
+    /// Whether a topic without stored readings seems to be that of a device, and not a command or a worker's result.
+    #[must_use]
+    pub fn brings_readings(&self, topic: &str, heard: Heard<'_>) -> bool {
+        let is_of_program = heard.0.publisher().is_some_and(|(interface, user, _)| {
+            interface.is_own() || user.is_some_and(|user| self.is_no_device(user))
+        });
+        if self.is_routed(topic) {
+            // Most topics of Sparkplug never get a series of their own.
+            return !is_of_program && !is_housekeeping(topic) && !topic.starts_with(SPARKPLUG);
+        }
+        !is_of_program
+            && is_unstored_reading(&self.view.insight.device_settings.taken_filters, topic, heard.0)
+    }
+
+    /// Whether a topic carries no readings, by the conventions of common devices.
+    #[must_use]
+    pub fn is_housekeeping(topic: &str) -> bool {
+        is_housekeeping(topic)
+    }
+
+    /// Why no collection can store readings now, if that is so.
+    #[must_use]
+    pub fn storing_failure(&self) -> Option<&'a str> {
+        self.view.services.readings.failing.as_deref().filter(|_| self.is_viewer())
+    }
+
+    /// Whether the password file has this user.
+    #[must_use]
+    pub fn has_user(&self, name: &str) -> bool {
+        self.view.users.is_some_and(|users| users.entry(name).is_some())
+    }
+
+    /// Whether a user is a person with a role, a worker or a subscriber.
+    #[must_use]
+    pub fn is_no_device(&self, user: &str) -> bool {
+        self.view.insight.device_settings.staff.contains(user)
+            || self.view.acl.is_some_and(|acl| acl.is_consumer(user))
+    }
+
+    /// When a reload last changed the password of a user, or removed the user.
+    #[must_use]
+    pub fn password_changed_ms(&self, user: &str) -> Option<i64> {
+        self.view.insight.device_settings.password_changes.get(user).map(|at| at.0.cast_signed())
+    }
+
+    /// Whether the files of users and rights differ from those that are in force.
+    #[must_use]
+    pub fn is_reload_due(&self) -> bool {
+        self.view.is_auth_reload_due()
+    }
+
+    /// Whether the present rules keep a client from publishing to a topic.
+    #[must_use]
+    pub fn denies(&self, (username, client_identifier): PublisherNames<'_>, topic: &str) -> bool {
+        let client = Identity { username, client_identifier };
+        is_reserved(topic) || self.view.acl.is_some_and(|acl| !acl.may_publish(client, topic))
+    }
+
+    /// The rows of `client errors`, the newest first.
+    #[must_use]
+    pub fn errors(&self) -> Vec<ListedError<'a>> {
+        self.view.insight.client_errors.listed().filter(|_| self.is_operator()).collect()
+    }
+
+    /// The open connections.
+    pub fn open_visits(&self) -> impl Iterator<Item = Visit<'a>> {
+        self.view.connections.joined().filter(|_| self.is_viewer()).map(|(_, endpoint)| {
+            let Identity { username: user, client_identifier: client } = endpoint.protocol.identity();
+            let began_ms = self.ms_before_now(self.now.mono.since(endpoint.since));
+            let address = address_of(&endpoint.peer);
+            Visit { user, client, address, began_ms, ended_ms: None, later_refusal: None }
+        })
+    }
+
+    /// The last connection that has ended of each client identifier.
+    pub fn ended_visits(&self) -> impl Iterator<Item = Visit<'a>> {
+        self.view.insight.disconnects.visits().filter(|_| self.is_operator())
+    }
+
+    /// The same for one identifier.
+    #[must_use]
+    pub fn ended_visit(&self, client: &str) -> Option<Visit<'a>> {
+        self.view.insight.disconnects.visit(client).filter(|_| self.is_operator())
+    }
+
+    /// The row of `client ls` for an open connection.
+    #[must_use]
+    pub fn connection(&self, visit: &Visit<'_>) -> Option<Client> {
+        let rows = self.view.clients(self.now, None, &Selection::new(visit.client, 0, None)).rows;
+        rows.into_iter()
+            .find(|row| (row.user_name.as_deref(), &*row.client_identifier) == (visit.user, visit.client))
+    }
+
+    /// The row of `client disconnects` for a connection that has ended.
+    #[must_use]
+    pub fn disconnect(&self, visit: &Visit<'_>) -> Option<Disconnect> {
+        self.view.disconnects(Some(visit.client), &Selection::default()).rows.into_iter().next()
+    }
+}
+
+/// The names of the uplinks that forward one of these topics.
+pub fn uplinks_forwarding<'t>(gateway: &mut Gateway, topics: impl Iterator<Item = &'t str>) -> Vec<String> {
+    let takers: BTreeSet<_> = topics.flat_map(|topic| gateway.broker.takers(topic)).collect_tree();
+    let queues = takers.into_iter().filter_map(|index| gateway.broker.status_of_queue(index));
+    queues.filter_map(|queue| spool_owner(&queue).map(str::to_owned)).collect()
+}

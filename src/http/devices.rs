@@ -1,0 +1,52 @@
+//! The routes of devices.
+
+use gatewayd_documents::{Device, DeviceDetails, Devices};
+
+use super::console::{LIMIT, OFFSET, SEARCH};
+use super::routes::{BAD_PARAMETER, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
+
+/// The operation of a route under `/devices`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum DeviceOperation {
+    List,
+    Show,
+}
+
+/// The rows of a page, unless the request has a `limit`.
+pub const ROWS_DEFAULT: usize = 100;
+
+/// Each verdict, and `fault` for all that are faults.
+const VERDICT_CHOICES: [&str; Device::VERDICTS.len() + 1] = {
+    let mut choices = ["fault"; Device::VERDICTS.len() + 1];
+    choices.split_at_mut(1).1.copy_from_slice(&Device::VERDICTS);
+    choices
+};
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        parameters: &[
+            text("verdict", "Only the devices with this verdict, or with any fault")
+                .of(Kind::OneOf(&VERDICT_CHOICES)),
+            text("order", "The worst verdict first, or by name [default: worst]")
+                .of(Kind::OneOf(&["worst", "name"])),
+            SEARCH,
+            OFFSET,
+            Parameter { summary: "Maximum number of rows [default: 100]", ..LIMIT },
+        ],
+        ..json::<Devices>(
+            Operation::Device(DeviceOperation::List),
+            "/api/v1/devices",
+            "devices",
+            "List devices with their verdicts, the worst first",
+        )
+    },
+    Route {
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..json::<DeviceDetails>(
+            Operation::Device(DeviceOperation::Show),
+            "/api/v1/devices/{device}",
+            "device",
+            "Show why a device's readings arrive or not, and how to fix that",
+        )
+    },
+];

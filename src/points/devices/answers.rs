@@ -1,0 +1,336 @@
+//! The answers about devices: the list, one device's details, and the verdicts for tiles and traces.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use gatewayd_base::sort::{CollectTree, CompactSort};
+use gatewayd_base::text::excerpt;
+use gatewayd_base::topic::matches_text;
+use gatewayd_documents::{ClientError, Device, DeviceDetails, DeviceTopic, Devices, Selection, Trace};
+use gatewayd_gateway::Visit;
+
+use super::DeviceFacts;
+use super::clients::{Clients, Refusal, Sender};
+use super::grouping::{Group, Topic};
+use super::verdict::{Cause, Verdict};
+use crate::Refused;
+use crate::tiles::Entry;
+
+/// The most topics, points and other devices in the details of a device, and the most devices in a trace.
+const SHOWN_MAX: usize = 20;
+const REFUSALS_MAX: usize = 10;
+
+/// A page of the list before its values are known.
+#[derive(Debug)]
+pub struct DevicePage {
+    pub list: Devices,
+    /// The first point of each device.
+    pub points: Vec<Option<Arc<Entry>>>,
+}
+
+/// The details of a device before its tiles, stored payloads and uplinks are known.
+#[derive(Debug)]
+pub struct FoundDevice {
+    pub details: DeviceDetails,
+    pub points: Vec<Arc<Entry>>,
+}
+
+/// All devices of one moment.
+struct Site<'a> {
+    facts: &'a DeviceFacts<'a>,
+    topics: &'a [Topic<'a>],
+    clients: Clients<'a>,
+}
+
+impl DeviceFacts<'_> {
+    fn with_site<T>(&self, answer: impl FnOnce(&Site<'_>) -> T) -> T {
+        let topics = self.topics();
+        answer(&Site { facts: self, topics: &topics, clients: Clients::new(self, &topics) })
+    }
+
+    /// A page of the devices. `verdict` is the name of one, or `fault` for all that are faults.
+    #[must_use]
+    pub fn list(&self, verdict: Option<&str>, selection: &Selection) -> DevicePage {
+        self.with_site(|site| {
+            let mut rows = site.ranked(|group| site.is_found(group, selection));
+            let of_each = rows.chunk_by(|one, other| one.0 == other.0);
+            let counts = of_each.map(|rows| (rows[0].0.name().to_owned(), rows.len())).collect_tree();
+            let faults = rows.partition_point(|(verdict, _)| verdict.is_fault());
+            rows.retain(|(own, _)| {
+                verdict.is_none_or(|name| name == own.name() || name == "fault" && own.is_fault())
+            });
+            if selection.order() == Some("name") {
+                rows.compact_sort_by_key(|(_, name)| *name);
+            }
+
+            let page = selection.page(&rows, |(_, name)| site.group(name));
+            let unidentified = site.clients.refusals.iter().filter(|one| site.clients.is_unidentified(one));
+            let list = Devices {
+                now_ms: self.now_ms,
+                total: page.total,
+                counts,
+                faults,
+                unidentified: unidentified.count(),
+                refusals_hidden: !self.evidence.is_operator(),
+                devices: page.rows.iter().map(|group| site.document(*group)).collect(),
+            };
+            DevicePage { list, points: page.rows.iter().map(|group| site.points(*group).next()).collect() }
+        })
+    }
+
+    /// The device that a name stands for: its own name, or else a topic, a point, a user, a client identifier, a poll or
+    /// a driver.
+    ///
+    /// # Errors
+    /// The caller may see nothing of this name.
+    pub fn find(&self, name: &str) -> Result<FoundDevice, Refused> {
+        self.with_site(|site| {
+            let of_points = self.index.find(name, self.allowed);
+            let of_points: BTreeSet<&str> = of_points.iter().map(|entry| &*entry.origin.topic).collect_tree();
+            let ways: [&dyn Fn(Group<'_>) -> bool; 3] = [
+                &|group| group.name == name && !group.topics.is_empty(),
+                &|group| {
+                    self.readable(group).any(|topic| topic.topic == name || of_points.contains(topic.topic))
+                },
+                &|group| group.name == name || site.has_client_named(group, name),
+            ];
+            let found = ways.into_iter().map(|way| site.ranked(way)).find(|found| !found.is_empty());
+            let Some([(_, worst), others @ ..]) = found.as_deref() else { return site.stranger(name) };
+
+            let group = site.group(worst);
+            let mut found = site.details(group, site.clients.blamed.get(group.name).copied());
+            found.details.other_count = others.len();
+            found.details.others =
+                others.iter().take(SHOWN_MAX).map(|(_, name)| site.document(site.group(name))).collect();
+            Ok(found)
+        })
+    }
+
+    /// For each of these topics, its device if that has a fault.
+    #[must_use]
+    pub fn faults_of(&self, topics: &BTreeSet<&str>) -> BTreeMap<String, Option<Device>> {
+        self.with_site(|site| {
+            let mut faults: BTreeMap<_, _> =
+                topics.iter().map(|topic| ((*topic).to_owned(), None)).collect_tree();
+            for topic in site.topics.iter().filter(|topic| topics.contains(topic.topic)) {
+                let group = site.group(topic.device);
+                faults.insert(
+                    topic.topic.to_owned(),
+                    site.judge(group).verdict().is_fault().then(|| site.document(group)),
+                );
+            }
+            faults
+        })
+    }
+}
+
+/// Adds the devices of the traced topic, with their faults as the first advice. The refused logins of other devices are
+/// taken out.
+pub fn add_to_trace(facts: &DeviceFacts<'_>, trace: &mut Trace) {
+    let filter = trace.topic.clone();
+    let is_filter = filter.contains(['+', '#']);
+    facts.with_site(|site| {
+        let found = site.ranked(|group| {
+            let denied = site.clients.blamed.get(group.name).map_or("", |refusal| refusal.topic);
+            // Any device without a topic may be one that the filter is meant for.
+            let is_newcomer = group.topics.is_empty() && is_filter && denied.is_empty();
+            is_newcomer
+                || matches_text(&filter, denied) && !denied.is_empty()
+                || group.name == facts.device_of(&filter, None)
+                || facts.readable(group).any(|topic| matches_text(&filter, topic.topic))
+        });
+        let groups: Vec<_> = found.iter().take(SHOWN_MAX).map(|(_, name)| site.group(name)).collect();
+        trace.devices = groups.iter().map(|group| site.document(*group)).collect();
+        trace.advice.splice(0..0, trace.devices.iter().filter(|device| device.fault).map(Device::sentence));
+
+        if !is_filter && !groups.is_empty() {
+            let own: Vec<_> = groups.iter().flat_map(|group| site.related(*group)).collect();
+            trace
+                .refused_logins
+                .retain(|login| own.iter().any(|refusal| refusal.user() == login.user_name.as_deref()));
+            let is_kept = |at_ms| trace.refused_logins.iter().any(|login| login.last_at_ms == at_ms);
+            for step in trace.steps.iter_mut().filter(|step| step.step == "authenticated") {
+                step.last.take_if(|example| !is_kept(example.at_ms));
+            }
+        }
+    });
+}
+
+impl<'a> Site<'a> {
+    fn group(&self, name: &'a str) -> Group<'a> {
+        Group::named(self.topics, name)
+    }
+
+    fn judge(&self, group: Group<'a>) -> Cause<'a> {
+        self.facts.judge(group, self.clients.blamed.get(group.name).copied())
+    }
+
+    /// The verdicts and names of the wanted devices that the caller may see, the worst first and then by name.
+    fn ranked(&self, is_wanted: impl Fn(Group<'a>) -> bool) -> Vec<(Verdict, &'a str)> {
+        let newcomers =
+            self.clients.blamed.keys().map(|name| self.group(name)).filter(|group| group.topics.is_empty());
+        let readable = Group::all(self.topics).filter(|group| self.facts.readable(*group).next().is_some());
+        let wanted = readable.chain(newcomers).filter(|group| is_wanted(*group));
+        let mut rows: Vec<_> = wanted.map(|group| (self.judge(group).verdict(), group.name)).collect();
+        rows.compact_sort();
+        rows
+    }
+
+    fn is_found(&self, group: Group<'a>, selection: &Selection) -> bool {
+        selection.matches(&[group.name])
+            || self.facts.readable(group).any(|topic| {
+                let (user, client) = self.facts.publisher(topic).unwrap_or_default();
+                let texts = [group.name, topic.topic, user.unwrap_or_default(), client];
+                let with_point =
+                    |entry: &Arc<Entry>| selection.matches(&[group.name, &entry.title, entry.group()]);
+                selection.matches(&texts) || self.facts.series(topic).any(with_point)
+            })
+    }
+
+    /// Whether `name` is the user, the client identifier, the poll or the driver of a device.
+    fn has_client_named(&self, group: Group<'a>, name: &str) -> bool {
+        let refused = self.clients.blamed.get(group.name);
+        refused.is_some_and(|refusal| {
+            [refusal.user(), Some(refusal.client()), Some(refusal.topic)].contains(&Some(name))
+        }) || self.facts.readable(group).any(|topic| {
+            let table = self.facts.sources.get(topic.topic).map(|source| source.table.as_str());
+            self.facts.publisher(topic).is_some_and(|(user, client)| user == Some(name) || client == name)
+                || table.is_some_and(|table| {
+                    table == name || table.split_once('.').is_some_and(|(_, own)| own == name)
+                })
+        })
+    }
+
+    /// The tiles of a device, with those of single fields. Hidden ones come last.
+    fn points(&self, group: Group<'a>) -> impl Iterator<Item = Arc<Entry>> {
+        let index = self.facts.index;
+        let series = self.facts.readable(group).flat_map(|topic| self.facts.series(topic)).take(SHOWN_MAX);
+        let positions = series.flat_map(|entry| index.positions(&entry.collection, &entry.origin));
+        let mut points: Vec<_> = positions.map(|at| Arc::clone(&index.entries[at])).collect();
+        points.compact_sort_by_key(|entry| (entry.is_hidden, entry.caption.name.is_none()));
+        points.into_iter()
+    }
+
+    fn related(&self, group: Group<'a>) -> Vec<Refusal<'a>> {
+        self.clients.related(group.name, self.clients.sender(group)).copied().collect()
+    }
+
+    fn document(&self, group: Group<'a>) -> Device {
+        let named = self.points(group).next().filter(|entry| entry.caption.name.is_some());
+        Device {
+            point: named.map(|entry| entry.title.clone()),
+            ..self.facts.document(group, self.judge(group))
+        }
+    }
+
+    /// The details of a name that no device has: a client or user that has published nothing, or a refused client that
+    /// the list leaves out.
+    fn stranger(&self, name: &'a str) -> Result<FoundDevice, Refused> {
+        let (facts, evidence) = (self.facts, &self.facts.evidence);
+        let is_named = |visit: &Visit<'_>| visit.user == Some(name) || visit.client == name;
+        let visits = evidence.open_visits().chain(evidence.ended_visits()).filter(is_named);
+        let entered_ms = visits.map(|visit| visit.ended_ms.unwrap_or(i64::MAX)).max();
+        let mut refusals = self.clients.related(name, Sender::default());
+        let refusal = refusals.find(|refusal| refusal.is_at_door() && Some(refusal.at_ms()) > entered_ms);
+        let is_known =
+            refusal.is_some() || entered_ms.is_some() || evidence.is_admin() && evidence.has_user(name);
+
+        // "Never seen" would be wrong for a client whose topics the ACL hides.
+        let is_hidden = facts.allowed.is_some()
+            && self.topics.iter().any(|topic| {
+                topic.device == name
+                    || facts
+                        .publisher(topic)
+                        .is_some_and(|(user, client)| user == Some(name) || client == name)
+            });
+        if is_known && !is_hidden {
+            return Ok(self.details(Group { name, topics: &[] }, refusal.copied()));
+        }
+
+        let hint = self.clients.refusals.iter().find(|refusal| self.clients.is_unidentified(refusal));
+        let hint = match hint {
+            Some(refusal) => format!(
+                "if it is new, note that {}; {}",
+                facts.refusal_text(refusal),
+                facts.refusal_fix(refusal)
+            ),
+            None if evidence.is_reload_due() => "if it is a new user, run gatewayd reload".to_owned(),
+            None => "gatewayd device ls lists the devices".to_owned(),
+        };
+        Err(Refused::NotFound(format!(
+            "no device, user, client, topic or point is called `{}`; {hint}",
+            excerpt(name)
+        )))
+    }
+
+    fn details(&self, group: Group<'a>, refusal: Option<Refusal<'a>>) -> FoundDevice {
+        let (facts, evidence) = (self.facts, &self.facts.evidence);
+        let cause = facts.judge(group, refusal);
+        let mut device = Device { point: self.document(group).point, ..facts.document(group, cause) };
+        let mut sender = self.clients.sender(group);
+        if let Some(refusal) = refusal.filter(|refusal| !refusal.client().is_empty() || sender.user.is_none())
+        {
+            (sender.user, sender.client) = (refusal.user().or(sender.user), refusal.client());
+        }
+
+        let is_own = |visit: &Visit<'_>| {
+            visit.user == Some(group.name)
+                || visit.client == group.name
+                || !sender.client.is_empty() && (visit.user, visit.client) == (sender.user, sender.client)
+        };
+        let open = evidence.open_visits().find(is_own);
+        let ended = evidence.ended_visits().filter(is_own).max_by_key(|visit| visit.ended_ms);
+        let visit = open.or(ended);
+        let mut refusals: Vec<_> =
+            self.clients.related(group.name, Sender { visit, ..sender }).copied().collect();
+        if cause.verdict() == Verdict::NeverSeen && visit.is_some() {
+            "it has logged in, but has published no reading".clone_into(&mut device.cause);
+            device.fix = Some("check that its program publishes, and to which topic".to_owned());
+        } else if open.is_none() && (!device.fault || cause.verdict() == Verdict::Silent) {
+            // Nothing is known of a device that never got in, so any client without a name may be it.
+            if visit.is_none() && cause.verdict() != Verdict::Ok {
+                refusals.extend(self.clients.refusals.iter().filter(|one| self.clients.is_unidentified(one)));
+                refusals.compact_sort_by_key(|one| std::cmp::Reverse(one.at_ms()));
+                refusals.dedup_by(|one, other| std::ptr::eq(one.error, other.error));
+            }
+            let seen_ms = device.last_at_ms.max(ended.and_then(|visit| visit.ended_ms));
+            if let Some(suspect) =
+                refusals.iter().find(|one| one.is_at_door() && Some(one.at_ms()) >= seen_ms)
+            {
+                device.cause += &format!("; since then, {}", facts.refusal_text(suspect));
+                device.fix = Some(format!("if that was this device: {}", facts.refusal_fix(suspect)));
+            }
+        }
+
+        let source = facts.readable(group).find_map(|topic| facts.sources.get(topic.topic));
+        let client = Some(sender.client).filter(|client| !client.is_empty()).or_else(|| Some(visit?.client));
+        let shown = |refusal: &Refusal<'_>| ClientError {
+            reason: facts.reason(refusal).to_owned(),
+            ..refusal.error.clone()
+        };
+        let details = DeviceDetails {
+            now_ms: facts.now_ms,
+            device,
+            steps: cause.verdict().steps(),
+            user_name: sender.user.or_else(|| visit?.user).map(str::to_owned),
+            client_identifier: source.map(|source| source.table.as_str()).or(client).map(str::to_owned),
+            connection: open.and_then(|visit| evidence.connection(&visit)),
+            last_disconnect: ended.and_then(|visit| evidence.disconnect(&visit)),
+            refusals: refusals.iter().take(REFUSALS_MAX).map(shown).collect(),
+            refusals_hidden: !evidence.is_operator(),
+            topics: facts.readable(group).take(SHOWN_MAX).map(|topic| self.topic_document(topic)).collect(),
+            topic_count: facts.readable(group).count(),
+            ..DeviceDetails::default()
+        };
+        FoundDevice { details, points: self.points(group).take(SHOWN_MAX).collect() }
+    }
+
+    fn topic_document(&self, topic: &Topic<'_>) -> DeviceTopic {
+        DeviceTopic {
+            topic: topic.topic.to_owned(),
+            collection: self.facts.series(topic).next().map(|entry| entry.collection.to_string()),
+            last_at_ms: self.facts.last_ms(topic),
+            ..topic.heard.map(|heard| heard.document(topic.topic)).unwrap_or_default()
+        }
+    }
+}

@@ -1,0 +1,377 @@
+//! The connections of devices, and whose fault a refusal is.
+//!
+//! A client that has logged in has proved its names, so its refusal goes to its device at once. A client that was
+//! turned away can claim any name. Its refusal counts against a device only with further evidence, and is otherwise
+//! just a suspicion.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gatewayd_base::sort::CollectTree;
+use gatewayd_documents::ClientError;
+use gatewayd_gateway::{DeviceEvidence, ListedError, PublisherNames, Visit};
+
+use super::DeviceFacts;
+use super::grouping::{FORGOTTEN_AFTER_MS, Group, Topic};
+use super::verdict::Verdict;
+
+/// While a reload is due, so many refused names that no user has yet are listed.
+const PENDING_USERS_MAX: usize = 5;
+/// The bounds of the time without a takeover after which a client identifier is no longer shared.
+const CALM_MS: (i64, i64) = (30_000, 3_600_000);
+
+/// A row of `client errors` that can be the verdict of a device.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Refusal<'a> {
+    pub verdict: Verdict,
+    pub error: &'a ClientError,
+    /// The denied topic. Otherwise it is empty.
+    pub topic: &'a str,
+}
+
+impl<'a> Refusal<'a> {
+    fn of(ListedError { error, subject, is_logged_in }: ListedError<'a>) -> Option<Self> {
+        // These are the words of MQTT and of both versions of AMQP.
+        let is_too_large = error.reason.contains(" is larger than ");
+        let verdict = match &*error.kind {
+            "handshake_failed" => Verdict::HandshakeFailed,
+            "connection_refused" | "limit_reached" => Verdict::ConnectionRefused,
+            "login_refused" => Verdict::LoginRefused,
+            "identifier_shared" => Verdict::IdentifierShared,
+            "publish_denied" => Verdict::TopicDenied,
+            "subscribe_denied" | "deliver_denied" => return None,
+            _ if is_logged_in && is_too_large => Verdict::MessageTooLarge,
+            "connection_closed" if is_logged_in => Verdict::ProtocolError,
+            _ => return None,
+        };
+        Some(Self { verdict, error, topic: if verdict == Verdict::TopicDenied { subject } else { "" } })
+    }
+
+    pub fn user(&self) -> Option<&'a str> {
+        self.error.user_name.as_deref()
+    }
+
+    pub fn client(&self) -> &'a str {
+        &self.error.client_identifier
+    }
+
+    pub const fn at_ms(&self) -> i64 {
+        self.error.last_at_ms.cast_signed()
+    }
+
+    /// Whether the client was turned away before it could publish.
+    pub fn is_at_door(&self) -> bool {
+        self.verdict <= Verdict::LoginRefused
+    }
+
+    fn door(&self) -> Door<'a> {
+        self.user().map_or(Door::Address(&self.error.address), Door::Login)
+    }
+}
+
+/// What is known of a client that was turned away: the user that it claimed, or else only its address.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Door<'a> {
+    Login(&'a str),
+    Address(&'a str),
+}
+
+#[derive(Debug, Default)]
+struct DoorRecord<'a> {
+    /// The newest first.
+    refusals: Vec<Refusal<'a>>,
+    /// When a client with this login or address was last connected; `i64::MAX` while one is.
+    entered_ms: i64,
+}
+
+/// The client of a device, as far as it is known.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Sender<'a> {
+    pub user: Option<&'a str>,
+    /// Empty if it is not known.
+    pub client: &'a str,
+    /// Its open connection, or else its last one.
+    pub visit: Option<Visit<'a>>,
+}
+
+/// The connections and refusals of one moment.
+#[derive(Debug)]
+pub(super) struct Clients<'a> {
+    facts: &'a DeviceFacts<'a>,
+    topics: &'a [Topic<'a>],
+    /// The newest first.
+    pub refusals: Vec<Refusal<'a>>,
+    /// The open connections, by client identifier.
+    open: BTreeMap<&'a str, Visit<'a>>,
+    doors: BTreeMap<Door<'a>, DoorRecord<'a>>,
+    /// The refusal that is the verdict of a device, by its name. A name without topics is a device only through this.
+    pub blamed: BTreeMap<&'a str, Refusal<'a>>,
+}
+
+/// The devices that the clients of the refusals have published for.
+#[derive(Default)]
+struct Publishers<'a> {
+    /// Only the clients of refusals have an entry. Two devices are enough to tell that there are several.
+    devices: BTreeMap<PublisherNames<'a>, Vec<Group<'a>>>,
+    /// The users of refusals that have a device.
+    users: BTreeSet<&'a str>,
+}
+
+impl<'a> Clients<'a> {
+    pub fn new(facts: &'a DeviceFacts<'a>, topics: &'a [Topic<'a>]) -> Self {
+        let refusals: Vec<_> = facts.evidence.errors().into_iter().filter_map(Refusal::of).collect();
+        let mut clients = Self {
+            facts,
+            topics,
+            refusals,
+            open: BTreeMap::new(),
+            doors: BTreeMap::new(),
+            blamed: BTreeMap::new(),
+        };
+        if !clients.refusals.is_empty() {
+            clients.open.extend(facts.evidence.open_visits().map(|visit| (visit.client, visit)));
+            clients.note_doors();
+            clients.blame_all();
+        }
+        clients
+    }
+
+    fn note_doors(&mut self) {
+        for refusal in self.refusals.iter().filter(|refusal| refusal.is_at_door()) {
+            self.doors.entry(refusal.door()).or_default().refusals.push(*refusal);
+        }
+        let facts = self.facts;
+        let mut enter = |door: Door<'a>, at_ms: i64| {
+            self.doors.entry(door).and_modify(|record| record.entered_ms = record.entered_ms.max(at_ms));
+        };
+        for visit in facts.evidence.open_visits().chain(facts.evidence.ended_visits()) {
+            for door in visit.user.map(Door::Login).into_iter().chain([Door::Address(visit.address)]) {
+                enter(door, visit.ended_ms.unwrap_or(i64::MAX));
+            }
+        }
+        // Publishers over HTTP have no connections.
+        for topic in self.topics {
+            if let Some(((Some(user), ""), heard)) = facts.publisher(topic).zip(topic.heard) {
+                enter(Door::Login(user), heard.at_ms());
+            }
+        }
+    }
+
+    fn blame_all(&mut self) {
+        let mut publishers = Publishers::default();
+        let mut shared_identifiers = BTreeMap::new();
+        for refusal in self.refusals.iter().rev() {
+            publishers.devices.insert((refusal.user(), refusal.client()), Vec::new());
+            if refusal.verdict == Verdict::IdentifierShared {
+                shared_identifiers.insert(refusal.client(), *refusal);
+            }
+        }
+        let refused_users: BTreeSet<_> = self.refusals.iter().filter_map(Refusal::user).collect_tree();
+
+        for group in Group::all(self.topics) {
+            let sender = self.sender(group);
+            publishers.users.extend(sender.user.filter(|user| refused_users.contains(user)));
+            if let Some(devices) = publishers.devices.get_mut(&(sender.user, sender.client))
+                && devices.len() < 2
+                && self.facts.newest(group.topics).is_some_and(|topic| self.facts.publisher(topic).is_some())
+            {
+                devices.push(group);
+            }
+            let shared = || {
+                shared_identifiers.get(sender.client).filter(|one| self.is_still_shared(one, group, sender))
+            };
+            if let Some(refusal) = self.turned_away(group, sender).or_else(|| shared().copied()) {
+                self.blamed.insert(group.name, refusal);
+            }
+        }
+
+        let explained: BTreeSet<_> =
+            self.blamed.values().map(|refusal| (refusal.user(), &refusal.error.address)).collect_tree();
+        let mut pending_users_left = if self.facts.evidence.is_reload_due() { PENDING_USERS_MAX } else { 0 };
+        for refusal in self.refusals.clone() {
+            let name = match refusal.verdict {
+                Verdict::IdentifierShared => None,
+                _ if !refusal.is_at_door() => self.owner(&refusal, &publishers),
+                _ if explained.contains(&(refusal.user(), &refusal.error.address)) => None,
+                _ => self.refused_newcomer(&refusal, &publishers).filter(|user| {
+                    let is_pending = !self.facts.evidence.has_user(user) && !self.blamed.contains_key(user);
+                    let has_room = !is_pending || pending_users_left > 0;
+                    pending_users_left -= usize::from(is_pending && has_room);
+                    has_room
+                }),
+            };
+            // The first step at which messages stop decides, and of equal steps the newest refusal.
+            if let Some(name) = name
+                && self.blamed.get(name).is_none_or(|known| refusal.verdict < known.verdict)
+            {
+                self.blamed.insert(name, refusal);
+            }
+        }
+    }
+
+    /// The client that has published a device's last message. After a restart only the device's own login is known.
+    pub fn sender(&self, group: Group<'a>) -> Sender<'a> {
+        let publisher = self.facts.newest(group.topics).and_then(|topic| self.facts.publisher(topic));
+        let (user, client) = publisher.unwrap_or_else(|| (group.own_login(), ""));
+        let visit = self.open.get(client).copied().or_else(|| self.facts.evidence.ended_visit(client));
+        Sender { user, client, visit: visit.filter(|_| !client.is_empty()) }
+    }
+
+    fn last_ms(&self, group: Group<'_>) -> i64 {
+        group.topics.iter().filter_map(|topic| self.facts.last_ms(topic)).max().unwrap_or(0)
+    }
+
+    /// The refusal that keeps a device with topics from connecting, if the evidence is enough to say so.
+    fn turned_away(&self, group: Group<'a>, sender: Sender<'a>) -> Option<Refusal<'a>> {
+        if sender.visit.is_some_and(|visit| visit.ended_ms.is_none()) {
+            return None;
+        }
+        let last_ms = self.last_ms(group);
+        let of_same_client = sender.visit.and_then(|visit| visit.later_refusal);
+        if let Some(error) = of_same_client.filter(|error| error.last_at_ms.cast_signed() >= last_ms) {
+            return Refusal::of(ListedError { error, subject: "", is_logged_in: false });
+        }
+
+        let address = sender.visit.map(|visit| visit.address);
+        let doors = sender.user.map(Door::Login).into_iter().chain(address.map(Door::Address));
+        let candidates = doors.filter_map(|door| {
+            let DoorRecord { refusals, entered_ms } = self.doors.get(&door)?;
+            let mut later = refusals.iter().take_while(|refusal| refusal.at_ms() >= last_ms.max(*entered_ms));
+            let Some(user) = sender.user.filter(|user| door == Door::Login(user)) else {
+                return later.next().filter(|_| self.is_unused(group, *entered_ms));
+            };
+            // The password that the device has last used no longer works, and nobody has used the new one.
+            let changed_ms = self.facts.evidence.password_changed_ms(user);
+            if changed_ms.is_some_and(|changed_ms| changed_ms >= last_ms.max(*entered_ms)) {
+                return later.next().filter(|refusal| Some(refusal.at_ms()) >= changed_ms);
+            }
+            // Nobody else logs in with a device's own login.
+            let entered_ms = if group.own_login() == Some(user) { last_ms } else { *entered_ms };
+            let is_like_device = |refusal: &&Refusal<'_>| match address {
+                Some(address) => address == refusal.error.address || refusal.client() == sender.client,
+                // A quiet device may be sound, so the login alone decides only for one that has a fault anyway.
+                None => refusal.client().contains(group.name) || self.facts.has_no_data_alarm(group),
+            };
+            self.is_unused(group, entered_ms).then(|| later.find(is_like_device))?
+        });
+        candidates.max_by_key(|refusal| refusal.at_ms()).copied()
+    }
+
+    /// Whether a device is overdue, and nobody has come in by its login or address in the second half of its silence.
+    fn is_unused(&self, group: Group<'_>, entered_ms: i64) -> bool {
+        entered_ms <= self.last_ms(group).midpoint(self.facts.now_ms) && self.facts.is_overdue(group)
+    }
+
+    /// Both clients publish between the takeovers, so only a longer calm shows that one has another identifier now.
+    fn is_still_shared(&self, refusal: &Refusal<'_>, group: Group<'_>, sender: Sender<'_>) -> bool {
+        let ClientError { first_at_ms, last_at_ms, count, .. } = refusal.error;
+        let mean_gap_ms = last_at_ms.saturating_sub(*first_at_ms) / count.saturating_sub(1).max(1);
+        let calm_ms = mean_gap_ms.cast_signed().saturating_mul(2).clamp(CALM_MS.0, CALM_MS.1);
+        let is_connected = sender.visit.is_some_and(|visit| visit.ended_ms.is_none());
+        let seen_ms = if is_connected { self.facts.now_ms } else { self.last_ms(group) };
+        seen_ms.abs_diff(refusal.at_ms()) <= calm_ms.cast_unsigned()
+    }
+
+    /// The login of a client that was turned away, has no topic yet, and has not come in since.
+    fn refused_newcomer(&self, refusal: &Refusal<'a>, publishers: &Publishers<'_>) -> Option<&'a str> {
+        let user = refusal.user().filter(|user| self.may_be_new_device(refusal, user))?;
+        let evidence = &self.facts.evidence;
+        let has_entered = if publishers.users.contains(user) {
+            // Other devices have this login too.
+            let is_same = |visit: &Visit<'_>| {
+                visit.client == refusal.client() || visit.address == refusal.error.address
+            };
+            let mut visits = evidence.open_visits().chain(evidence.ended_visits());
+            visits
+                .any(|visit| visit.began_ms >= refusal.at_ms() && visit.user == Some(user) && is_same(&visit))
+        } else {
+            self.doors.get(&Door::Login(user)).is_some_and(|door| door.entered_ms > refusal.at_ms())
+        };
+        (!has_entered).then_some(user)
+    }
+
+    fn may_be_new_device(&self, refusal: &Refusal<'_>, name: &str) -> bool {
+        self.facts.now_ms - refusal.at_ms() <= FORGOTTEN_AFTER_MS
+            && Group::named(self.topics, name).topics.is_empty()
+            && !refusal.user().is_some_and(|user| self.facts.evidence.is_no_device(user))
+    }
+
+    /// The name of the device whose messages a refusal of a logged-in client stops, unless that has ended.
+    fn owner(&self, refusal: &Refusal<'a>, publishers: &Publishers<'a>) -> Option<&'a str> {
+        let (user, client, topic) = (refusal.user(), refusal.client(), refusal.topic);
+        let is_denial = refusal.verdict == Verdict::TopicDenied;
+        if is_denial && !self.facts.evidence.denies((user, client), topic) {
+            return None;
+        }
+        let of_login =
+            user.map(|user| Group::named(self.topics, user)).filter(|group| group.own_login().is_some());
+        if let Some((group, denied)) = self.denied_own_topic(refusal, of_login.is_some()) {
+            // Messages on its other topics end this only when the device seems to have given up the denied one.
+            let pace_ms =
+                self.facts.series(denied).map(|entry| entry.stale_after_ms(None)).max().unwrap_or(0);
+            let ended_ms = self.facts.last_ms(denied).unwrap_or(0).max(self.last_ms(group) - pace_ms);
+            return (refusal.at_ms() >= ended_ms).then_some(group.name);
+        }
+
+        let of_client = publishers.devices.get(&(user, client)).filter(|_| !client.is_empty());
+        let of_client = of_client.map_or(&[][..], Vec::as_slice);
+        let has_devices = user.is_none_or(|user| publishers.users.contains(user));
+        if is_denial && has_devices && DeviceEvidence::is_housekeeping(topic) {
+            return None;
+        }
+        if let Some(group) = of_login.or_else(|| of_client.first().copied().filter(|_| of_client.len() == 1))
+        {
+            return (refusal.at_ms() >= self.last_ms(group)).then_some(group.name);
+        }
+
+        // A login that other devices share does not tell which device is new.
+        let names = match user.filter(|_| !has_devices) {
+            Some(user) => [user, ""],
+            None if is_denial => [topic, client],
+            None if of_client.is_empty() && refusal.verdict == Verdict::MessageTooLarge => [client, ""],
+            None => return None,
+        };
+        let name = names.into_iter().find(|name| !name.is_empty() && self.may_be_new_device(refusal, name));
+        name.filter(|_| !is_denial || self.facts.may_read(topic))
+    }
+
+    /// The device that has the denied topic, unless the denied client is a stranger to it.
+    fn denied_own_topic(
+        &self,
+        refusal: &Refusal<'a>,
+        has_own_device: bool,
+    ) -> Option<(Group<'a>, &'a Topic<'a>)> {
+        let names = [Some(self.facts.device_of(refusal.topic, None)), refusal.user()];
+        let (group, denied) = names.into_iter().flatten().find_map(|name| {
+            let group = Group::named(self.topics, name);
+            Some((group, group.topics.iter().find(|topic| topic.topic == refusal.topic)?))
+        })?;
+        let is_own = match (self.facts.publisher(denied), group.own_login()) {
+            (Some(publisher), _) => {
+                publisher.0 == refusal.user() && self.facts.evidence.denies(publisher, denied.topic)
+            }
+            (None, Some(login)) if refusal.user() == Some(login) => true,
+            (None, _) => !has_own_device && self.facts.is_overdue(group),
+        };
+        is_own.then_some((group, denied))
+    }
+
+    /// The refusals that may be those of a device, the newest first.
+    pub fn related(&self, name: &str, sender: Sender<'_>) -> impl Iterator<Item = &Refusal<'a>> {
+        let address = sender.visit.map(|visit| visit.address);
+        self.refusals.iter().filter(move |refusal| {
+            let is_from_there = address == Some(&refusal.error.address);
+            let has_name =
+                [refusal.user().unwrap_or_default(), refusal.client(), refusal.topic].contains(&name);
+            has_name
+                || !sender.client.is_empty() && refusal.client() == sender.client
+                || is_from_there
+                    && refusal.is_at_door()
+                    && (refusal.user() == sender.user || self.is_unidentified(refusal))
+        })
+    }
+
+    /// Whether a client was turned away without a name, or with one that no user has.
+    pub fn is_unidentified(&self, refusal: &Refusal<'_>) -> bool {
+        refusal.is_at_door() && refusal.user().is_none_or(|user| !self.facts.evidence.has_user(user))
+    }
+}

@@ -1,0 +1,155 @@
+//! Which topics are one device. Topics that have a user's name as a level after the first are the device of that name,
+//! and any other topic is a device of its own.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use gatewayd_base::sort::{CollectTree, CompactSort};
+use gatewayd_gateway::{Heard, PublisherNames};
+
+use super::DeviceFacts;
+use crate::tiles::Entry;
+
+/// A topic without stored readings, or a refused client without a topic, leaves the list after so long without news.
+pub(super) const FORGOTTEN_AFTER_MS: i64 = 86_400_000;
+
+/// A topic of a device. There may be tens of thousands, so it only borrows.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Topic<'a> {
+    pub device: &'a str,
+    pub topic: &'a str,
+    /// With the replaced ones and the summaries, which [`DeviceFacts::series`] leaves out.
+    all_series: &'a [Arc<Entry>],
+    pub heard: Option<Heard<'a>>,
+}
+
+/// The topics that have one name. A client that was refused before its first message has none.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Group<'a> {
+    pub name: &'a str,
+    pub topics: &'a [Topic<'a>],
+}
+
+impl<'a> Group<'a> {
+    /// `all` are in the order of [`DeviceFacts::topics`].
+    pub fn named(all: &'a [Topic<'a>], name: &'a str) -> Self {
+        let from = &all[all.partition_point(|topic| topic.device < name)..];
+        Self { name, topics: &from[..from.partition_point(|topic| topic.device == name)] }
+    }
+
+    pub fn all(all: &'a [Topic<'a>]) -> impl Iterator<Item = Self> {
+        all.chunk_by(|one, other| one.device == other.device)
+            .map(|topics| Self { name: topics[0].device, topics })
+    }
+
+    /// The user that it is named after, if it has topics and is not named after one of them.
+    pub fn own_login(&self) -> Option<&'a str> {
+        self.topics.iter().any(|topic| topic.topic != self.name).then_some(self.name)
+    }
+}
+
+impl<'a> DeviceFacts<'a> {
+    /// The topics of all devices, by device and then by topic. Those that the caller may not read are among them.
+    pub(super) fn topics(&self) -> Vec<Topic<'_>> {
+        let stored = self.index.series().chunk_by(|one, other| one.origin.topic == other.origin.topic);
+        let mut stored = stored.map(|series| (&*series[0].origin.topic, series)).peekable();
+        let mut heard = self.evidence.topics().peekable();
+        let mut sources = self.sources.keys().map(String::as_str).peekable();
+
+        let mut topics = Vec::with_capacity(self.index.series().len());
+        loop {
+            let next =
+                [stored.peek().map(|next| next.0), heard.peek().map(|next| next.0), sources.peek().copied()];
+            let Some(name) = next.into_iter().flatten().min() else { break };
+            let mut topic = Topic {
+                device: name,
+                topic: name,
+                all_series: stored.next_if(|next| next.0 == name).map_or(&[], |next| next.1),
+                heard: heard.next_if(|next| next.0 == name).map(|next| next.1),
+            };
+            if sources.next_if_eq(&name).is_some() {
+                topics.push(topic);
+            } else if self.series(&topic).next().is_some() || self.brings_unlisted_readings(&topic) {
+                topic.device = self.device_of(name, topic.heard);
+                topics.push(topic);
+            }
+        }
+        self.join_stray_topics(&mut topics);
+        topics.compact_sort_by_key(|topic| topic.device);
+        topics
+    }
+
+    /// The name of the device that a topic belongs to. A user with a certificate is known only by its messages.
+    pub(super) fn device_of<'t>(&self, topic: &'t str, heard: Option<Heard<'_>>) -> &'t str {
+        let publisher = heard.and_then(Heard::user);
+        let levels = || topic.split('/').skip(1);
+        let own = levels().find(|level| Some(*level) == publisher);
+        own.or_else(|| levels().find(|level| self.evidence.has_user(level))).unwrap_or(topic)
+    }
+
+    fn brings_unlisted_readings(&self, topic: &Topic<'_>) -> bool {
+        let is_recent = |heard: Heard<'_>| self.now_ms - heard.at_ms() <= FORGOTTEN_AFTER_MS;
+        topic.all_series.is_empty()
+            && topic
+                .heard
+                .is_some_and(|heard| is_recent(heard) && self.evidence.brings_readings(topic.topic, heard))
+    }
+
+    /// A device with its own login keeps the unstored topics that it publishes to, such as a misspelt one.
+    fn join_stray_topics<'t>(&'t self, topics: &mut [Topic<'t>]) {
+        let sender = |topic: &Topic<'t>| {
+            let is_stray = topic.all_series.is_empty() && topic.device == topic.topic;
+            self.publisher(topic).filter(|_| is_stray)?.0
+        };
+        let senders: BTreeSet<&str> = topics.iter().filter_map(sender).collect_tree();
+        let logins = topics.iter().filter(|topic| topic.device != topic.topic).map(|topic| topic.device);
+        let with_device: BTreeSet<&str> = logins.filter(|login| senders.contains(login)).collect_tree();
+        for topic in topics {
+            if let Some(login) = sender(topic).filter(|login| with_device.contains(login)) {
+                topic.device = login;
+            }
+        }
+    }
+
+    /// The series of a topic that stand for a present sensor.
+    pub(super) fn series<'t>(&self, topic: &Topic<'t>) -> impl Iterator<Item = &'t Arc<Entry>> + use<'t, 'a> {
+        let (index, summaries) = (self.index, self.gateway.captions().summaries());
+        topic.all_series.iter().filter(move |entry| {
+            // The data of a Sparkplug node stand for its births.
+            let is_birth = entry.is_hidden && gatewayd_series::sparkplug::data_of(&entry.origin).is_some();
+            let is_retired =
+                entry.is_replaced || entry.caption.is_retired && index.with_id(&entry.id).is_none();
+            !is_birth && !is_retired && !summaries.contains(&*entry.collection)
+        })
+    }
+
+    pub(super) fn publisher<'t>(&'t self, topic: &Topic<'t>) -> Option<PublisherNames<'t>> {
+        self.evidence.publisher(topic.heard?)
+    }
+
+    /// When a topic's last message arrived. Without one in this run, that is the time of its newest reading.
+    pub(super) fn last_ms(&self, topic: &Topic<'_>) -> Option<i64> {
+        let stored =
+            || self.series(topic).map(|entry| entry.extent.last).filter(|ms| *ms <= self.now_ms).max();
+        topic.heard.map(Heard::at_ms).or_else(stored)
+    }
+
+    /// The topic of a device that has had its last message.
+    pub(super) fn newest<'t>(
+        &self,
+        topics: impl IntoIterator<Item = &'t Topic<'t>>,
+    ) -> Option<&'t Topic<'t>> {
+        topics.into_iter().max_by_key(|topic| self.last_ms(topic))
+    }
+
+    /// The topics of a device that the caller may read.
+    pub(super) fn readable<'t>(&self, group: Group<'t>) -> impl Iterator<Item = &'t Topic<'t>> {
+        group.topics.iter().filter(|topic| self.may_read(topic.topic))
+    }
+
+    /// Whether a topic's tiles are all stale. The index may be half a minute old, so a later message overrules it.
+    pub(super) fn is_stale(&self, topic: &Topic<'_>) -> bool {
+        let age_ms = topic.heard.map_or(i64::MAX, |heard| self.now_ms - heard.at_ms());
+        self.series(topic).all(|entry| entry.is_stale && age_ms > entry.stale_after_ms(None))
+    }
+}

@@ -1,0 +1,89 @@
+//! Devices: a view that joins series, topics, clients, polls and alarms, and gives each device a verdict. Nothing is
+//! stored, and each request joins them anew.
+//!
+//! | module | owns |
+//! |---|---|
+//! | `grouping` | which topics are one device |
+//! | `sources` | the units of polls and the topics of drivers, with their failures |
+//! | `clients` | the connections of a device, and whose fault a refusal is |
+//! | `verdict` | the one function that judges a device |
+//! | `wording` | the cause and the fix of each verdict |
+//! | `answers` | the list, one device's details, and the verdicts for tiles and traces |
+//!
+//! docs/decisions/0107-devices-are-a-view.md has the reasons.
+
+mod answers;
+mod clients;
+mod grouping;
+mod sources;
+mod verdict;
+mod wording;
+
+use std::collections::BTreeMap;
+
+use gatewayd_base::time::Now;
+use gatewayd_gateway::{DeviceEvidence, Gateway, Inspector, UnreadableTopics};
+use gatewayd_series::Allowed;
+
+use crate::tiles::Index;
+pub use answers::{DevicePage, FoundDevice, add_to_trace};
+use sources::Source;
+use verdict::RuleFindings;
+
+/// Who asks about devices.
+#[derive(Clone, Copy, Debug)]
+pub struct Asker<'a> {
+    pub inspector: &'a Inspector,
+    /// The topics that the caller may read. `None` allows all.
+    pub allowed: Option<&'a Allowed>,
+}
+
+/// All that the verdicts of one moment are made of, for one caller.
+#[derive(Debug)]
+pub struct DeviceFacts<'a> {
+    gateway: &'a Gateway,
+    evidence: DeviceEvidence<'a>,
+    index: &'a Index,
+    unreadable: &'a UnreadableTopics,
+    allowed: Option<&'a Allowed>,
+    /// By topic.
+    sources: BTreeMap<String, Source>,
+    rules: RuleFindings<'a>,
+    now_ms: i64,
+}
+
+impl<'a> DeviceFacts<'a> {
+    #[must_use]
+    pub fn new(
+        gateway: &'a Gateway,
+        index: &'a Index,
+        unreadable: &'a UnreadableTopics,
+        Asker { inspector, allowed }: Asker<'a>,
+        now: Now,
+    ) -> Self {
+        let evidence = DeviceEvidence::new(gateway, inspector.role, now);
+        // An admin sees all names in the lists of topics too.
+        let allowed = allowed.filter(|_| !evidence.is_admin());
+        let is_restricted = inspector.is_restricted(gateway);
+        let sources = if evidence.is_viewer() {
+            sources::all(gateway, index, is_restricted, now)
+        } else {
+            BTreeMap::new()
+        };
+        let rules = RuleFindings::of(gateway, now);
+        Self {
+            gateway,
+            evidence,
+            index,
+            unreadable,
+            allowed,
+            sources,
+            rules,
+            now_ms: now.wall.0.cast_signed(),
+        }
+    }
+
+    fn may_read(&self, topic: &str) -> bool {
+        self.allowed.is_none_or(|allowed| allowed.takes(topic))
+    }
+}

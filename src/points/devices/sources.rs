@@ -1,0 +1,90 @@
+//! The devices that the gateway reads itself: the units of polls, and the topics of drivers.
+
+use std::collections::BTreeMap;
+
+use gatewayd_base::text::shell_command;
+use gatewayd_base::time::Now;
+use gatewayd_documents::{PollStatus, PolledUnit};
+use gatewayd_gateway::{DriverCalls, Gateway};
+
+use super::verdict::Verdict;
+use crate::tiles::Index;
+
+/// The poll or driver that publishes on a topic.
+#[derive(Debug)]
+pub(super) struct Source {
+    /// Its table in the configuration, such as `poll.meter`.
+    pub table: String,
+    pub failure: Option<SourceFailure>,
+}
+
+#[derive(Debug)]
+pub(super) struct SourceFailure {
+    pub verdict: Verdict,
+    pub cause: String,
+    pub fix: String,
+}
+
+/// The sources by topic. A driver's own words may name any of its topics, so they are withheld if `is_restricted`.
+pub(super) fn all(
+    gateway: &Gateway,
+    index: &Index,
+    is_restricted: bool,
+    now: Now,
+) -> BTreeMap<String, Source> {
+    let mut sources = BTreeMap::new();
+    for poll in gateway.buses().status(now.mono).iter().filter(|poll| poll.state != "disabled") {
+        for unit in &poll.units {
+            let source = Source { table: format!("poll.{}", poll.name), failure: unit_failure(poll, unit) };
+            sources.insert(unit.topic.clone(), source);
+        }
+    }
+
+    let drivers = gateway.drivers();
+    for driver in drivers.status(now.mono).iter().filter(|driver| driver.state != "disabled") {
+        let mut topics = drivers.topic_failures(now.mono, &driver.name);
+        let outage = driver.error.as_ref().filter(|_| driver.state == "down");
+        // A driver that has been down since the start has named no topic, but the collections know them.
+        if outage.is_some() && topics.is_empty() {
+            let below = format!("{}/", driver.topic);
+            let stored = index.series().iter().map(|entry| &*entry.origin.topic);
+            topics.extend(stored.filter(|topic| topic.starts_with(&below)).map(|topic| (topic, None)));
+        }
+        if topics.is_empty() {
+            topics.push((&driver.topic, None));
+        }
+
+        for (topic, own_failure) in topics {
+            let test = shell_command(&["gatewayd", "driver", "test", &driver.name]);
+            let failure = own_failure.or_else(|| outage.cloned()).map(|cause| SourceFailure {
+                verdict: Verdict::DriverFails,
+                cause: if is_restricted { format!("driver {} has a problem", driver.name) } else { cause },
+                fix: outage.and_then(|_| driver.advice.clone()).unwrap_or_else(|| {
+                    format!("check the device and the driver's settings; then run {test}")
+                }),
+            });
+            sources.insert(topic.to_owned(), Source { table: format!("driver.{}", driver.name), failure });
+        }
+    }
+    sources
+}
+
+/// One failed cycle is common on a serial line, so a unit fails only once its poll has a problem.
+fn unit_failure(poll: &PollStatus, unit: &PolledUnit) -> Option<SourceFailure> {
+    let error = unit.error.as_ref().filter(|_| poll.error.is_some())?;
+    let mut test = shell_command(&["gatewayd", "poll", "test", &poll.name, "--unit", &unit.unit.to_string()]);
+    test.extend(unit.host.iter().map(|host| format!(" --host {host}")));
+    // The poll's advice ends with the test of its first failing unit.
+    let advice = poll.advice.as_deref().unwrap_or_default();
+    let cure = advice.split_once("; then run").map_or(advice, |(cure, _)| cure);
+    Some(SourceFailure {
+        verdict: Verdict::PollFails,
+        cause: format!(
+            "poll {}, unit {} at {}: {error}",
+            poll.name,
+            unit.unit,
+            unit.host.as_ref().unwrap_or(&poll.url)
+        ),
+        fix: format!("{cure}; then run {test}"),
+    })
+}

@@ -1,0 +1,215 @@
+//! The verdict of a device: the first step at which its messages stop.
+
+use std::collections::BTreeMap;
+
+use gatewayd_base::sort::CollectTree;
+use gatewayd_base::time::Now;
+use gatewayd_documents::{Device, DeviceStep};
+use gatewayd_gateway::{Gateway, UnreadableTopic};
+use gatewayd_rules::{
+    Misreading, MisreadingCause, OpenAlarm, UnwatchedTile, misreadings, pending_misreadings, unwatched_tiles,
+};
+
+use super::DeviceFacts;
+use super::clients::Refusal;
+use super::grouping::{Group, Topic};
+use super::sources::SourceFailure;
+
+/// A probe that fails for one or two readings is no fault.
+const MISREADINGS_MIN: u64 = 3;
+
+/// In the order of [`Device::VERDICTS`], which is the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Verdict {
+    HandshakeFailed,
+    ConnectionRefused,
+    LoginRefused,
+    IdentifierShared,
+    TopicDenied,
+    MessageTooLarge,
+    ProtocolError,
+    PollFails,
+    DriverFails,
+    Unreadable,
+    WrongType,
+    Silent,
+    NotStored,
+    NeverSeen,
+    Quiet,
+    Unknown,
+    Ok,
+}
+
+impl Verdict {
+    pub const fn name(self) -> &'static str {
+        Device::VERDICTS[self as usize]
+    }
+
+    pub fn is_fault(self) -> bool {
+        self < Self::NeverSeen
+    }
+
+    /// How far the messages of a device with this verdict get.
+    pub fn steps(self) -> Vec<DeviceStep> {
+        let [passed, failed, unknown] = ["passed", "failed", "unknown"];
+        let states = match self {
+            Self::HandshakeFailed
+            | Self::ConnectionRefused
+            | Self::LoginRefused
+            | Self::IdentifierShared
+            | Self::PollFails
+            | Self::DriverFails => [failed, unknown, unknown, unknown, unknown],
+            Self::TopicDenied | Self::MessageTooLarge | Self::ProtocolError => {
+                [passed, failed, unknown, unknown, unknown]
+            }
+            Self::Unreadable | Self::WrongType => [passed, passed, failed, unknown, unknown],
+            Self::NotStored => [passed, passed, unknown, failed, unknown],
+            Self::Silent => [passed, passed, passed, passed, failed],
+            Self::Quiet => [passed, passed, passed, passed, unknown],
+            Self::NeverSeen | Self::Unknown => [unknown; 5],
+            Self::Ok => [passed; 5],
+        };
+        let steps = ["connect", "publish", "read", "store", "report"].into_iter().zip(states);
+        steps.map(|(step, state)| DeviceStep { step: step.to_owned(), state: state.to_owned() }).collect()
+    }
+}
+
+/// What the rules and the limits of points have found, by topic.
+#[derive(Debug)]
+pub(super) struct RuleFindings<'a> {
+    silences: BTreeMap<Box<str>, OpenAlarm<'a>>,
+    misreadings: BTreeMap<&'a str, Misreading<'a>>,
+    /// The tiles whose limits meet a text such as `20.6 °C`. Unlike a misreading, that is known again after a restart.
+    texts: BTreeMap<&'a str, UnwatchedTile<'a>>,
+}
+
+impl<'a> RuleFindings<'a> {
+    pub fn of(gateway: &'a Gateway, now: Now) -> Self {
+        let rules = gateway.rules();
+        let silences = rules.alarms_by_series().into_iter().filter(|alarm| !alarm.is_raised);
+        // A verdict pages nobody, so it need not wait the minutes that a problem does.
+        let repeated = pending_misreadings(rules, now).filter(|one| one.readings >= MISREADINGS_MIN);
+        let texts = unwatched_tiles(rules).filter(|tile| tile.why.is_text);
+        Self {
+            silences: silences.map(|alarm| (alarm.origin.topic.clone(), alarm)).collect_tree(),
+            misreadings: repeated
+                .chain(misreadings(rules, now))
+                .map(|one| (&*one.sensor.topic, one))
+                .collect_tree(),
+            texts: texts.map(|tile| (&*tile.sensor.topic, tile)).collect_tree(),
+        }
+    }
+}
+
+/// The evidence that decides a verdict. Only the devices that are shown have it put into words.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Cause<'a> {
+    Refused(Refusal<'a>),
+    SourceFails(&'a SourceFailure),
+    Undecoded(&'a str, &'a UnreadableTopic),
+    Misread(&'a Misreading<'a>),
+    Text(&'a UnwatchedTile<'a>),
+    /// No route takes this topic.
+    Unrouted(&'a str),
+    /// The collections cannot be written, for this reason.
+    StoringFails(&'a str),
+    Silent(&'a OpenAlarm<'a>),
+    NeverSeen,
+    Quiet,
+    /// A route takes this topic, and the index has no series of it.
+    AwaitsReading(&'a str),
+    NotHeardSinceStart,
+    Reports,
+}
+
+impl Cause<'_> {
+    pub const fn verdict(&self) -> Verdict {
+        match self {
+            Self::Refused(refusal) => refusal.verdict,
+            Self::SourceFails(failure) => failure.verdict,
+            Self::Misread(Misreading { cause: MisreadingCause::WrongType { .. }, .. }) => Verdict::WrongType,
+            Self::Undecoded(..) | Self::Misread(_) | Self::Text(_) => Verdict::Unreadable,
+            Self::Unrouted(_) | Self::StoringFails(_) => Verdict::NotStored,
+            Self::Silent(_) => Verdict::Silent,
+            Self::NeverSeen => Verdict::NeverSeen,
+            Self::Quiet => Verdict::Quiet,
+            Self::AwaitsReading(_) | Self::NotHeardSinceStart => Verdict::Unknown,
+            Self::Reports => Verdict::Ok,
+        }
+    }
+}
+
+impl DeviceFacts<'_> {
+    /// Judges a device by the topics that the caller may read. `refusal` is the one that its client is blamed for.
+    pub(super) fn judge<'t>(&'t self, group: Group<'t>, refusal: Option<Refusal<'t>>) -> Cause<'t> {
+        if let Some(refusal) = refusal {
+            return Cause::Refused(refusal);
+        }
+        let (mut reading_fault, mut silence, mut newest) = (None, None, None);
+        let mut is_reporting = false;
+        for topic in self.readable(group) {
+            let last_ms = self.last_ms(topic);
+            let is_routed = topic.heard.is_none() || self.evidence.is_routed(topic.topic);
+            reading_fault = reading_fault.or_else(|| self.reading_fault(topic, last_ms, group));
+            silence = silence.or_else(|| self.rules.silences.get(topic.topic));
+            is_reporting |= is_routed && !self.is_stale(topic);
+            if newest.is_none_or(|(_, newest_ms, _)| last_ms > newest_ms) {
+                newest = Some((topic, last_ms, is_routed));
+            }
+        }
+        if let Some(cause) = reading_fault {
+            return cause;
+        }
+        let Some((topic, last_ms, is_routed)) = newest else { return Cause::NeverSeen };
+        let has_series = self.series(topic).next().is_some();
+
+        // Beside topics whose readings arrive, a device may have others that need no storing.
+        if !is_routed && !is_reporting {
+            return Cause::Unrouted(topic.topic);
+        }
+        if let Some(why) = self.evidence.storing_failure().filter(|_| topic.heard.is_some()) {
+            return Cause::StoringFails(why);
+        }
+        match (silence, last_ms) {
+            (Some(alarm), _) => Cause::Silent(alarm),
+            (None, None) if !has_series => Cause::NeverSeen,
+            _ if !is_reporting && !has_series => Cause::AwaitsReading(topic.topic),
+            _ if !is_reporting => Cause::Quiet,
+            _ if topic.heard.is_none() && last_ms < Some(self.evidence.started_ms()) => {
+                Cause::NotHeardSinceStart
+            }
+            _ => Cause::Reports,
+        }
+    }
+
+    /// Why the readings of a topic cannot be fetched or used, if that is so.
+    fn reading_fault<'t>(
+        &'t self,
+        topic: &Topic<'t>,
+        last_ms: Option<i64>,
+        group: Group<'_>,
+    ) -> Option<Cause<'t>> {
+        if let Some(failure) = self.sources.get(topic.topic).and_then(|source| source.failure.as_ref()) {
+            return Some(Cause::SourceFails(failure));
+        }
+        let undecoded = self.unreadable.get(topic.topic).map(|fault| Cause::Undecoded(topic.topic, fault));
+        let misread = || self.rules.misreadings.get(topic.topic).map(Cause::Misread);
+        let cause =
+            undecoded.or_else(misread).or_else(|| self.rules.texts.get(topic.topic).map(Cause::Text))?;
+        // A later message ends the fault of a topic that the device has given up.
+        let is_given_up =
+            self.is_stale(topic) && group.topics.iter().any(|other| self.last_ms(other) > last_ms);
+        (!is_given_up).then_some(cause)
+    }
+
+    pub(super) fn has_no_data_alarm(&self, group: Group<'_>) -> bool {
+        group.topics.iter().any(|topic| self.rules.silences.contains_key(topic.topic))
+    }
+
+    /// Whether a device has missed its reports: its tiles are stale, or it has a no-data alarm.
+    pub(super) fn is_overdue(&self, group: Group<'_>) -> bool {
+        let mut stored = group.topics.iter().filter(|topic| self.series(topic).next().is_some()).peekable();
+        stored.peek().is_some()
+            && stored.all(|topic| self.is_stale(topic) || self.rules.silences.contains_key(topic.topic))
+    }
+}
