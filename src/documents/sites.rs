@@ -56,6 +56,51 @@ documents! {
         pub uplinks: Vec<ReportedUplink>,
         /// How far the receiver of this report has the messages of the uplink that carries it.
         pub completeness: Option<Completeness>,
+        /// Which messages that receiver has confirmed.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub confirmed: Option<ConfirmedMessages>,
+    }
+
+    /// The messages that an uplink's remote broker has confirmed, for a consumer that checks that it has them all.
+    pub struct ConfirmedMessages {
+        /// The messages in all ranges so far, including the ranges that only earlier reports list. It also rises by one
+        /// if the uplink has sent messages without the key `report`.
+        pub total: u64,
+        /// The newest ranges of serial numbers.
+        pub serials: Vec<ConfirmedRange>,
+        /// The ranges of offsets of the newest backfills that have ended.
+        pub backfills: Vec<ConfirmedRange>,
+        /// The start of the oldest span that the backfill has still to send. Left out if there is no such span.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub backfill_from_ms: Option<u64>,
+        /// How often a gateway has started on this state folder.
+        pub starts: u64,
+        /// The number of this run's first write to the state folder. Writes are numbered across restarts.
+        pub first_write: u64,
+        /// The number of the last write that is on flash.
+        pub last_write: u64,
+        /// The first serial number of this run. Left out unless the run began with an untrusted clock.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub first_serial: Option<u64>,
+        /// The serial number that the next message gets. Left out together with `first_serial`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub next_serial: Option<u64>,
+    }
+
+    /// A range of the numbers with which message identifiers end.
+    pub struct ConfirmedRange {
+        /// The lowest number.
+        pub first: u64,
+        /// The highest number.
+        pub last: u64,
+        /// How many messages in the range were confirmed.
+        pub messages: u64,
+        /// For a backfill, when the first of the dropped messages arrived.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub from_ms: Option<u64>,
+        /// For a backfill, the millisecond after the last of them. Left out until the clock is trusted.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub to_ms: Option<u64>,
     }
 
     /// A site's last trial of a configuration.

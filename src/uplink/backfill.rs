@@ -4,6 +4,7 @@
 
 use gatewayd_base::time::Wall;
 use gatewayd_broker::{Broker, LossSpan, SpanCause, SpoolAccounts, SpoolIndex, SpoolLosses};
+use gatewayd_documents::ConfirmedRange;
 
 use super::machine::Machine;
 use super::replay_job::ReplayJob;
@@ -43,6 +44,9 @@ impl Machine {
 
     pub(super) fn finish_backfill(&mut self, context: &mut UplinkContext<'_>, done: &ReplayJob) {
         let (messages, readings) = (done.messages, done.readings());
+        if let Some(offsets) = confirmed_offsets(context, done) {
+            self.sender.confirmations.backfilled(context, offsets);
+        }
         let unproven =
             context.broker.finish_backfill(context.now, context.spool, messages, readings, done.is_whole);
         self.saved.write(context);
@@ -71,6 +75,15 @@ impl Machine {
         context.broker.edit_loss_spans(context.now, context.spool).cancel_backfill(span);
         self.saved.write(context);
     }
+}
+
+/// What the status reports say of a backfill that is about to end. `None` if the backfill has sent nothing.
+fn confirmed_offsets(context: &UplinkContext<'_>, done: &ReplayJob) -> Option<ConfirmedRange> {
+    let (first, last) = done.offsets?;
+    let of_job = (Wall(done.first_ms.cast_unsigned()), Some(Wall(done.last_ms.cast_unsigned())));
+    let (from, to) = context.broker.loss_spans(context.spool)?.backfill_arrivals().unwrap_or(of_job);
+    let to_ms = to.map(|last| last.0.saturating_add(1));
+    Some(ConfirmedRange { first, last, messages: done.readings(), from_ms: Some(from.0), to_ms })
 }
 
 /// True while the spool has messages that go before a replay. Those that were set aside may wait for long.

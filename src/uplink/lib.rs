@@ -80,6 +80,7 @@ use resend::Resend;
 pub use saved_state::Replay;
 use saved_state::SavedState;
 pub use seen::SeenIds;
+use sender::Confirmations;
 pub use status::{State, skipped_messages};
 
 use gatewayd_auth::{Acl, Denials};
@@ -237,6 +238,7 @@ impl Uplinks {
                     saved_state::open_spool(context.now, context.broker, name, self.shared.random.next());
                 let saved = self.shared.read_saved_state(name, context.broker.spool_memo(spool));
                 let mut machine = Machine::new(saved, self.shared.protocols);
+                machine.sender.confirmations = Confirmations::load(context, name);
                 machine.sender.alarms.open(context.now, context.broker, spool, name);
                 machine.sender.estimates = Estimates::restored(&machine.saved.estimates, context, spool);
                 machine.escalation = Escalation::load(context.broker, name);

@@ -74,6 +74,7 @@ impl Entry {
         machine.sender.alarms.end(context);
         context.broker.end_spool(now, context.spool);
         if !has_parked {
+            machine.sender.confirmations.end(context);
             return true;
         }
 

@@ -42,6 +42,8 @@ pub(super) struct ReplayJob {
     spooled: Cursor,
     /// Where `spooled` was when the replay queue was last empty.
     confirmed: Cursor,
+    /// The lowest and the highest offset of the readings that have entered the spool.
+    pub offsets: Option<(u64, u64)>,
     /// No page has lacked readings, and the cursor has passed none that was refused.
     pub is_whole: bool,
     /// The dropped messages that a backfill makes up for.
@@ -172,6 +174,10 @@ impl ReplayJob {
                 next = Some(reading.offset);
                 break;
             }
+            // A job that an earlier version has begun has not noted the offsets of its first pages.
+            let lowest = if self.readings() > 0 { offset_of(self.first_ms) } else { reading.offset };
+            let (first, last) = self.offsets.unwrap_or((lowest, reading.offset));
+            self.offsets = Some((first.min(reading.offset), last.max(reading.offset)));
             spool_reading(context, self.collection(), reading);
             readings += 1;
         }

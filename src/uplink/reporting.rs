@@ -9,7 +9,7 @@ use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Mono;
 use gatewayd_codec::batch::PATH_HEADER;
 use gatewayd_config::UplinkSettings;
-use gatewayd_documents::Completeness;
+use gatewayd_documents::{Completeness, ConfirmedMessages};
 
 use super::connector::Connection;
 use super::link::{HeaderValue, Offer, Outcome, Outgoing, Token};
@@ -208,6 +208,9 @@ impl Machine {
     pub(super) fn report_answered(&mut self, context: &UplinkContext<'_>, outcome: &Outcome, is_last: bool) {
         self.reporter.answered(context, outcome, is_last, self.sender.not_before());
         self.sender.reset_watchdog(context.now.mono);
+        if *outcome == Outcome::Confirmed {
+            self.sender.confirmations.report_confirmed();
+        }
     }
 
     /// The connection, if messages from the far end can arrive on it.
@@ -259,11 +262,11 @@ pub trait UplinkReports {
     /// True when an uplink waits for [`UplinkReports::send_reports`].
     fn awaits_report(&self) -> bool;
 
-    /// Gives each uplink that waits for one the report that `make` returns for its interval and completeness.
+    /// Gives each uplink that waits for one the report that `make` returns for the uplink's interval and its account.
     fn send_reports(
         &mut self,
         context: &mut Context<'_>,
-        make: &mut dyn FnMut(Duration, Completeness) -> ReportBody,
+        make: &mut dyn FnMut(Duration, Completeness, ConfirmedMessages) -> ReportBody,
     );
 
     /// True when any uplink has the key `report`.
@@ -288,7 +291,7 @@ impl UplinkReports for Uplinks {
     fn send_reports(
         &mut self,
         context: &mut Context<'_>,
-        make: &mut dyn FnMut(Duration, Completeness) -> ReportBody,
+        make: &mut dyn FnMut(Duration, Completeness, ConfirmedMessages) -> ReportBody,
     ) {
         self.shared.awaits_report = false;
         for entry in self.entries.values_mut() {
@@ -296,7 +299,11 @@ impl UplinkReports for Uplinks {
             if let (Stage::AwaitingBody, Some(interval)) = (machine.reporter.stage, context.config.report) {
                 let completeness =
                     machine.completeness(context.now, context.broker, context.spool, context.config);
-                machine.send_report(context, make(interval, completeness));
+                let mut confirmed = machine.sender.confirmations.report(context, completeness.until_ms);
+                let missed = machine.missed(context.broker, context.spool, context.config);
+                confirmed.backfill_from_ms =
+                    missed.iter().filter(|span| span.backfilled).map(|span| span.from_ms).min();
+                machine.send_report(context, make(interval, completeness, confirmed));
                 machine.poll(context);
             }
         }

@@ -18,6 +18,7 @@ use super::parcel::RECEIPT_MARK;
 use super::replay::ReplayScope;
 use super::replay_job::ReplayJob;
 use super::rerouted::Rerouted;
+use super::sender::Confirmations;
 
 /// The most lines of a bridge's earlier `topics` that are remembered.
 const FORMER_TOPICS_MAX: usize = 64;
@@ -198,6 +199,7 @@ pub(super) fn open_spool(now: Now, broker: &mut Broker, name: &str, random: u64)
     let is_new = !broker.spool_names().iter().any(|known| known == name);
     let spool = broker.open_spool(now, name, random);
     if is_new {
+        Confirmations::create(broker, name);
         let state = SavedState { filters: Some(Vec::new()), ..SavedState::default() };
         broker.set_spool_memo(now, spool, serde_json::to_vec(&state).expect("plain data"));
     }

@@ -74,11 +74,19 @@ pub trait MemoSpace {
     fn has_memo_room(&self, owner: MemoOwner) -> bool {
         self.is_memo_share_below(owner, 100)
     }
+
+    /// Sets a memo that is written with the next batch, however late that comes.
+    fn put_memo_with_next_batch(&mut self, number: u64, content: &[u8]);
 }
 
 impl MemoSpace for Broker {
     fn is_memo_share_below(&self, owner: MemoOwner, percent: u64) -> bool {
         self.memos.usage[owner as usize].is_below(owner.share_percent() * percent / 100, &self.policy)
+    }
+
+    fn put_memo_with_next_batch(&mut self, number: u64, content: &[u8]) {
+        self.hold_memo(number, Some(content));
+        self.ledger.touch_optional(RecordKey::Memo(number));
     }
 }
 

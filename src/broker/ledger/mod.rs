@@ -164,6 +164,8 @@ pub(crate) struct Ledger {
     pub has_deferred_joins: bool,
     window: Vec<WindowChange>,
     dirty: BTreeSet<RecordKey>,
+    /// Changed records that are written with the next batch, and are no reason for a batch.
+    optional: BTreeSet<RecordKey>,
 
     urgent: bool,
     pub group_commit: GroupCommit,
@@ -241,6 +243,7 @@ impl Ledger {
             has_deferred_joins: false,
             window: Vec::new(),
             dirty: BTreeSet::new(),
+            optional: BTreeSet::new(),
             urgent: false,
             group_commit: GroupCommit::new(seed),
             elide_until: None,
@@ -374,6 +377,11 @@ impl Ledger {
 
     pub fn touch_all_soon(&mut self, now: Mono, keys: impl IntoIterator<Item = RecordKey>) {
         keys.into_iter().for_each(|key| self.touch_soon(now, key));
+    }
+
+    /// Marks a record as changed, without causing a batch or preventing an elision.
+    pub fn touch_optional(&mut self, key: RecordKey) {
+        self.optional.insert(key);
     }
 
     /// Has the open batch closed within a second.
@@ -563,6 +571,9 @@ impl Ledger {
                 self.write_snapshot(view, &mut builder);
             } else {
                 self.write_settlements(view, &mut builder);
+            }
+            if !self.optional.is_empty() && (awaited || !builder.is_empty() || !self.dirty.is_empty()) {
+                self.dirty.append(&mut self.optional);
             }
             self.write_records(view, &mut builder);
         }

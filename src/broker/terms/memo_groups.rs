@@ -48,6 +48,9 @@ impl MemoGroup {
     pub const SETPOINT_DEVICES: RangeInclusive<u64> = Self::of_service(3);
     /// For how long consumers have made no progress.
     pub const STALLS: RangeInclusive<u64> = Self::of_service(4);
+    /// The messages that the remote broker of each uplink has confirmed.
+    pub const CONFIRMATIONS: RangeInclusive<u64> = Self::of_service(5);
+
     /// The loss spans of each spool. The broker keeps them itself.
     pub(crate) const LOSS_SPANS: RangeInclusive<u64> = Self::of_service(254);
     /// The account of each spool, at the index of its loss spans.
@@ -76,7 +79,7 @@ pub enum MemoOwner {
     Escalations,
     Sites,
     Setpoints,
-    /// The trial of a configuration, and groups that this version does not know.
+    /// The trial of a configuration, the confirmations of uplinks, and groups that this version does not know.
     Other,
 }
 

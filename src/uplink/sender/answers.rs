@@ -205,6 +205,7 @@ impl Sender {
             }
             self.tally.confirmed += messages as u64;
         }
+        self.confirmations.confirmed(context, parcel);
         self.tally.add_round_trip(now.since(parcel.since));
         self.line_window.confirmed(now, context.config, messages, now.since(parcel.since));
         self.cuts.fruitless = 0;
@@ -361,6 +362,7 @@ impl Sender {
         self.give_back(context, sent, Settlement::Requeue);
         self.staged = halves.into();
         self.objections.resume(context);
+        self.confirmations.disconnected();
         self.pace.disconnected(false);
         self.line_window = LineWindow::default();
         self.unwritten_bytes = 0;

@@ -10,10 +10,12 @@
 //! more messages than a broken connection does.
 
 mod answers;
+mod confirmations;
 mod connected_only;
 mod limit;
 mod line_window;
 mod meaning;
+mod tally;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -39,9 +41,11 @@ use super::pace::Pace;
 use super::parcel::{Item, Load, Parcel, find_key};
 use super::resend::is_outdated_copy;
 use super::{Reason, Shared, UplinkContext};
+pub(super) use confirmations::Confirmations;
 pub(super) use connected_only::is_too_late;
 pub(super) use limit::SendLimit;
 use line_window::LineWindow;
+use tally::Tally;
 
 /// No further message is encoded while this much output waits for the socket.
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
@@ -56,28 +60,6 @@ const IGNORED_AFTER: Duration = Duration::from_secs(3);
 const IGNORED_AFTER_ROUND_TRIPS: u32 = 4;
 /// After this many messages in a row that are not sent, the sender lets the rest of the gateway run.
 const UNSENT_PER_TURN_MAX: usize = 1000;
-/// A new sample makes up one part in this many of the mean round-trip time.
-const ROUND_TRIP_SMOOTHING: u32 = 8;
-
-/// Counters of the messages that an uplink has sent since the gateway started.
-#[derive(Debug, Default)]
-pub(super) struct Tally {
-    pub confirmed: u64,
-    /// The confirmed messages of `connected_only`, which `confirmed` leaves out.
-    pub confirmed_unspooled: u64,
-    /// Those of `connected_only` that the far end has refused.
-    pub refused_unspooled: u64,
-    /// Messages that were sent again.
-    pub repeated: u64,
-    /// Messages that were dropped because they had passed this gateway before.
-    pub looped: u64,
-    /// Parked messages, by the name of the reason.
-    pub parked: BTreeMap<&'static str, u64>,
-    /// The reason and the key of the last message that the far end did not take.
-    pub last_refusal: Option<Reason>,
-    /// The moving mean of the time from sending a parcel to its confirmation.
-    pub round_trip: Option<Duration>,
-}
 
 /// A pause that the far end has asked for. It is kept until a parcel sent after the pause is confirmed, so
 /// that repeated requests make the pauses longer.
@@ -125,6 +107,7 @@ struct Unsynced {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(super) struct Sender {
     pub tally: Tally,
+    pub confirmations: Confirmations,
     pub throttle: Option<Throttle>,
     pub objections: Objections,
     pub alarms: Alarms,
@@ -180,15 +163,6 @@ pub(super) struct Sender {
     unwritten_bytes: usize,
     /// When sending goes on by itself after a pause.
     resume_at: Option<Mono>,
-}
-
-impl Tally {
-    fn add_round_trip(&mut self, sample: Duration) {
-        self.round_trip = Some(match self.round_trip {
-            Some(mean) => (mean * (ROUND_TRIP_SMOOTHING - 1) + sample) / ROUND_TRIP_SMOOTHING,
-            None => sample,
-        });
-    }
 }
 
 impl Throttle {
@@ -673,6 +647,7 @@ impl Sender {
     pub fn reconfigured(&mut self) {
         *self = Self {
             tally: std::mem::take(&mut self.tally),
+            confirmations: std::mem::take(&mut self.confirmations),
             unsynced: std::mem::take(&mut self.unsynced),
             alarms: std::mem::take(&mut self.alarms),
             estimates: std::mem::take(&mut self.estimates),

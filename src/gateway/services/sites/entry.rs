@@ -201,6 +201,7 @@ impl Entry {
         }
         self.json = report.to_json().into();
         cut_lists(&mut report, 1);
+        report.confirmed = None;
         // A copy has no spare capacity.
         self.summary = SiteReport::clone(&report);
         true

@@ -47,18 +47,22 @@ impl Gateway {
         self.note_news(now, &status);
         self.with_services(now, |services, context| {
             let own = &mut services.own_reports;
-            services.uplinks.send_reports(&mut context.for_uplinks(), &mut |interval, completeness| {
-                own.sequence += 1;
-                let interval_s = interval.as_secs() + u64::from(interval.subsec_nanos() > 0);
-                let mut report = SiteReport {
-                    sequence: own.sequence,
-                    interval_s,
-                    completeness: Some(completeness),
-                    ..status.clone()
-                };
-                let message_id = format!("{}/status-{}/{}", report.id, report.run, report.sequence);
-                ReportBody { message_id, json: fit(&mut report) }
-            });
+            services.uplinks.send_reports(
+                &mut context.for_uplinks(),
+                &mut |interval, completeness, confirmed| {
+                    own.sequence += 1;
+                    let interval_s = interval.as_secs() + u64::from(interval.subsec_nanos() > 0);
+                    let mut report = SiteReport {
+                        sequence: own.sequence,
+                        interval_s,
+                        completeness: Some(completeness),
+                        confirmed: Some(confirmed),
+                        ..status.clone()
+                    };
+                    let message_id = format!("{}/status-{}/{}", report.id, report.run, report.sequence);
+                    ReportBody { message_id, json: fit(&mut report) }
+                },
+            );
         });
     }
 
@@ -89,7 +93,7 @@ fn news(report: &SiteReport) -> String {
 }
 
 impl View<'_> {
-    /// The report, without its sequence number, interval and completeness.
+    /// The report, without its sequence number, interval and the members that concern one uplink.
     fn own_report(&self, now: Now) -> SiteReport {
         let problems = self.problems_to_report(now);
         // Whoever reads this report knows that it was not refused.

@@ -2,7 +2,7 @@
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::replace_controls;
-use gatewayd_documents::{Document, MissingSpan, SiteReport};
+use gatewayd_documents::{ConfirmedMessages, ConfirmedRange, Document, MissingSpan, SiteReport};
 use serde_json::Value;
 
 /// A longer report is ignored.
@@ -72,12 +72,22 @@ pub(super) fn fit(report: &mut SiteReport) -> String {
     let mut entries = ENTRIES_MAX;
     loop {
         let json = report.to_json();
-        if json.len() <= REPORT_BYTES_MAX || entries == 0 {
+        if json.len() <= REPORT_BYTES_MAX {
             return json;
         }
-        entries -= 1;
-        cut_lists(report, entries);
+        if entries > 0 {
+            entries -= 1;
+            cut_lists(report, entries);
+        } else if report.confirmed.as_mut().and_then(remove_range).is_none() {
+            return json;
+        }
     }
+}
+
+/// Removes the oldest range, if there is any. A consumer that has not seen the range notices that by the total.
+fn remove_range(confirmed: &mut ConfirmedMessages) -> Option<ConfirmedRange> {
+    let ranges = if confirmed.serials.is_empty() { &mut confirmed.backfills } else { &mut confirmed.serials };
+    (!ranges.is_empty()).then(|| ranges.remove(0))
 }
 
 pub(super) fn cut_lists(report: &mut SiteReport, entries: usize) {
@@ -152,6 +162,27 @@ mod tests {
     use gatewayd_documents::{Completeness, ReportedProblem};
 
     use super::*;
+
+    #[test]
+    fn a_report_with_the_longest_texts_gives_up_its_oldest_confirmed_ranges() {
+        let number = Some(u64::MAX);
+        let range = |first| ConfirmedRange {
+            first,
+            last: u64::MAX,
+            messages: u64::MAX,
+            from_ms: number,
+            to_ms: number,
+        };
+        let serials: Vec<_> = (0..20).map(range).collect();
+        let mut report = SiteReport {
+            labels: (0..8).map(|at| (format!("{at}{}", "\"".repeat(40)), "\"".repeat(70))).collect(),
+            confirmed: Some(ConfirmedMessages { serials: serials.clone(), ..ConfirmedMessages::default() }),
+            ..SiteReport::default()
+        };
+        assert!(fit(&mut report).len() <= REPORT_BYTES_MAX);
+        let listed = report.confirmed.unwrap().serials;
+        assert!((10..20).contains(&listed.len()) && serials.ends_with(&listed), "{listed:?}");
+    }
 
     #[test]
     fn a_full_report_joins_spans_and_omits_none() {
