@@ -432,7 +432,7 @@ mod tests {
     fn what_looks_like_a_document_and_is_none_is_kept_as_an_example() {
         let mut collector = Collector::new(Vec::new());
         let collection: Arc<str> = "readings".into();
-        let bad: [&[u8]; 3] = [b"{\"v\": NaN}", b"{\"v\": \"\xff\"}", &[b'['; 200]];
+        let bad: [&[u8]; 3] = [b"{\"v\": None}", b"{\"v\": \"\xff\"}", &[b'['; 200]];
         for (sequence, payload) in (0..).zip((0..20).flat_map(|_| bad)) {
             let taken = Taken {
                 collection: Arc::clone(&collection),

@@ -136,3 +136,10 @@ pub(super) fn with_numbers(json: &str, decimal: Decimal) -> Option<String> {
     }
     (copied > 0).then(|| changed + json.get(copied..).unwrap_or_default())
 }
+
+/// Whether a payload that is no JSON is still read as JSON, with null in place of the numbers that are not finite.
+#[must_use]
+pub fn is_read_with_nulls(payload: &[u8]) -> bool {
+    let text = super::text::read(payload).text;
+    with_nulls(&text).is_some() || lines(&text).is_some_and(|mut lines| lines.all(|line| valid(line).is_ok()))
+}

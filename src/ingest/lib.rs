@@ -38,6 +38,7 @@ mod verbatim;
 pub use collector::{Collector, Lane, Taken, fault, take_unstored};
 pub use faults::Fault;
 pub use forwarded::Forwarded;
+pub use json::is_read_with_nulls;
 pub use points::{Point, Points};
 pub use route::{Durability, Route};
 pub use route_settings::{RouteSettings, Routing};

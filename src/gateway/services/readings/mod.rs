@@ -609,6 +609,9 @@ fn trace_parsed(context: &mut ServiceContext<'_>, collection: &str, message: &Me
         Payload::Binary(_) => "bytes",
     };
     let (step, why) = match ingest::fault(&message.body) {
+        Some(_) if ingest::is_read_with_nulls(&message.body) => {
+            (TraceStep::Parsed, "JSON with null for NaN".to_owned())
+        }
         Some((_, why)) => (TraceStep::Malformed, why),
         None => (TraceStep::Parsed, form.to_owned()),
     };
