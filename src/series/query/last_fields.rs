@@ -14,7 +14,7 @@ use crate::storage::last_live;
 use crate::storage::registry::Extent;
 use crate::terms::captions::{
     DEFAULT_FIELD, SentField, SeriesCaption, can_compare, comparable_number, field_key, has_other_spellings,
-    is_same_field, ranked_keys,
+    is_housekeeping, is_same_field, ranked_keys,
 };
 use crate::terms::document::Payload;
 use crate::terms::fields::{FieldKey, each_value, parse_value};
@@ -62,6 +62,8 @@ pub struct LastFields {
     /// The time of the reading for [`Self::note_beside`]. A search goes on until there, since that may have the only
     /// value of a field.
     beside_ms: Option<i64>,
+    /// The field `value` is a whole payload of plain text. It is only noted for a series with limits.
+    has_bare_text: bool,
 }
 
 /// The fields that [`LastFields`] must not leave out, wherever they stand in a payload.
@@ -201,6 +203,8 @@ impl LastFields {
                 }
             }
         }
+        self.has_bare_text |= before.has_bare_text && since.is_some();
+        self.drop_bare_text(sought);
         if is_whole {
             self.whole_since_ms = if since.is_some() { before.whole_since_ms } else { i64::MIN };
         }
@@ -211,6 +215,16 @@ impl LastFields {
             (before.interval_ms, before.interval_of_ms)
         };
         Ok(())
+    }
+
+    /// A word such as `ERR` in place of a document must not become the main value of a sensor that has a number for its
+    /// limits. A door that sends `open`, and its battery level in between, keeps its word.
+    fn drop_bare_text(&mut self, sought: &SoughtFields<'_>) {
+        let is_measured = |key: &String| !is_housekeeping(key) && self.has_readable(key, sought);
+        if self.has_bare_text && !sought.has(DEFAULT_FIELD) && sought.numeric.iter().any(is_measured) {
+            self.values.remove(DEFAULT_FIELD);
+            self.has_bare_text = false;
+        }
     }
 
     /// The keys of the fields in the order of a tile whose chosen field is `main`.
@@ -372,6 +386,8 @@ impl LastFields {
             if is_broken {
                 return;
             }
+            self.has_bare_text |=
+                matches!(payload, Payload::Text(..)) && !self.values.contains_key(DEFAULT_FIELD);
         }
         each_value(item.payload, &sought.declared, &mut |name, kind, text| {
             self.note_value(name, (kind, text), item.time, sought);
