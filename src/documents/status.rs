@@ -278,7 +278,7 @@ documents! {
         pub dropping: usize,
     }
 
-    /// The messages that were dropped since the start, or that a backfill owed at the start. Each is in one figure.
+    /// The messages that were dropped since the start, or that a backfill had not settled by then. Each is in one figure.
     pub struct Drops {
         /// Dropped messages whose readings a backfill has delivered.
         pub backfilled: u64,

@@ -28,8 +28,8 @@ pub struct SpoolCompleteness {
     pub missing: Vec<(Wall, Wall)>,
 }
 
-/// What has become of the messages that were dropped since the start, or that a backfill owed at the start. Each is in
-/// exactly one of the figures.
+/// What has become of the messages that were dropped since the start, or that a backfill had not settled by then.
+/// Each is in exactly one of the figures.
 #[derive(Clone, Copy, Debug)]
 pub struct DropFigures {
     pub backfilled: u64,
@@ -183,7 +183,7 @@ impl SpoolAccounts for Broker {
 
     fn drop_figures(&self) -> DropFigures {
         let (backfilled, to_backfill) = (self.losses.backfilled, self.losses.spans.to_backfill());
-        let dropped = self.counters.lost.saturating_add(self.losses.owed_at_start);
+        let dropped = self.counters.lost.saturating_add(self.losses.unsettled_at_start);
         DropFigures {
             backfilled,
             to_backfill,

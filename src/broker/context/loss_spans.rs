@@ -376,14 +376,14 @@ impl SpansBySpool {
         self.0.values().map(|(_, spans)| spans.to_backfill()).fold(0, u64::saturating_add)
     }
 
-    /// Takes the record of an account, after those of all spans. Returns the messages that its backfill still owes, or
+    /// Takes the record of an account, after those of all spans. Returns the messages that its backfill has not settled, or
     /// `None` when its spool is gone.
     pub fn recover_account(&mut self, now: Now, number: u64, content: &[u8]) -> Option<u64> {
         let (_, spans) = self.0.values_mut().find(|(memo, _)| account_memo(*memo) == number)?;
         if spans.read_account(&mut Reader::new(content), now).is_none() {
             spans.restart_account(now);
         }
-        Some(spans.to_backfill())
+        Some(spans.unsettled())
     }
 
     /// Takes a record that a start has found. `None` when it is unreadable.

@@ -133,8 +133,8 @@ pub(crate) struct Losses {
     /// Tells the last restore of the state folder from earlier ones; 0 without any.
     pub restore_mark: u32,
     pub totals: BTreeMap<(LossReason, Option<QueueKind>), u64>,
-    /// The messages that earlier runs have dropped, and that backfills still owed at the start.
-    pub owed_at_start: u64,
+    /// The messages that earlier runs have dropped, and that backfills had not settled at the start.
+    pub unsettled_at_start: u64,
     /// The dropped messages that backfills have made up for since the start.
     pub backfilled: u64,
     /// Some receipt has changed since subscribers were last told.

@@ -284,9 +284,10 @@ impl Recovered {
                     broker.losses.spans.recover(*number, content)
                 }
                 RecordKey::Memo(number) if MemoGroup::ACCOUNTS.contains(number) => {
-                    let owed = broker.losses.spans.recover_account(now, *number, content);
-                    owed.map(|owed| {
-                        broker.losses.owed_at_start = broker.losses.owed_at_start.saturating_add(owed)
+                    let unsettled = broker.losses.spans.recover_account(now, *number, content);
+                    unsettled.map(|messages| {
+                        broker.losses.unsettled_at_start =
+                            broker.losses.unsettled_at_start.saturating_add(messages)
                     })
                 }
                 RecordKey::Memo(number) => {

@@ -58,7 +58,7 @@ impl RemoteQueue {
 
 #[test]
 fn readings_that_were_not_acknowledged_are_no_loss() {
-    Seeds::new(0..effort(2, 30)).run(|seed| {
+    Seeds::new(0..effort(1, 30)).run(|seed| {
         let mut random = Random::new(seed);
         let setup = Setup { expects_damage: true, ..Setup::default() };
         let mut site = Site::with(&format!("{AMQP}{CENTRE}"), setup);

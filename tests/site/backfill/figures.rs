@@ -77,6 +77,12 @@ fn a_will_that_no_route_stores_is_the_only_loss() {
     assert_eq!(site.near.gateway.view().unacknowledged_losses(), 1);
     let missing = site.status().completeness.missing;
     assert_eq!(Vec::from_iter(missing.iter().map(|span| span.to_ms - span.from_ms)), [1]);
+
+    site.cut_power(Clock::Right);
+    assert_eq!(site.figures(), [0, 0, 1], "a restart hides no loss that is still open");
+    site.acknowledge_losses();
+    site.restart();
+    assert_eq!(site.figures(), [0, 0, 0]);
 }
 
 #[test]

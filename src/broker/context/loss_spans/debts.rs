@@ -111,6 +111,16 @@ impl LossSpans {
         self.provable().map(LossSpan::undoubted).fold(0, u64::saturating_add)
     }
 
+    /// The dropped messages that a backfill has still to send, whether or not it can prove them, and those that it has
+    /// failed to prove and nobody has acknowledged.
+    pub(super) fn unsettled(&self) -> u64 {
+        if !self.account.doubts.has_backfill() {
+            return 0;
+        }
+        let spans = self.open.iter().chain(&self.backfilled).filter(|span| span.cause != SpanCause::Other);
+        spans.map(|span| span.messages).fold(self.account.unproven, u64::saturating_add)
+    }
+
     /// Forgets what only waiting and owed messages need. True if the record must be written.
     pub(crate) fn note_empty_spool(&mut self) -> bool {
         if self.to_backfill() == 0 {
