@@ -12,6 +12,7 @@ mod answers;
 mod behind;
 mod cloud;
 mod commands;
+mod confirmations;
 mod connected_only;
 mod discards;
 mod edits;
