@@ -1,24 +1,34 @@
 #!/usr/bin/env python3
 """Stores what gateways send to RabbitMQ in SQL, and tells whether a day is complete.
 
-    consumer.py store                     runs until a connection fails; its service then starts it again
-    consumer.py declare                   only makes and binds the queue, as `store` does at its start
-    consumer.py complete [FROM [TO]]      checks yesterday, one day, or the span between two ISO 8601 times
+    consumer.py store                               runs until a connection fails; its service then starts it again
+    consumer.py complete [--site ID] [FROM [TO]]    checks yesterday, one day, or the span between two ISO 8601 times
+    consumer.py forget ID                           forgets a site's reports, and keeps its readings
+    consumer.py declare                             only makes and binds the queue, as `store` does at its start
 
 AMQP_URL names RabbitMQ, and EXCHANGE the exchange of the uplinks. DATABASE is an SQLite file or a postgresql:// URL.
 docs/guides/store-readings-in-sql.md explains the rest.
+
+An uplink numbers its messages, and its status reports list the serial numbers that RabbitMQ has confirmed. `store`
+notes the numbers that it has received, in the same transaction as the readings. `complete` compares the two.
 """
 
 import base64
+import bisect
 import contextlib
 import gzip
+import itertools
 import json
 import os
+import re
 import sqlite3
 import sys
 import time
+import uuid
 import zlib
-from collections.abc import Iterator
+from collections import namedtuple
+from collections.abc import Iterable, Iterator
+from dataclasses import astuple, dataclass, field
 from datetime import date, datetime, timedelta
 from typing import Any
 
@@ -42,23 +52,48 @@ QUEUE_ARGUMENTS = {
 }
 PREFETCH = 500
 COMMIT_INTERVAL_S = 0.1
+# A row of `received` stays within a quarter of an hour, so it crosses midnight in no time zone.
+RECEIVED_ROW_MS = 15 * 60 * 1000
+END_OF_TIME_MS = 2**63 - 1
 
 SCHEMA = [
     """CREATE TABLE IF NOT EXISTS readings (
         id TEXT PRIMARY KEY, site TEXT NOT NULL, topic TEXT NOT NULL, time_ms BIGINT NOT NULL,
         estimated BOOLEAN NOT NULL, replayed BOOLEAN NOT NULL, tags TEXT, payload TEXT, payload_base64 TEXT)""",
     "CREATE INDEX IF NOT EXISTS readings_by_time ON readings (time_ms, site)",
+    "CREATE INDEX IF NOT EXISTS replayed_readings ON readings (id) WHERE replayed",
+    # Messages that could not be decoded, and the span in which each can have reached its gateway.
+    """CREATE TABLE IF NOT EXISTS unreadable (
+        properties TEXT, error TEXT, body_base64 TEXT, from_ms BIGINT, to_ms BIGINT)""",
+    # The newest promise for each period that a gateway vouches for.
     """CREATE TABLE IF NOT EXISTS reports (
         site TEXT, uplink TEXT, state_id TEXT, since_ms BIGINT, first_report_ms BIGINT, until_ms BIGINT, missing TEXT,
         PRIMARY KEY (site, uplink, state_id, since_ms))""",
-    "CREATE TABLE IF NOT EXISTS unreadable (properties TEXT, error TEXT, body_base64 TEXT)",
+    # Each run of a gateway, from a start to a stop, with its first and its last report as JSON.
+    """CREATE TABLE IF NOT EXISTS runs (
+        site TEXT, uplink TEXT, run TEXT, position BIGINT, first_report TEXT, last_report TEXT,
+        PRIMARY KEY (site, uplink, run))""",
+    # The serial numbers that RabbitMQ has confirmed, and those that this consumer has received.
+    """CREATE TABLE IF NOT EXISTS confirmed (
+        site TEXT, uplink TEXT, first_serial BIGINT, last_serial BIGINT, messages BIGINT,
+        PRIMARY KEY (site, uplink, last_serial))""",
+    """CREATE TABLE IF NOT EXISTS received (
+        site TEXT, uplink TEXT, first_serial BIGINT, last_serial BIGINT,
+        first_ms BIGINT, last_ms BIGINT, estimated BOOLEAN, new_rows BIGINT, id TEXT, PRIMARY KEY (site, uplink, id))""",
+    # The backfills that RabbitMQ has confirmed, and what the table had of each when its report came.
+    """CREATE TABLE IF NOT EXISTS backfills (
+        site TEXT, uplink TEXT, first_offset BIGINT, last_offset BIGINT, messages BIGINT, from_ms BIGINT, to_ms BIGINT,
+        found BIGINT, first_estimate_ms BIGINT, last_estimate_ms BIGINT,
+        PRIMARY KEY (site, uplink, first_offset, last_offset))""",
+    # Spans for which the reports that listed the confirmed messages have not arrived.
+    "CREATE TABLE IF NOT EXISTS lost_reports (site TEXT, uplink TEXT, from_ms BIGINT, to_ms BIGINT)",
 ]
-ADD_READING = "INSERT INTO readings VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING"
-ADD_REPORT = """INSERT INTO reports VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (site, uplink, state_id, since_ms)
-    DO UPDATE SET until_ms = excluded.until_ms, missing = excluded.missing"""
-ADD_UNREADABLE = "INSERT INTO unreadable VALUES (?, ?, ?)"
+OF_UPLINK = "site = ? AND uplink = ?"
 
-Row = tuple[Any, ...]
+Reading = namedtuple("Reading", "id site topic time_ms estimated replayed tags payload payload_base64")
+Uplink = tuple[str, str]  # The ID of a gateway, and the name of its uplink.
+Span = tuple[int, int]  # The first millisecond, and the millisecond after the last.
+Report = dict[str, Any]
 
 
 class Database:
@@ -78,6 +113,44 @@ class Database:
     def execute(self, statement: str, *values: Any) -> Any:
         return self.connection.execute(statement.replace("?", self.placeholder), values)
 
+    def insert(self, table: str, *values: Any, on_conflict: str = "DO NOTHING") -> bool:
+        """False if the row was there already."""
+        statement = f"INSERT INTO {table} VALUES ({', '.join('?' * len(values))}) ON CONFLICT {on_conflict}"
+        return bool(self.execute(statement, *values).rowcount)
+
+    def value(self, query: str, *values: Any) -> Any:
+        return self.execute(query, *values).fetchone()[0]
+
+    def make_tables(self) -> None:
+        for statement in SCHEMA:
+            self.execute(statement)
+        if len(self.execute("SELECT * FROM unreadable LIMIT 0").description) == 3:
+            # The consumer of 0.9.0 noted no times, and took the message of `uplink test --send` for unreadable.
+            self.execute("ALTER TABLE unreadable ADD COLUMN from_ms BIGINT DEFAULT 0")
+            self.execute(f"ALTER TABLE unreadable ADD COLUMN to_ms BIGINT DEFAULT {now_ms()}")
+            self.execute("UPDATE unreadable SET to_ms = 0 WHERE properties LIKE ?", "%'message_id': '%/%/test-%")
+        self.connection.commit()
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+def overlap(one: Span, other: Span) -> bool:
+    return one[0] < other[1] and other[0] < one[1]
+
+
+def is_inside(inner: Span, outer: Span) -> bool:
+    return outer[0] <= inner[0] and inner[1] <= outer[1]
+
+
+# Decoding messages.
+
+DECODING_ERRORS = ValueError, LookupError, TypeError, AttributeError, RecursionError, OSError, EOFError, zlib.error
+# The members of a report's `confirmed` that must be there, and those of each kind of range.
+COUNTS = "total", "starts", "first_write", "last_write"
+RANGES = {"serials": ("first", "last", "messages"), "backfills": ("first", "last", "messages", "from_ms", "to_ms")}
+
 
 def text(value: str) -> str:
     """Refuses what a database would refuse, since a failed insert comes back after every restart."""
@@ -86,72 +159,257 @@ def text(value: str) -> str:
     return value
 
 
-def milliseconds(value: int) -> int:
-    if not 0 <= value < 2**63:
-        raise ValueError(f"{value} is not a time")
+def number(value: int) -> int:
+    if not 0 <= value < 2**62:
+        raise ValueError(f"{value} is out of range")
     return int(value)
 
 
-def reading(key: str, path: str, topic: str, time_ms: int, estimated: bool, replayed: bool, tags: Any, body: bytes) -> Row:
+def reading(key: str, path: str, topic: str, time_ms: int, flags: tuple[bool, bool], tags: Any, body: bytes) -> Reading:
     """`path` lists the gateways that the message has passed, beginning with its site."""
-    row = text(key), text(path.split(",")[0]), text(topic), milliseconds(time_ms), estimated, replayed
-    tags = json.dumps(tags) if tags else None
+    row = text(key), text(path.split(",")[0]), text(topic), number(time_ms), *flags, json.dumps(tags) if tags else None
     with contextlib.suppress(ValueError):
-        return *row, tags, text(body.decode()), None
-    return *row, tags, None, base64.b64encode(body).decode()
+        return Reading(*row, text(body.decode()), None)
+    return Reading(*row, None, base64.b64encode(body).decode())
 
 
-def single_reading(properties: Any, body: bytes) -> Row:
+def single_reading(properties: Any, body: bytes) -> Reading:
     headers = properties.headers
     key = headers.get("x-first-id", properties.message_id)
     flags = "x-time-estimated" in headers, "x-replayed" in headers
     tags = json.loads(headers.get("x-tags", "{}"))
-    return reading(key, headers["x-gateway"], headers["x-topic"], headers["x-received-at"], *flags, tags, body)
+    return reading(key, headers["x-gateway"], headers["x-topic"], headers["x-received-at"], flags, tags, body)
 
 
-def batch_readings(properties: Any, body: bytes) -> Iterator[Row]:
+def split_line(line: bytes) -> tuple[dict[str, Any], bytes]:
+    """The members of a batch's line, and its payload. JSON comes last, and is cut out so that it keeps its digits."""
+    for name in re.finditer(rb', ?"payload":', line):
+        # A tag can have that name too. What stands before a tag is not valid JSON.
+        with contextlib.suppress(ValueError):
+            return json.loads(line[: name.start()] + b"}"), line[name.end() : -1]
+    members = json.loads(line)
+    return members, base64.b64decode(members["base64"]) if "base64" in members else members["text"].encode()
+
+
+def batch_readings(properties: Any, body: bytes) -> Iterator[tuple[str, Reading]]:
     """Gives each line the message-id that it would have had alone, since a repeat may come alone or in another batch."""
     gateway, uplink, _ = properties.message_id.split("/")
     lines = gzip.decompress(body) if properties.content_encoding == "gzip" else body
-    for line in map(json.loads, lines.splitlines()):
-        if "base64" in line:
-            payload = base64.b64decode(line["base64"])
-        else:
-            payload = (line["text"] if "text" in line else json.dumps(line["payload"])).encode()
+    for line, payload in map(split_line, lines.splitlines()):
         # A backfilled reading has COLLECTION/OFFSET in place of UPLINK/SERIAL.
         is_backfilled = "/" in line["id"]
-        key = f"{gateway}/{line['id']}" if is_backfilled else f"{gateway}/{uplink}/{line['id']}"
-        origin = line.get("first_id", key), line.get("via", gateway)
+        message_id = text(f"{gateway}/{line['id']}" if is_backfilled else f"{gateway}/{uplink}/{line['id']}")
+        origin = line.get("first_id", message_id), line.get("via", gateway)
         flags = "estimated" in line, is_backfilled or "replayed" in line
-        yield reading(*origin, line["topic"], line["time"], *flags, line.get("tags"), payload)
+        yield message_id, reading(*origin, line["topic"], line["time"], flags, line.get("tags"), payload)
 
 
-def report_rows(body: bytes) -> Iterator[Row]:
-    report = json.loads(body)
-    if promise := report.get("completeness"):
-        names = report["id"], promise["uplink"], promise["state_id"]
-        times = promise["since_ms"], report["time_ms"], promise["until_ms"]
-        missing = [[milliseconds(span["from_ms"]), milliseconds(span["to_ms"])] for span in promise["missing"]]
-        # A report that promises nothing gets a row of its own: it lists the site, and withdraws no earlier promise.
-        yield *map(text, names), *map(milliseconds, (0, 0, 0) if None in times else times), json.dumps(missing)
+def is_loss_report(properties: Any, body: bytes) -> bool:
+    """A publisher can set the header too, so the body must fit as well."""
+    with contextlib.suppress(*DECODING_ERRORS):
+        return properties.headers["x-loss"] is True and json.loads(body).keys() >= {"gateway", "uplink", "reason"}
+    return False
 
 
-def decode(properties: Any, body: bytes) -> tuple[str, list[Row]]:
-    """The statement and the rows that store a message."""
-    try:
-        if "x-loss" in properties.headers:
-            # A backfill may make up for this drop. The status reports tell what stays missing.
-            return ADD_READING, []
-        if "x-topic" in properties.headers:
-            return ADD_READING, [single_reading(properties, body)]
-        if "/status-" in properties.message_id and properties.content_type == "application/json":
-            return ADD_REPORT, list(report_rows(body))
-        if properties.content_type == "application/x-ndjson":
-            return ADD_READING, list(batch_readings(properties, body))
-        raise ValueError("the headers of a gateway are missing")
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError, OSError, EOFError, zlib.error) as error:
+def status_report(body: bytes) -> Report:
+    """The members that this consumer uses. A gateway of 0.9.0 has no `confirmed`."""
+
+    def numbers(members: dict[str, Any]) -> dict[str, Any]:
+        return {name: number(value) for name, value in members.items() if isinstance(value, int)}
+
+    whole = json.loads(body)
+    promise, confirmed = whole["completeness"], whole.get("confirmed")
+    report: Report = {"site": text(whole["id"]), "run": text(whole["run"])}
+    report |= {name: text(promise[name]) for name in ["uplink", "state_id"]}
+    report |= {name: number(whole[name]) for name in ["sequence", "time_ms", "uptime_s"]}
+    if promise["until_ms"] is None:
+        return report
+    report |= {name: number(promise[name]) for name in ["since_ms", "until_ms"]}
+    ranges = {"missing": [[number(span["from_ms"]), number(span["to_ms"])] for span in promise["missing"]]}
+    if confirmed:
+        report |= numbers(confirmed) | {name: number(confirmed[name]) for name in COUNTS}
+        for kind, names in RANGES.items():
+            ranges[kind] = [[number(listed[name]) for name in names] for listed in confirmed[kind]]
+    return report | ranges
+
+
+def decode(properties: Any, body: bytes) -> Report | list[tuple[str, Reading | None]]:
+    """A status report, or else the message-id and the reading of each message that `body` holds."""
+    message_id, headers = text(properties.message_id), properties.headers or {}
+    if re.search(r"/test-\d+$", message_id):
+        # `gatewayd uplink test --send` has sent this.
+        return []
+    if is_loss_report(properties, body):
+        # A backfill may make up for this drop. The status reports tell what stays missing.
+        return [(message_id, None)]
+    if "x-topic" in headers:
+        return [(message_id, single_reading(properties, body))]
+    if "/status-" in message_id and properties.content_type == "application/json":
+        return status_report(body) if json.loads(body).get("completeness") else []
+    if properties.content_type == "application/x-ndjson":
+        return list(batch_readings(properties, body))
+    raise ValueError("the headers of a gateway are missing")
+
+
+# Storing readings and reports.
+
+
+@dataclass
+class Received:
+    """A row of `received`: consecutive serial numbers, and the times at which those messages reached the gateway."""
+
+    site: str
+    uplink: str
+    first_serial: int
+    last_serial: int
+    first_ms: int | None = None
+    last_ms: int | None = None
+    estimated: bool = False
+    new_rows: int = 0
+    id: str = field(default_factory=lambda: uuid.uuid4().hex)
+
+    def admits(self, row: Reading) -> bool:
+        if self.first_ms is None:
+            return True
+        return (self.estimated, self.first_ms // RECEIVED_ROW_MS) == (row.estimated, row.time_ms // RECEIVED_ROW_MS)
+
+    def add(self, row: Reading, is_new: bool) -> None:
+        times = [time_ms for time_ms in (self.first_ms, self.last_ms, row.time_ms) if time_ms is not None]
+        self.first_ms, self.last_ms, self.estimated = min(times), max(times), row.estimated
+        self.new_rows += is_new and not row.replayed
+
+
+class Writer:
+    """Puts messages into the open transaction."""
+
+    def __init__(self, database: Database) -> None:
+        self.database = database
+        self.uplinks = set(database.execute("SELECT site, uplink FROM reports"))
+        # The rows of `received` that can still grow, by the message-id that would extend each.
+        self.growing: dict[str, Received] = {}
+        self.growing_since_ms = now_ms()
+        self.unsaved: dict[str, Received] = {}
+
+    def add_message(self, properties: Any, body: bytes) -> None:
+        try:
+            content = decode(properties, body)
+        except DECODING_ERRORS as error:
+            self.add_unreadable(properties, body, error)
+            return
+        if isinstance(content, dict):
+            self.save_received()
+            self.uplinks.add((content["site"], content["uplink"]))
+            add_report(self.database, content)
+            return
+        for message_id, row in content:
+            self.note_received(message_id, row, is_new=bool(row and self.database.insert("readings", *row)))
+
+    def add_unreadable(self, properties: Any, body: bytes, error: Exception) -> None:
         print(f"message {properties.message_id!a} is unreadable: {error!a}", file=sys.stderr)
-        return ADD_UNREADABLE, [(ascii(vars(properties)), ascii(error), base64.b64encode(body).decode())]
+        # The message is younger than what its site has reported as complete. An unknown sender can be any site.
+        until = dict(self.database.execute("SELECT site, max(until_ms) FROM reports GROUP BY site").fetchall())
+        site, separator, _ = str(properties.message_id).partition("/")
+        from_ms = until.get(site, 0) if separator else min(until.values(), default=0)
+        row = ascii(vars(properties)), ascii(error), base64.b64encode(body).decode()
+        self.database.insert("unreadable", *row, min(from_ms, now_ms()), now_ms() + 1)
+
+    def note_received(self, message_id: str, row: Reading | None, is_new: bool) -> None:
+        if not (parts := re.fullmatch(r"([^/]+)/([^/]+)/([0-9]{1,18})", message_id)):
+            return
+        site, uplink, serial = parts[1], parts[2], int(parts[3])
+        if row and row.replayed and (site, uplink) not in self.uplinks:
+            # This identifier names a collection, and has an offset in place of a serial number.
+            return
+        # A message of another gateway and a repeated retained value do not bear the time of their arrival here.
+        own_row = row if row and row.id == message_id and row.site == site else None
+        received = self.growing.pop(message_id, None)
+        if not received or own_row and not received.admits(own_row):
+            received = Received(site, uplink, serial, serial)
+        received.last_serial = serial
+        if own_row:
+            received.add(own_row, is_new)
+        self.growing[f"{site}/{uplink}/{serial + 1}"] = self.unsaved[received.id] = received
+
+    def save_received(self) -> None:
+        columns = "last_serial", "first_ms", "last_ms", "estimated", "new_rows"
+        update = "(site, uplink, id) DO UPDATE SET " + ", ".join(f"{name} = excluded.{name}" for name in columns)
+        for received in self.unsaved.values():
+            self.database.insert("received", *astuple(received), on_conflict=update)
+        self.unsaved.clear()
+        if abs(now_ms() - self.growing_since_ms) > RECEIVED_ROW_MS:
+            self.growing, self.growing_since_ms = {}, now_ms()
+
+    def commit(self) -> None:
+        self.save_received()
+        self.database.connection.commit()
+
+
+def add_report(database: Database, report: Report) -> None:
+    uplink = report["site"], report["uplink"]
+    is_first = not database.value(f"SELECT count(*) FROM reports WHERE {OF_UPLINK} AND until_ms > 0", *uplink)
+    if "until_ms" not in report:
+        # A report that promises nothing gets a row of its own: it lists the site, and withdraws no earlier promise.
+        database.insert("reports", *uplink, report["state_id"], 0, 0, 0, "[]")
+        return
+    query = f"SELECT last_report FROM runs WHERE {OF_UPLINK} ORDER BY run = ? DESC, position DESC LIMIT 1"
+    row = database.execute(query, *uplink, report["run"]).fetchone()
+    previous: Report = json.loads(row[0]) if row else {}
+    if previous.get("run") == report["run"] and previous["sequence"] >= report["sequence"]:
+        return  # RabbitMQ has delivered this report again.
+
+    # What a site has sent before its first report here may have reached RabbitMQ before the queue existed.
+    first_report_ms = report["time_ms"]
+    if "total" in report:
+        report["unlisted"] = report["total"] - add_confirmed(database, uplink, report)
+        if "total" in previous:
+            if report["state_id"] == previous["state_id"] and report["unlisted"] > previous["unlisted"]:
+                database.insert("lost_reports", *uplink, previous["until_ms"], report["time_ms"])
+        elif is_first and report["unlisted"] == 0 and not any(absent_spans(database, uplink, (0, END_OF_TIME_MS))):
+            # The table has all that this uplink has ever sent.
+            first_report_ms = 0
+        else:
+            # Counting begins with this report, so the messages before it must not be missed.
+            for first, last, _ in report["serials"]:
+                before = Received(*uplink, first, last, report["until_ms"], report["until_ms"])
+                database.insert("received", *astuple(before))
+
+    promise = report["since_ms"], first_report_ms, report["until_ms"], json.dumps(report.pop("missing"))
+    update = "(site, uplink, state_id, since_ms) DO UPDATE SET until_ms = excluded.until_ms, missing = excluded.missing"
+    database.insert("reports", *uplink, report["state_id"], *promise, on_conflict=update)
+    summary = json.dumps({name: value for name, value in report.items() if name not in RANGES})
+    position = database.value(f"SELECT count(*) FROM runs WHERE {OF_UPLINK}", *uplink)
+    update = "(site, uplink, run) DO UPDATE SET last_report = excluded.last_report"
+    database.insert("runs", *uplink, report["run"], position, summary, summary, on_conflict=update)
+
+
+def add_confirmed(database: Database, uplink: Uplink, report: Report) -> int:
+    """Stores the ranges of a report. Returns the messages in all ranges that the uplink has ever listed."""
+    for first, last, messages in report["serials"]:
+        # A range grows from report to report, but after a power cut it can be shorter for a while.
+        query = f"SELECT count(*) FROM confirmed WHERE {OF_UPLINK} AND first_serial <= ? AND last_serial >= ?"
+        if not database.value(f"{query} AND messages >= ?", *uplink, first, last, messages):
+            inside = f"{OF_UPLINK} AND first_serial >= ? AND last_serial BETWEEN ? AND ?"
+            database.execute(f"DELETE FROM confirmed WHERE {inside}", *uplink, first, first, last)
+            database.insert("confirmed", *uplink, first, last, messages)
+    for first, last, *rest in report["backfills"]:
+        this = f"{OF_UPLINK} AND first_offset = ? AND last_offset = ?"
+        if not database.value(f"SELECT count(*) FROM backfills WHERE {this}", *uplink, first, last):
+            rows = backfilled_rows(database, uplink, first, last)
+            database.insert("backfills", *uplink, first, last, *rest, *rows)
+    query = f"SELECT coalesce(sum(messages), 0) FROM {{}} WHERE {OF_UPLINK}"
+    return sum(int(database.value(query.format(table), *uplink)) for table in ["confirmed", "backfills"])
+
+
+def backfilled_rows(database: Database, uplink: Uplink, first: int, last: int) -> tuple[int, int | None, int | None]:
+    """The number of a gateway's replayed rows in a range of offsets, and their first and last estimated time."""
+    prefix = f"{uplink[0]}/"
+    query = "SELECT id, time_ms, estimated FROM readings WHERE replayed AND substr(id, 1, ?) = ?"
+    found, estimates = 0, []
+    for key, time_ms, estimated in database.execute(query, len(prefix), prefix):
+        if (offset := key.rpartition("/")[2]).isdecimal() and first <= int(offset) <= last:
+            found += 1
+            estimates += [time_ms] if estimated else []
+    return found, min(estimates, default=None), max(estimates, default=None)
 
 
 def declare(connection: Any) -> list[str]:
@@ -176,18 +434,14 @@ def declare(connection: Any) -> list[str]:
 
 
 def store(database: Database) -> None:
-    for statement in SCHEMA:
-        database.execute(statement)
-    database.connection.commit()
-
+    database.make_tables()
+    writer = Writer(database)
     connection = pika.BlockingConnection(pika.URLParameters(AMQP_URL))
     queue, *later_queues = declare(connection)
     tags = []
 
     def on_message(_channel: Any, delivery: Any, properties: Any, body: bytes) -> None:
-        statement, rows = decode(properties, body)
-        for row in rows:
-            database.execute(statement, *row)
+        writer.add_message(properties, body)
         tags.append(delivery.delivery_tag)
 
     channel = connection.channel()
@@ -200,7 +454,7 @@ def store(database: Database) -> None:
         connection.process_data_events(COMMIT_INTERVAL_S)
         if tags and time.monotonic() >= commit_at:
             # A crash between the commit and the acknowledgement repeats messages, which their key then ignores.
-            database.connection.commit()
+            writer.commit()
             channel.basic_ack(tags[-1], multiple=True)
             tags.clear()
             commit_at = time.monotonic() + COMMIT_INTERVAL_S
@@ -209,53 +463,226 @@ def store(database: Database) -> None:
     sys.exit("RabbitMQ has ended the subscription, as it does when the queue is deleted")
 
 
+# Answering whether a span is complete.
+
+
 def shown(time_ms: int) -> str:
     return datetime.fromtimestamp(time_ms / 1000).isoformat(timespec="milliseconds")
 
 
-def verdict(database: Database, site: str, uplink: str, from_ms: int, to_ms: int) -> str:
-    # What a site sent before its first report here may have reached RabbitMQ before the queue existed.
-    query = """SELECT until_ms, missing, since_ms <= ? AND first_report_ms <= ? FROM reports
-        WHERE site = ? AND uplink = ? AND until_ms > 0 ORDER BY first_report_ms"""
+def neighbours(database: Database, uplink: Uplink) -> tuple[list[tuple[int, int, Span]], list[tuple[Received, Span]]]:
+    """The gaps between the received serial numbers, and the rows of `received` whose times are estimates.
+
+    Each comes with the span between the nearest true times before and after it, in which its messages have arrived.
+    """
+    query = f"SELECT * FROM received WHERE {OF_UPLINK} ORDER BY first_serial"
+    rows = [Received(*row) for row in database.execute(query, *uplink)]
+    later_ms = [END_OF_TIME_MS]
+    for row in reversed(rows):
+        later_ms.append(later_ms[-1] if row.estimated or row.first_ms is None else row.first_ms + 1)
+
+    gaps, estimates, next_serial, earlier_ms = [], [], 0, 0
+    for row, end_ms in zip(rows, reversed(later_ms), strict=False):
+        # A clock that was set back can put the later neighbour first.
+        between = min(earlier_ms, end_ms - 1), max(earlier_ms + 1, end_ms)
+        if row.first_serial > next_serial:
+            gaps.append((next_serial, row.first_serial - 1, between))
+        if row.estimated:
+            estimates.append((row, between))
+        elif row.last_ms is not None and row.last_serial >= next_serial:
+            earlier_ms = row.last_ms
+        next_serial = max(next_serial, row.last_serial + 1)
+    return [*gaps, (next_serial, 2**63, (earlier_ms, END_OF_TIME_MS))], estimates
+
+
+def absent_spans(database: Database, uplink: Uplink, span: Span) -> Iterator[Span]:
+    """When the messages have arrived that RabbitMQ has confirmed and that this consumer has not received."""
+    gaps, _ = neighbours(database, uplink)
+    query = f"SELECT first_serial, last_serial, messages FROM confirmed WHERE {OF_UPLINK}"
+    for first, last, messages in database.execute(query, *uplink).fetchall():
+        begin = bisect.bisect_left(gaps, first, key=lambda gap: gap[1])
+        inside = gaps[begin : bisect.bisect_right(gaps, last, key=lambda gap: gap[0])]
+        received = last - first + 1 - sum(min(end, last) - max(start, first) + 1 for start, end, _ in inside)
+        if received < messages:
+            yield from (between for _, _, between in inside)
+
+    query = f"SELECT first_offset, last_offset, messages, found, from_ms, to_ms FROM backfills WHERE {OF_UPLINK}"
+    for first, last, messages, found, from_ms, to_ms in database.execute(query, *uplink).fetchall():
+        # The rows of a backfill that reaches beyond the span may have been deleted together with an earlier day.
+        was_whole = found >= messages and not is_inside((from_ms, to_ms), span)
+        needs_count = overlap((from_ms, to_ms), span) and not was_whole
+        if needs_count and backfilled_rows(database, uplink, first, last)[0] < messages:
+            yield from_ms, to_ms
+
+
+def estimated_spans(database: Database, uplink: Uplink, runs: list[tuple[Report, Report]]) -> Iterator[tuple[Span, Span]]:
+    """For each group of rows with estimated times: the span of those times, and the span of the true times."""
+    for row, between in neighbours(database, uplink)[1]:
+        assert row.first_ms is not None and row.last_ms is not None
+        for first, _ in runs:
+            if first.get("first_serial", 0) <= row.first_serial and row.last_serial < first.get("next_serial", 0):
+                between = max(between[0], started_ms(first)), min(between[1], first["time_ms"] + 1)
+        yield (row.first_ms, row.last_ms + 1), between
+    query = f"SELECT first_estimate_ms, last_estimate_ms + 1, from_ms, to_ms FROM backfills WHERE {OF_UPLINK}"
+    for first_ms, end_ms, from_ms, to_ms in database.execute(f"{query} AND first_estimate_ms IS NOT NULL", *uplink):
+        yield (first_ms, end_ms), (from_ms, to_ms)
+
+
+def started_ms(report: Report) -> int:
+    return report["time_ms"] - (report["uptime_s"] + 1) * 1000
+
+
+def doubts(database: Database, uplink: Uplink, runs: list[tuple[Report, Report]]) -> Iterator[tuple[Span, str]]:
+    """The spans for which the reports cannot be believed, each with the reason."""
+    twins = f"two gateways have this ID; give each its own, and then run `gateway-consumer forget {uplink[0]}`"
+    query = f"SELECT state_id, since_ms, until_ms FROM reports WHERE {OF_UPLINK} AND until_ms > 0 ORDER BY since_ms"
+    for earlier, later in itertools.combinations(database.execute(query, *uplink), 2):
+        if earlier[0] != later[0] and later[1] < earlier[2]:
+            yield (later[1], END_OF_TIME_MS), twins
+
+    for (_, before), (after, _) in itertools.pairwise(run for run in runs if "total" in run[0]):
+        has_gone_back = after["starts"] <= before["starts"] or after["first_write"] <= before["last_write"]
+        if has_gone_back and after["state_id"] == before["state_id"]:
+            if before["time_ms"] > after["time_ms"]:
+                yield (min(started_ms(before), started_ms(after)), END_OF_TIME_MS), twins
+            yield (before["until_ms"], after["time_ms"]), "the gateway went on with an older copy of its state"
+
+    for from_ms, to_ms in database.execute(f"SELECT from_ms, to_ms FROM lost_reports WHERE {OF_UPLINK}", *uplink):
+        yield (from_ms, to_ms), "reports that listed its messages are lost"
+
+
+def count_rows(database: Database, uplink: Uplink, span: Span, condition: str) -> int:
+    query = f"SELECT count(*) FROM readings WHERE time_ms >= ? AND time_ms < ? AND site = ? AND {condition}"
+    return database.value(query, *span, uplink[0])
+
+
+def promised(database: Database, uplink: Uplink, span: Span) -> list[Span] | str:
+    """The spans that the gateway itself calls missing. If its reports do not cover `span`, the answer."""
+    query = f"""SELECT since_ms, first_report_ms, until_ms, missing FROM reports
+        WHERE {OF_UPLINK} AND until_ms > 0 ORDER BY first_report_ms"""
     answer = "unknown, no report covers it"
-    for until_ms, missing, covers_start in database.execute(query, from_ms, from_ms, site, uplink).fetchall():
-        if not covers_start:
+    for since_ms, first_report_ms, until_ms, missing in database.execute(query, *uplink).fetchall():
+        # A new site took nothing before `since_ms`, unless rows show that it had another card before.
+        is_new = first_report_ms == 0 and not count_rows(database, uplink, (span[0], since_ms), "NOT (estimated OR replayed)")
+        if not is_new and max(since_ms, first_report_ms) > span[0]:
             # The reports begin too late, or begin anew after a restore, which leaves a break.
             return "unknown, no report covers it"
-        if until_ms >= to_ms:
-            spans = [(max(start, from_ms), min(end, to_ms)) for start, end in json.loads(missing)]
-            gaps = [f"{shown(start)} to {shown(end)}" for start, end in spans if start < end]
-            return f"missing {', '.join(gaps)}" if gaps else "complete"
+        if until_ms >= span[1]:
+            return [(from_ms, to_ms) for from_ms, to_ms in json.loads(missing)]
         answer = f"waiting, reported until {shown(until_ms)}"
     return answer
 
 
-def complete(database: Database, start: str = "", end: str = "") -> bool:
-    """Prints a line for each site. True if the table has all that reached any of them from `start` until `end`."""
+def listed(spans: Iterable[Span], span: Span) -> str:
+    """The parts of `spans` that lie within `span`. Beyond five, the last is made to cover the rest."""
+    parts = sorted({(max(part[0], span[0]), min(part[1], span[1])) for part in spans if overlap(part, span)})
+    if len(parts) > 5:
+        parts[4:] = [(parts[4][0], max(end for _, end in parts))]
+    return ", ".join(f"{shown(start)} to {shown(end)}" for start, end in parts)
+
+
+def verdict(database: Database, uplink: Uplink, span: Span) -> str:
+    """The answer for one uplink. Its first word is complete, waiting, missing or unknown."""
+    query = f"SELECT first_report, last_report FROM runs WHERE {OF_UPLINK} ORDER BY position"
+    runs = [(json.loads(first), json.loads(last)) for first, last in database.execute(query, *uplink)]
+    if reasons := [reason for doubted, reason in doubts(database, uplink, runs) if overlap(doubted, span)]:
+        return f"unknown, {reasons[0]}"
+    missing = promised(database, uplink, span)
+    if isinstance(missing, str):
+        return missing
+
+    backfill_from_ms = runs[-1][1].get("backfill_from_ms", END_OF_TIME_MS) if runs else END_OF_TIME_MS
+    lost = [dropped for dropped in missing if dropped[1] <= backfill_from_ms]
+    if gaps := listed([*lost, *absent_spans(database, uplink, span)], span):
+        return f"missing {gaps}"
+    if gaps := listed(missing, span):
+        return f"waiting for the backfill of {gaps}"
+
+    query = f"SELECT coalesce(sum(new_rows), 0) FROM received WHERE {OF_UPLINK} AND first_ms >= ? AND last_ms < ?"
+    stored = database.value(query, *uplink, *span)
+    conditions = "NOT replayed", "estimated", "replayed"
+    rows, estimated, replayed = (count_rows(database, uplink, span, condition) for condition in conditions)
+    counted_from_ms = counted_from(database, uplink, runs)
+    if counted_from_ms < span[1] and rows < stored:
+        return f"missing {stored - rows} rows, which were deleted from the table"
+    for stated, true in estimated_spans(database, uplink, runs) if counted_from_ms <= span[0] else []:
+        if (overlap(stated, span) or overlap(true, span)) and not (is_inside(stated, span) and is_inside(true, span)):
+            return "unknown, rows with estimated times may be on the wrong side of its start or end"
+
+    notes = [f"{kind} rows: {count}" for count, kind in [(estimated, "estimated"), (replayed, "replayed")] if count]
+    if counted_from_ms == END_OF_TIME_MS:
+        notes.append("the rows are not counted, since the site has a version before 0.10.0")
+    elif counted_from_ms > span[0]:
+        notes.append(f"the rows before {shown(counted_from_ms)} are not counted")
+    return "; ".join(["complete", *notes])
+
+
+def counted_from(database: Database, uplink: Uplink, runs: list[tuple[Report, Report]]) -> int:
+    """Since when the uplink's reports have listed the confirmed messages; 0 if from its first message on."""
+    counted = list(itertools.takewhile(lambda run: "total" in run[0], reversed(runs)))
+    query = f"SELECT count(*) FROM reports WHERE {OF_UPLINK} AND first_report_ms = 0 AND until_ms > 0"
+    if len(counted) == len(runs) and database.value(query, *uplink):
+        return 0
+    return counted[-1][0]["time_ms"] if counted else END_OF_TIME_MS
+
+
+def began_ms(database: Database, uplink: Uplink) -> int:
+    """The earliest time at which the uplink is known to have taken messages; 0 while no report says that."""
+    since_ms = database.value(f"SELECT min(since_ms) FROM reports WHERE {OF_UPLINK} AND until_ms > 0", *uplink) or 0
+    first_ms = database.value(f"SELECT min(first_ms) FROM received WHERE {OF_UPLINK}", *uplink)
+    return min(since_ms, since_ms if first_ms is None else first_ms)
+
+
+def answers(database: Database, span: Span, only_site: str = "") -> dict[str, str]:
+    """By `SITE/UPLINK`, or by `SITE` for a site without reports."""
+    query = "SELECT DISTINCT site FROM readings WHERE time_ms >= ? AND time_ms < ?"
+    with_rows = {site for (site,) in database.execute(query, *span) if only_site in ("", site)}
+    uplinks = [row for row in database.execute("SELECT DISTINCT site, uplink FROM reports") if only_site in ("", row[0])]
+    found = dict.fromkeys(with_rows - {site for site, _ in uplinks}, "unknown, it sends no reports")
+    for uplink in uplinks:
+        is_later = began_ms(database, uplink) >= span[1] and uplink[0] not in with_rows
+        found["/".join(uplink)] = "installed later" if is_later else verdict(database, uplink, span)
+    return found
+
+
+def complete(database: Database, site: str, start: str = "", end: str = "") -> bool:
+    """Prints a line for `site`, or else for each site. True if the table has all that reached them from `start` until `end`."""
     begins = datetime.fromisoformat(start or str(date.today() - timedelta(days=1)))
     ends = datetime.fromisoformat(end) if end else begins + timedelta(days=1)
-    from_ms, to_ms = round(begins.timestamp() * 1000), round(ends.timestamp() * 1000)
-    if from_ms >= to_ms:
+    span = round(begins.timestamp() * 1000), round(ends.timestamp() * 1000)
+    if span[0] >= span[1]:
         sys.exit("FROM must be before TO")
 
-    uplinks = database.execute("SELECT DISTINCT site, uplink FROM reports").fetchall()
-    verdicts = {f"{site}/{uplink}": verdict(database, site, uplink, from_ms, to_ms) for site, uplink in uplinks}
-    silent = "SELECT site FROM readings WHERE time_ms >= ? AND time_ms < ? EXCEPT SELECT site FROM reports"
-    verdicts |= {site: "unknown, it sends no reports" for (site,) in database.execute(silent, from_ms, to_ms)}
-    if count := database.execute("SELECT count(*) FROM unreadable").fetchone()[0]:
-        verdicts["unreadable messages"] = str(count)
-    print("\n".join(f"{name}: {answer}" for name, answer in sorted(verdicts.items())) or "no site has reported yet")
-    return set(verdicts.values()) == {"complete"}
+    # The consumer goes on storing, and all queries must see the same rows.
+    database.execute("BEGIN" if database.placeholder == "?" else "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+    found = answers(database, span, site)
+    query = "SELECT count(*) FROM unreadable WHERE to_ms > ? AND from_ms < ?"
+    if found and (count := database.value(query, *span)):
+        found["unreadable messages"] = str(count)
+    database.connection.rollback()
+    lines = [f"{name}: {answer}" for name, answer in sorted(found.items())]
+    print("\n".join(lines) or (f"site {site} has not reported yet" if site else "no site has reported yet"))
+    return bool(found) and all(answer.startswith(("complete", "installed later")) for answer in found.values())
+
+
+def forget(database: Database, site: str) -> None:
+    for table in ["reports", "runs", "confirmed", "received", "backfills", "lost_reports"]:
+        database.execute(f"DELETE FROM {table} WHERE site = ?", site)
+    database.connection.commit()
 
 
 if __name__ == "__main__":
     match sys.argv[1:]:
         case ["store"]:
             store(Database(DATABASE))
+        case ["complete", "--site", site, *span] | ["complete", *span, "--site", site] if len(span) <= 2:
+            sys.exit(0 if complete(Database(DATABASE), site, *span) else 1)
+        case ["complete", *span] if len(span) <= 2 and not any(word.startswith("-") for word in span):
+            sys.exit(0 if complete(Database(DATABASE), "", *span) else 1)
+        case ["forget", site]:
+            forget(Database(DATABASE), site)
         case ["declare"]:
             with pika.BlockingConnection(pika.URLParameters(AMQP_URL)) as rabbitmq:
                 print(f"the messages of {EXCHANGE} go to the queue {declare(rabbitmq)[-1]}")
-        case ["complete", *span] if len(span) <= 2:
-            sys.exit(0 if complete(Database(DATABASE), *span) else 1)
         case _:
             sys.exit(__doc__)

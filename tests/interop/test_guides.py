@@ -245,7 +245,7 @@ def store_readings_in_sql():
         until test -s consumer.txt; do kill -0 $consumer; sleep 0.05; done
         {saved("store-readings-in-sql")}{publish}
         until {query.strip()} | grep -Fx 'north|sensors/boiler|66.5'; do kill -0 $consumer; sleep 0.2; done
-        {complete.strip()} | grep -x 'north/cloud: unknown, no report covers it'
+        {complete.strip()} | grep -x 'north/cloud: installed later'
         kill $consumer
     """.replace("/usr/local/bin", str(Path.cwd()))
 

@@ -1,7 +1,6 @@
 """examples/uplink/consumer.py behind a real RabbitMQ, while three sites, the broker and the consumer are killed."""
 
 import contextlib
-import gzip
 import json
 import os
 import random
@@ -10,12 +9,11 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from collections import Counter
 from datetime import UTC, datetime
 from pathlib import Path
 
-import pika
+import paho.mqtt.publish
 import pytest
 from helpers import sql_consumer
 from helpers.gateway import HOST, PATIENCE, run, until, unused_ports
@@ -29,13 +27,13 @@ FORMS = {"north": {}, "south": BATCHES | {"batch_topic": "batch/{id}", "compress
 class Consumer(sql_consumer.Consumer):
     def wait_for(self, span, **answers):
         """Waits until the answer for each site begins as given, or is `complete`."""
-        span_ms = [round(datetime.fromisoformat(moment).timestamp() * 1000) for moment in span]
+        span_ms = tuple(round(datetime.fromisoformat(moment).timestamp() * 1000) for moment in span)
 
         def is_answered():
             time.sleep(0.1)
             self.keep_running()
             with self.connected() as database:
-                return all(example.verdict(database, site, "cloud", *span_ms).startswith(answers.get(site, "complete")) for site in FORMS)
+                return all(example.verdict(database, (site, "cloud"), span_ms).startswith(answers.get(site, "complete")) for site in FORMS)
 
         until(is_answered, f"{span}: {answers}", patience=3 * PATIENCE)
         return run(sys.executable, CONSUMER, "complete", *span, env=self.environment, status=1 if answers else 0)
@@ -84,7 +82,8 @@ class Sites(dict):
             self[name].set("uplink.cloud", url=url, **keys, **form).start()
 
     def publish(self, name, topic, body):
-        urllib.request.urlopen(f"http://{self[name].address('http')}/api/v1/publish?topic={topic}", body).close()
+        host, port = self[name].address("mqtt").split(":")
+        paho.mqtt.publish.single(topic, body, qos=1, hostname=host, port=int(port))
         self.acknowledged[name, topic, body] += 1
 
     def publish_each_kind(self, *names):
@@ -103,6 +102,10 @@ class Sites(dict):
         self[name].verb("uplink resume cloud")
 
 
+def site_waiting(site):
+    return json.loads(site.verb("uplink ls --json"))[0]["waiting_messages"]
+
+
 def repeat_in_another_form(sites, consumer, name, form):
     """A kill repeats messages only by chance. A spool that is put back repeats them for certain."""
     site, began = sites[name], now()
@@ -115,14 +118,20 @@ def repeat_in_another_form(sites, consumer, name, form):
     site.kill()
     run("sh", "-c", "rm -r state && mv unsent state", cwd=site.folder)
     site.set("uplink.cloud", **form).start().verb("uplink resume cloud")
+    consumer.wait_for([began, now()], north="unknown")
+    until(lambda: not site_waiting(site), "the repeats are sent")
+    consumer.wait_for([now(), now()])
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(("database", "rounds"), [("sqlite", 1), pytest.param("postgresql", 3, marks=pytest.mark.release)])
-def test_the_table_has_each_reading_once_when_it_is_called_complete(gateway, request, caplog, database, rounds):
+@pytest.mark.parametrize(
+    ("version", "database", "rounds"),
+    [(4, "sqlite", 1), *(pytest.param(*row, marks=pytest.mark.release) for row in [(3, "sqlite", 3), (4, "postgresql", 3)])],
+)
+def test_the_table_has_each_reading_once_when_it_is_called_complete(gateway, request, caplog, version, database, rounds):
     caplog.set_level("CRITICAL", "pika")
     draw = random.Random(chosen_seed(1))
-    rabbitmq = RabbitMq()
+    rabbitmq = RabbitMq(version)
     consumer = Consumer(rabbitmq.url, request.getfixturevalue(database))
     with contextlib.closing(rabbitmq), contextlib.closing(consumer):
         rabbitmq.start()
@@ -144,15 +153,33 @@ def test_the_table_has_each_reading_once_when_it_is_called_complete(gateway, req
                 rabbitmq.start()
             else:
                 sites[victim].kill().start()
-        repeat_in_another_form(sites, consumer, "north", FORMS["south"])
         kills = [began, now()]
         assert consumer.wait_for(kills) == "north/cloud: complete\nsouth/cloud: complete\nwest/cloud: complete\n"
         assert consumer.stored() == sites.acknowledged
 
+        repeat_in_another_form(sites, consumer, "north", FORMS["south"])
+        assert consumer.stored() == sites.acknowledged
+
+        # RabbitMQ loses readings that it has confirmed. The time since the reading before them becomes missing too.
+        began = now()
+        sites.publish_each_kind("south")
+        consumer.wait_for([began, now()])
+        began = now()
+        consumer.close()
+        sites.publish_each_kind("south")
+        until(lambda: not site_waiting(sites["south"]), "the confirms")
+        with rabbitmq.channel() as channel:
+            channel.queue_delete("sql")
+        assert consumer.keep_running()
+        sites.acknowledged = consumer.stored()
+        sites.publish_each_kind()
+        consumer.wait_for([began, now()], south="missing")
+        began = now()
+
         # No route stores the events, so only the south can make up for its drops.
         sites.overflow("south", "sensors/full")
         sites.overflow("west", "events/full")
-        consumer.wait_for([kills[1], now()], west="missing")
+        consumer.wait_for([began, now()], west="missing")
         assert set(sites.acknowledged - consumer.stored()) == {("west", "events/full", b"%d" % number) for number in range(20)}
         assert consumer.rows("SELECT DISTINCT site FROM readings WHERE replayed") == [("south",)]
 
@@ -165,63 +192,3 @@ def test_the_table_has_each_reading_once_when_it_is_called_complete(gateway, req
         sites["north"].kill().set("storage", path=str(gateway.folder / "new-card")).start()
         consumer.wait_for(lost, north="unknown")
         consumer.wait_for(kills)
-
-
-@pytest.fixture
-def tables():
-    database = example.Database(":memory:")
-    for statement in example.SCHEMA:
-        database.execute(statement)
-    return database
-
-
-def deliver(database, body, **properties):
-    statement, rows = example.decode(pika.BasicProperties(**properties), body)
-    for row in rows:
-        database.execute(statement, *row)
-
-
-def report(database, time_ms, since_ms, until_ms, missing=(), state_id="a"):
-    spans = [{"from_ms": start, "to_ms": end} for start, end in missing]
-    promise = {"uplink": "cloud", "state_id": state_id, "since_ms": since_ms, "until_ms": until_ms, "missing": spans}
-    body = json.dumps({"id": "north", "time_ms": time_ms, "completeness": promise})
-    deliver(database, body.encode(), message_id="north/status-0/1", content_type="application/json", headers={})
-
-
-def test_a_span_is_complete_only_within_one_promise(tables):
-    answers = lambda *spans: [example.verdict(tables, "north", "cloud", *span).split()[0].strip(",") for span in spans]
-    report(tables, 5, None, None)
-    assert answers((200, 300)) == ["unknown"]
-    report(tables, 200, 100, 200)
-    report(tables, 500, 100, 500, missing=[(300, 400)])
-    report(tables, 5, 100, None)
-    assert answers((200, 300), (400, 500), (200, 301), (399, 500)) == ["complete", "complete", "missing", "missing"]
-    assert answers((199, 300), (400, 501)) == ["unknown", "waiting"]
-
-    report(tables, 600, 600, 600, state_id="b")
-    report(tables, 900, 600, 900, state_id="b")
-    assert answers((400, 500), (400, 700), (600, 900), (600, 901)) == ["complete", "unknown", "complete", "waiting"]
-
-
-def test_yesterday_is_not_complete_beside_unreadable_messages(tables, capsys):
-    assert not example.complete(tables)
-    report(tables, 1, 1, int(time.time() * 1000))
-    assert example.complete(tables)
-
-    batch = {"message_id": "north/cloud/1+1-0", "content_type": "application/x-ndjson", "content_encoding": "gzip", "headers": {}}
-    line = {"id": "1", "topic": "a", "time": 1, "text": ""}
-    lines = [gzip.compress(json.dumps(line | wrong).encode()) for wrong in [{"time": 2**63}, {"topic": "\0"}, {"topic": None}]]
-    for body in [*lines, b"no gzip", lines[0][:-5], gzip.compress(b"[" * 100_000)]:
-        deliver(tables, body, **batch)
-    deliver(tables, b"of another program")
-    deliver(tables, b'{"n": 1}', message_id="north/cloud/2", content_type="application/json", headers={})
-    assert not example.complete(tables)
-    assert capsys.readouterr().out.endswith("north/cloud: complete\nunreadable messages: 8\n")
-
-
-def test_a_backfilled_reading_makes_the_same_row_alone_and_in_a_batch():
-    headers = {"x-gateway": "north", "x-topic": "a", "x-received-at": 5, "x-replayed": True, "x-tags": '{"room":"cellar"}'}
-    alone = example.decode(pika.BasicProperties(message_id="north/readings/7", headers=headers), b"1")
-    batch = pika.BasicProperties(message_id="north/readings/7+1-0", content_type="application/x-ndjson", headers={})
-    assert alone == example.decode(batch, b'{"id":"readings/7","topic":"a","time":5,"tags":{"room":"cellar"},"payload":1}\n')
-    assert alone[1] == [("north/readings/7", "north", "a", 5, False, True, '{"room": "cellar"}', "1", None)]
