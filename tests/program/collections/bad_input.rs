@@ -17,7 +17,7 @@ fn bad_input_is_kept_counted_and_shown() {
     let inputs: [&[u8]; 9] = [
         nested.as_bytes(),
         large.as_bytes(),
-        b"{\"v\": NaN}",
+        b"{\"v\": None}",
         b"{\"v\": 1e999, \"w\": 123456789012345678901234567890}",
         b"{\"v\": 1, \"v\": 2}",
         b"{\"v\": \"\xff\"}",
@@ -44,6 +44,27 @@ fn bad_input_is_kept_counted_and_shown() {
         json!({"not_json": 1, "not_utf8": 1, "too_deep": 1, "too_large": 1})
     );
     assert_eq!(shown["errors"]["examples"].as_array().unwrap().len(), 4);
+}
+
+#[test]
+fn nan_is_stored_as_null_and_noted_while_subscribers_get_the_original() {
+    let daemon = Daemon::started("collections-nan", "");
+    let mut subscriber = Client::named(&daemon, "live").subscribed("sensors/#", 0);
+    let sent = r#"{"t": 5.0, "h": nan, "note": "nan, \" inf"}"#;
+    Client::new(&daemon).publish("sensors/a", sent);
+    assert!(subscriber.receive().ends_with(sent));
+
+    let stored = &rows(&daemon, &["query", "readings"])[0];
+    assert_eq!(
+        (&stored["t"], stored.get("h"), &stored["note"]),
+        (&json!(5.0), Some(&Value::Null), &json!("nan, \" inf"))
+    );
+    let shown = printed(&daemon, &["storage", "usage", "--collection", "readings", "--json"]);
+    let errors = &serde_json::from_str::<Value>(&shown).unwrap()["errors"];
+    assert_eq!(
+        (&errors["counts"], &errors["examples"][0]["payload"]),
+        (&json!({"not_finite": 1}), &json!(sent))
+    );
 }
 
 #[test]

@@ -49,6 +49,25 @@ fn json_is_read_however_it_was_saved() {
 }
 
 #[test]
+fn only_a_whole_value_that_is_not_finite_becomes_null() {
+    let route = untimed(PayloadFormat::Json);
+    for (payload, stored) in [
+        (r#"{"nan":NaN, "a":[-inf,+INF ,Infinity]}"#, &[r#"{"nan":null, "a":[null,null ,null]}"#][..]),
+        ("{\"a\":nan}\n{\"a\":-nan}\n{\"a", &[r#"{"a":null}"#, r#"{"a":null}"#, "{\"a"]),
+        (r#"{"a":info}"#, &[r#"{"a":info}"#]),
+        ("{nan:1}", &["{nan:1}"]),
+        (r#"{"a":nan,"b"#, &[r#"{"a":nan,"b"#]),
+        ("nan", &["nan"]),
+    ] {
+        let readings =
+            Collector::new(vec![route.clone()]).decode(&message(payload.as_bytes()), None).readings;
+        let found: Vec<_> =
+            readings.iter().map(|reading| str::from_utf8(&reading.payload).unwrap()).collect();
+        assert_eq!(found, stored);
+    }
+}
+
+#[test]
 fn the_fault_of_what_is_no_json_names_its_cause() {
     for (payload, cause) in [
         (r#"{"t":nan}"#, "write null"),

@@ -27,7 +27,7 @@ const ACL: &str = "user boss\ntopic #\nqueue *\n\
                    user otto\ntopic sensors/north/#\ntopic gateway/north/#\ntopic influx/d/#\ntopic deny influx/d/pay\n\
                    topic cmd/set/lamp\nqueue mixed\nqueue deny vault\nqueue deny amq.uplink.*\n";
 
-/// The rules `misspelt` and `fieldless` get problems that quote the south.
+/// The rules `misspelt`, `fieldless` and `mistyped` get problems that quote the south.
 const SITE: &str = "admins = ['boss']\noperators = ['otto']
 [ingest.readings]\ntime = 'ts'
 [sites]\nenabled = true
@@ -35,6 +35,7 @@ const SITE: &str = "admins = ['boss']\noperators = ['otto']
 [rule.copy]\nwhere = 'value > 10'
 [rule.misspelt]\ntopics = ['sensors/south/Kraken']\nraise = 'value > 10'
 [rule.fieldless]\ntopics = ['sensors/south/+']\nraise = 'absent > 10'
+[rule.mistyped]\ntopics = ['sensors/south/+']\nraise = 'value = true'
 [poll.meter]\nbus = 'cellar'\nunits = [3]\nevery = '1h'\nfields.volts = { input = 0, type = 'f32' }
 [setpoint.cold]\ntopic = 'sensors/+side/+name'\nmin = 0\nmax = 9\nusers = ['boss', 'otto']\nsend.topic = 'set/{side}/{name}'\nverify = '1ms'
 [setpoint.lamp]\ntopic = 'sensors/north/lamp'\nvalues = 1\nusers = 'otto'\nsend.topic = 'set/lamp'\nverify = '0s'
@@ -75,12 +76,16 @@ fn failing_uplink() -> String {
     format!("[uplink.cloud]\nurl = '{url}'\nsource = ['sensors/south/#']\n")
 }
 
-fn site() -> Daemon {
+/// `far` is a broker without subscribers, to which a bridge sends the south.
+fn site(far: &Daemon) -> Daemon {
     let mut daemon = Daemon::new("scopes", "");
     let (bus, _meter) = crate::polls::meter();
     let driver = crate::drivers::answering(&daemon, r#"{"_problem": "kraken is dry"}"#);
+    let bridge =
+        format!("[bridge.far]\nurl = 'mqtt://{}'\ntopics = 'sensors/south/# out 1 \"\" lost/'\n", far.mqtt());
     daemon.configure(
-        &[&daemon.write_users(&["boss", "otto"], ACL), SITE, &bus, &driver, &failing_uplink()].concat(),
+        &[&daemon.write_users(&["boss", "otto"], ACL), SITE, &bus, &driver, &failing_uplink(), &bridge]
+            .concat(),
     );
     daemon.start_listening();
 
@@ -98,6 +103,8 @@ fn site() -> Daemon {
         let report = json!({ "id": id, "run": "1", "sequence": 1, "interval_s": 3600, "alarms": alarms, "lost_messages": 1, "lost_unacknowledged": 1 });
         publish(&daemon, &format!("gateway/{id}/status"), &report.to_string());
     }
+    // A bridge does not take a retained message for discarded.
+    administer(&daemon, "POST", &format!("publish?topic={SOUTH}"), SOUTH_READING);
     publish(&daemon, "unstored/kraken", "1");
     publish(&daemon, NORTH, r#"{"value":20}"#);
     publish(&daemon, "sensors/north/spare", r#"{"value":20}"#);
@@ -105,8 +112,15 @@ fn site() -> Daemon {
 
     wait_until("the problems and alarms are there", || {
         let status = administer(&daemon, "GET", "status", "").body;
-        let expected =
-            ["device_clock", "driver_problem", "rule_fault", "rule_without_readings", "rule_without_fields"];
+        let expected = [
+            "device_clock",
+            "driver_problem",
+            "rule_fault",
+            "rule_without_readings",
+            "rule_without_fields",
+            "uplink_unrouted",
+            "wrong_type",
+        ];
         expected.iter().all(|name| status.contains(name))
             && administer(&daemon, "GET", "alarms", "").body.contains("north/spare")
             && administer(&daemon, "GET", "uplinks", "").body.contains("kraken")
@@ -148,6 +162,7 @@ fn candidates(name: &str) -> &'static [&'static str] {
         "rule" => &["warm", "copy", "_limits"],
         "uplink" | "to" => &["cloud"],
         "site" => &["north", "south"],
+        "device" => &["sensors%2Fsouth%2Fkraken", "sensors%2Fnorth%2Fown", "Walrus"],
         "poll" => &["meter"],
         "driver" => &["press"],
         "setpoint" => &["lamp", "cold", "cold%2Fsouth%2Fkraken"],
@@ -282,7 +297,8 @@ fn south(daemon: &Daemon) -> Value {
 
 #[test]
 fn no_route_shows_or_changes_what_the_access_rules_keep_from_its_caller() {
-    let daemon = site();
+    let far = Daemon::started("scopes-far", "");
+    let daemon = site(&far);
     let _actuator = silent_actuator(&daemon);
     let mut faults = Vec::new();
 

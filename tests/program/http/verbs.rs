@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::daemon::Daemon;
 use crate::support::http::publish;
 use crate::support::mqtt::{Client, leave_session};
+use crate::support::uplink::wait_until as wait_for_uplink;
 use crate::tool::Tool;
 
 /// Exit status, standard output and standard error of a verb.
@@ -160,6 +161,36 @@ fn counts(trace: &Value, name: &str) -> (Value, Value) {
 }
 
 #[test]
+fn a_trace_has_the_state_and_the_count_of_an_uplink() {
+    let far = Daemon::started("verb-trace-far", "");
+    let table = format!("[bridge.cloud]\nurl = 'mqtt://{}'\ntopics = 'sensors/# out 1'\n", far.mqtt());
+    let daemon = Daemon::started("verb-trace-uplink", &table);
+    publish(&daemon, "topic=sensors/a", "0");
+    wait_for_uplink(&daemon, |uplink| uplink["confirmed"] == 1);
+    assert_eq!(trace(&daemon, "sensors/a")["advice"], json!(["uplink cloud is running; 0 messages wait"]));
+
+    run(&daemon, &["uplink", "pause", "cloud"]);
+    for n in 0..3 {
+        publish(&daemon, "topic=sensors/a", &n.to_string());
+    }
+    let seen = trace(&daemon, "sensors/a");
+    assert_eq!(
+        seen["advice"],
+        json!(["uplink cloud is paused; 3 messages wait; gatewayd uplink ls says more"])
+    );
+    let spool = seen["takers"].as_array().unwrap().iter().find(|taker| taker["name"] == "amq.uplink.cloud");
+    assert_eq!(spool.map(|spool| (&spool["ready"], &spool["connected"])), Some((&json!(3), &json!(false))));
+}
+
+#[test]
+fn a_trace_takes_nan_for_parsed() {
+    let daemon = Daemon::started("verb-trace-nan", "");
+    trace(&daemon, "sensors/a");
+    publish(&daemon, "topic=sensors/a", "{\"v\":nan}");
+    assert_eq!(counts(&trace(&daemon, "sensors/a"), "parsed"), (json!(1), json!(0)));
+}
+
+#[test]
 fn each_step_of_a_reading_is_counted_with_its_last_example() {
     let settings = "[queue.session]\nmessages_max = 2\n[ingest.r]\ntopics = [\"s/#\"]\ncollection = \"r\"\n";
     let daemon = Daemon::started("verb-trace-steps", settings);
@@ -170,7 +201,7 @@ fn each_step_of_a_reading_is_counted_with_its_last_example() {
     let first = trace(&daemon, "s/a");
     assert_eq!(counts(&first, "allowed"), (json!(0), json!(0)));
     assert_eq!(first["malformed"][0]["payload"], json!("{broken"));
-    for payload in ["1", "{\"v\":2}", "{\"v\":nan}"] {
+    for payload in ["1", "{\"v\":2}", "{\"v\":None}"] {
         let mut publisher = Client::named(&daemon, "plc-7");
         publisher.publish("s/a", payload);
         publisher.leave();
@@ -200,7 +231,7 @@ fn each_step_of_a_reading_is_counted_with_its_last_example() {
         assert_eq!(counts(&seen, name), (count, failed), "{name} of {seen}");
     }
     let parsed = step(&seen, "parsed");
-    assert_eq!(parsed["last"]["payload"], json!("{\"v\":nan}"));
+    assert_eq!(parsed["last"]["payload"], json!("{\"v\":None}"));
     assert_eq!(parsed["last"]["why"], json!("not JSON at byte 5: write null for a missing value"));
     let dropped = step(&seen, "dropped");
     assert_eq!((&dropped["last"]["name"], &dropped["last"]["why"]), (&json!("away"), &json!("queue_bound")));

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::daemon::{Daemon, wait_until};
 use crate::support::http::{Answer, Request, get, publish};
+use crate::support::mqtt::Client;
 use crate::support::verbs::done;
 
 fn ask(daemon: &Daemon, method: &str, target: &str) -> Answer {
@@ -205,4 +206,30 @@ fn workers_have_the_rights_of_amqp_clients() {
     // The control socket needs no line in the ACL.
     done(&daemon, &["queue", "rm", "payroll"]);
     assert_eq!(by("ann", "DELETE", "queues/payroll").status, 404);
+}
+
+#[test]
+fn a_queue_names_the_worker_that_holds_its_messages_and_the_last_acknowledgement() {
+    let daemon = with_orders("workers-holder", "");
+    let _hanging = Client::persistent(&daemon, "plc-7").subscribed("orders/+", 1);
+    for n in 0..5 {
+        publish(&daemon, "topic=orders/a", &n.to_string());
+    }
+    let details = |kind: &str| get(&daemon, &format!("/api/v1/queues?kind={kind}")).json()[0].clone();
+    let holders = |kind: &str| -> Vec<Value> {
+        let summary = |one: &Value| json!([one["client_identifier"], one["protocol"], one["in_flight"]]);
+        details(kind)["consumer_clients"].as_array().unwrap().iter().map(summary).collect()
+    };
+    wait_until("the session has its messages", || holders("session") == [json!(["plc-7", "mqtt", 5])]);
+
+    let taken = take(&daemon, "orders", "limit=3");
+    assert_eq!(holders("queue"), [json!(["", "http", 3])]);
+    assert_eq!(details("queue")["last_acknowledged_at_ms"], Value::Null);
+    assert_eq!(settle(&daemon, &taken[0], "ack"), 200);
+    assert_eq!(holders("queue"), [json!(["", "http", 2])]);
+    assert!(details("queue")["last_acknowledged_at_ms"].is_u64());
+
+    let traced = done(&daemon, &["trace", "orders/a"]);
+    assert!(traced.contains("! queue orders: http holds 2 messages, the oldest for "), "{traced}");
+    assert!(traced.contains("; the last acknowledgement was "), "{traced}");
 }
