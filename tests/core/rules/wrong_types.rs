@@ -295,6 +295,8 @@ fn each_device_of_the_wrong_type_is_named_and_no_other() {
             "[rule.hot]\ntopics = ['sensors/+']\npublish = 'unheard/{{topic}}'\n{}",
             keys[pick(2)]
         ));
+        // Until a reading has had `x`, the rule takes it for a word in `kw = x`.
+        site.publish("sensors/first", &reading("1"));
         let mut devices = vec![WrongValues::default(); 3];
 
         for step in 0..14 {

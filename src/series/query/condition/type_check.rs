@@ -285,9 +285,10 @@ impl Part {
         })
     }
 
-    /// In `wanted != actual`, the word may turn out to be a field. An alarm recalls it where a reading lacks it.
+    /// In `wanted != actual`, the word may turn out to be a field.
     fn resolve_word(&mut self, positions: &[usize], values: &[Option<Field<'_>>]) {
-        if let Test::Judgement(Node::Compare(_, _, right), _) = &mut self.test
+        if let Test::Judgement(Node::Compare(_, _, right), _) | Test::Selection(Node::Compare(_, _, right), _) =
+            &mut self.test
             && let Operand::Word(at, _) = *right
             && values[positions[at]].is_some()
         {
@@ -304,7 +305,10 @@ impl Part {
         values: &[Option<Field<'_>>],
         uses: &mut [FieldUse],
     ) -> bool {
-        self.resolve_word(positions, values);
+        // An alarm recalls the field where a reading lacks it, and a selection does not.
+        if matches!(self.test, Test::Judgement(..)) {
+            self.resolve_word(positions, values);
+        }
 
         let is_guarded =
             || root.is_some_and(|root| self.is_guarded(root, &|at| values[positions[at]].clone()));
