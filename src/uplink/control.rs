@@ -50,6 +50,9 @@ pub trait UplinkControl {
     /// The spools of the bridges that may carry the messages of set-points.
     fn bridge_spools(&self) -> Vec<SpoolIndex>;
 
+    /// Whether the reason of a working uplink may name the topic of a message that the remote broker has discarded.
+    fn has_discarded_topic(&self, name: &str) -> bool;
+
     /// A link for a test. It consumes nothing.
     #[must_use]
     fn open_probe(&self, config: &UplinkSettings, url: &Url, probe: ProbeKind) -> Box<dyn Link>;
@@ -75,6 +78,13 @@ pub trait UplinkControl {
 }
 
 impl UplinkControl for Uplinks {
+    fn has_discarded_topic(&self, name: &str) -> bool {
+        self.entries.get(name).is_some_and(|entry| {
+            let sender = &entry.machine.sender;
+            !sender.unrouted.is_empty() || sender.tally.refused_unspooled > 0
+        })
+    }
+
     fn bridge_spools(&self) -> Vec<SpoolIndex> {
         self.entries.values().filter(|entry| entry.config.serves_setpoints).map(|entry| entry.spool).collect()
     }

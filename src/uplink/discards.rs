@@ -152,15 +152,3 @@ pub fn discards(uplinks: &Uplinks, now: Mono) -> impl Iterator<Item = (&str, Dis
     let entries = uplinks.entries.iter();
     entries.flat_map(move |(name, entry)| entry.machine.discards(now).map(|one| (name.as_str(), one)))
 }
-
-impl Uplinks {
-    /// Whether the reason of a working uplink may name the topic of a message that the remote broker has discarded.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_discarded_topic(&self, name: &str) -> bool {
-        self.entries.get(name).is_some_and(|entry| {
-            let sender = &entry.machine.sender;
-            !sender.unrouted.is_empty() || sender.tally.refused_unspooled > 0
-        })
-    }
-}

@@ -8,6 +8,7 @@ use gatewayd_documents::{DriverStatus, RuleStatus, Status, UplinkStatus, UplinkT
 use gatewayd_gateway::{DriverCalls, ProblemKind};
 use gatewayd_http::routes::Call;
 use gatewayd_http::scope::Scope;
+use gatewayd_uplink::UplinkControl;
 use gatewayd_uplink::link::Step;
 
 const WITHHELD: &str = "the access rules hide the details from you, but an admin sees them";
