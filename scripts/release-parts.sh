@@ -110,7 +110,7 @@ part_storm() {
 part_large() {
     local -x GATEWAYD_PROGRAM=$shipped
     UNACKNOWLEDGED_FULL=1 STREAM_MESSAGES=1000000 step cargo_test --test program -- unacknowledged:: a_long_stream
-    step cargo_test --test program -- --ignored report_cost
+    step cargo_test --test program -- --ignored report_cost twenty_thousand_devices
 }
 
 part_mqtt-suites() {

@@ -62,10 +62,17 @@ fn device_table(devices: &[Device], now_ms: i64) -> String {
 fn list_text(answer: &[u8]) -> serde_json::Result<String> {
     let Devices { now_ms, total, counts, faults, unidentified, refusals_hidden, devices } =
         serde_json::from_slice(answer)?;
-    let mut notes = Vec::new();
+    let mut notes: Vec<String> = Vec::new();
     let counted =
         Device::VERDICTS.iter().filter_map(|name| Some(format!("{} {}", counts.get(*name)?, words(name))));
-    notes.extend((!counts.is_empty()).then(|| counted.collect::<Vec<_>>().join(", ")));
+    for count in counted {
+        match notes.last_mut() {
+            Some(line) if line.len() + ", ".len() + count.len() <= LINE_COLUMNS => {
+                *line += &format!(", {count}")
+            }
+            _ => notes.push(count),
+        }
+    }
     if total > devices.len() {
         notes.push(format!("these are {} of {total}; --offset shows others", devices.len()));
     }
@@ -119,7 +126,13 @@ fn point_text(tile: &Tile) -> String {
 fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let details: DeviceDetails = serde_json::from_slice(answer)?;
     let DeviceDetails { now_ms, device, .. } = &details;
-    let ago = |at_ms: i64| format!("{} ago", age(*now_ms, at_ms));
+    let ago = |at_ms: i64| {
+        if now_ms.saturating_sub(at_ms) < 1000 {
+            "just now".to_owned()
+        } else {
+            format!("{} ago", age(*now_ms, at_ms))
+        }
+    };
 
     let mut text = wrapped("device", &device.name);
     let since =
@@ -143,7 +156,8 @@ fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<St
     }
     for refusal in details.refusals.iter().filter(|refusal| !device.cause.contains(&refusal.reason)) {
         let when = ago(refusal.last_at_ms.cast_signed());
-        lines.push(("refused", format!("{when}, from {}: {}", refusal.address, refusal.reason)));
+        let user = refusal.user_name.as_ref().map(|user| format!(" as {user}")).unwrap_or_default();
+        lines.push(("refused", format!("{when}, from {}{user}: {}", refusal.address, refusal.reason)));
     }
     for topic in &details.topics {
         let when = topic.last_at_ms.map_or_else(|| "no message yet".to_owned(), ago);

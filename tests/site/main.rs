@@ -14,6 +14,7 @@
 //! | `shrink` | the shortest story that still fails |
 //! | `paging` | stories of one alarm, whose pages no import, replay or restart may change |
 //! | `watching` | stories of an operator who names, limits, groups and replaces sensors, none of which may go unwatched |
+//! | `devices` | sites with a few broken devices, each of which must get its true verdict |
 //! | `failing_card` | stories of a read-only or full card, which must not end alarms or forwarding |
 //! | `backfill` | outages that are longer than the spool, after which no stored reading may be missing; what status reports promise |
 //! | `unvisited` | a year without an operator, in which each true fault pages and nothing else does |
@@ -38,6 +39,7 @@ mod binary;
 mod books;
 mod clients;
 mod covering;
+mod devices;
 mod failing_card;
 mod finding;
 mod heap;

@@ -73,7 +73,7 @@ function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const [line, gapMax] = [lines.get(id)?.line ?? null, tile.stale_after_ms / stepMs];
   const incomplete = tile.incomplete || lines.get(id)?.incomplete;
   const day = { startMs: linesStartMs, stepMs, stateLine: lines.get(id)?.state_line };
-  return tileElement({ ...day, name, href, main, stale, incomplete, line, gapMax, alarm: alarm?.state ?? null, note, withheld: tile.withheld, watch: watchLine(tile) }, setButton(tile), editButton(tile));
+  return tileElement({ ...day, name, href, main, stale, incomplete, line, gapMax, alarm: alarm?.state ?? null, note, withheld: tile.withheld, fault: tile.device?.verdict, watch: watchLine(tile) }, setButton(tile), editButton(tile));
 }
 
 /** @param {Api.Tiles} answer */

@@ -13,6 +13,7 @@ import { counted, duration, hasConsumption, isPlainField, NONE, now, numberOf, q
  *   startMs: number, stepMs: number, stateLine?: Api.StateLine | null,
  *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, gapMax: number, stale: boolean,
  *   alarm: string | null, note: string, isOutdated?: boolean, showsField?: boolean, incomplete?: boolean, watch?: Child, withheld?: string | null,
+ *   fault?: string,
  * }} Face
  */
 
@@ -103,9 +104,13 @@ function usageText({ main, line, stateLine, startMs, stepMs, isOutdated }) {
 }
 
 /** The classes of a tile, and the words that say the same. @param {Face} face */
-function condition({ alarm, note, stale, isOutdated, incomplete, withheld }) {
+function condition({ alarm, note, stale, isOutdated, incomplete, withheld, fault }) {
   if (isOutdated) return { classes: "warn stale", text: alarm ? "Was in alarm" : "Last known" };
   if (alarm === "raised") return { classes: stale ? "bad stale" : "bad", text: `${stale ? "Alarm, stale" : "Alarm"}${note}` };
+  if (fault && fault !== "silent") {
+    const words = fault.replaceAll("_", " ");
+    return { classes: stale || alarm ? "warn stale" : "warn", text: alarm ? `No data${note}: ${words}` : words.charAt(0).toUpperCase() + words.slice(1) };
+  }
   if (alarm) return { classes: "warn stale", text: `No data${note}` };
   if (withheld) {
     const words = [withheld === "muted" ? "Muted" : "Alarm pending", stale && "stale", incomplete && "incomplete"];

@@ -283,6 +283,8 @@ impl<'a> Site<'a> {
         let visit = open.or(ended);
         let mut refusals: Vec<_> =
             self.clients.related(group.name, Sender { visit, ..sender }).copied().collect();
+        // An earlier refusal of another client at its address explains nothing.
+        refusals.retain(|one| !self.clients.is_unidentified(one) || Some(one.at_ms()) >= device.last_at_ms);
         if cause.verdict() == Verdict::NeverSeen && visit.is_some() {
             "it has logged in, but has published no reading".clone_into(&mut device.cause);
             device.fix = Some("check that its program publishes, and to which topic".to_owned());
@@ -297,8 +299,8 @@ impl<'a> Site<'a> {
             if let Some(suspect) =
                 refusals.iter().find(|one| one.is_at_door() && Some(one.at_ms()) >= seen_ms)
             {
-                device.cause += &format!("; since then, {}", facts.refusal_text(suspect));
-                device.fix = Some(format!("if that was this device: {}", facts.refusal_fix(suspect)));
+                device.cause += &format!("; meanwhile {}", facts.refusal_text(suspect));
+                device.fix = Some(format!("if that was this device, {}", facts.refusal_fix(suspect)));
             }
         }
 

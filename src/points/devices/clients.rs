@@ -62,10 +62,6 @@ impl<'a> Refusal<'a> {
     pub fn is_at_door(&self) -> bool {
         self.verdict <= Verdict::LoginRefused
     }
-
-    fn door(&self) -> Door<'a> {
-        self.user().map_or(Door::Address(&self.error.address), Door::Login)
-    }
 }
 
 /// What is known of a client that was turned away: the user that it claimed, or else only its address.
@@ -73,6 +69,16 @@ impl<'a> Refusal<'a> {
 enum Door<'a> {
     Login(&'a str),
     Address(&'a str),
+    /// One of the clients that share a login.
+    LoginAt(&'a str, &'a str),
+}
+
+impl<'a> Door<'a> {
+    /// All by which a client comes in.
+    fn all(user: Option<&'a str>, address: Option<&'a str>) -> impl Iterator<Item = Self> {
+        let at_address = user.zip(address).map(|(user, address)| Self::LoginAt(user, address));
+        [user.map(Self::Login), address.map(Self::Address), at_address].into_iter().flatten()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -112,6 +118,8 @@ pub(super) struct Clients<'a> {
 struct Publishers<'a> {
     /// Only the clients of refusals have an entry. Two devices are enough to tell that there are several.
     devices: BTreeMap<PublisherNames<'a>, Vec<Group<'a>>>,
+    /// The same by user and address, for devices that take a new client identifier each time.
+    at_address: BTreeMap<(Option<&'a str>, &'a str), Vec<Group<'a>>>,
     /// The users of refusals that have a device.
     users: BTreeSet<&'a str>,
 }
@@ -137,14 +145,18 @@ impl<'a> Clients<'a> {
 
     fn note_doors(&mut self) {
         for refusal in self.refusals.iter().filter(|refusal| refusal.is_at_door()) {
-            self.doors.entry(refusal.door()).or_default().refusals.push(*refusal);
+            let (user, address) = (refusal.user(), refusal.error.address.as_str());
+            let of_user = user.map(|user| [Door::Login(user), Door::LoginAt(user, address)]);
+            for door in of_user.as_ref().map_or(&[Door::Address(address)][..], |doors| doors) {
+                self.doors.entry(*door).or_default().refusals.push(*refusal);
+            }
         }
         let facts = self.facts;
         let mut enter = |door: Door<'a>, at_ms: i64| {
             self.doors.entry(door).and_modify(|record| record.entered_ms = record.entered_ms.max(at_ms));
         };
         for visit in facts.evidence.open_visits().chain(facts.evidence.ended_visits()) {
-            for door in visit.user.map(Door::Login).into_iter().chain([Door::Address(visit.address)]) {
+            for door in Door::all(visit.user, Some(visit.address)) {
                 enter(door, visit.ended_ms.unwrap_or(i64::MAX));
             }
         }
@@ -161,6 +173,7 @@ impl<'a> Clients<'a> {
         let mut shared_identifiers = BTreeMap::new();
         for refusal in self.refusals.iter().rev() {
             publishers.devices.insert((refusal.user(), refusal.client()), Vec::new());
+            publishers.at_address.insert((refusal.user(), &refusal.error.address), Vec::new());
             if refusal.verdict == Verdict::IdentifierShared {
                 shared_identifiers.insert(refusal.client(), *refusal);
             }
@@ -170,10 +183,13 @@ impl<'a> Clients<'a> {
         for group in Group::all(self.topics) {
             let sender = self.sender(group);
             publishers.users.extend(sender.user.filter(|user| refused_users.contains(user)));
-            if let Some(devices) = publishers.devices.get_mut(&(sender.user, sender.client))
-                && devices.len() < 2
-                && self.facts.newest(group.topics).is_some_and(|topic| self.facts.publisher(topic).is_some())
-            {
+            let of_client = publishers
+                .devices
+                .get_mut(&(sender.user, sender.client))
+                .filter(|_| !sender.client.is_empty());
+            let at_address =
+                sender.visit.and_then(|visit| publishers.at_address.get_mut(&(sender.user, visit.address)));
+            for devices in of_client.into_iter().chain(at_address).filter(|devices| devices.len() < 2) {
                 devices.push(group);
             }
             let shared = || {
@@ -193,7 +209,7 @@ impl<'a> Clients<'a> {
                 _ if !refusal.is_at_door() => self.owner(&refusal, &publishers),
                 _ if explained.contains(&(refusal.user(), &refusal.error.address)) => None,
                 _ => self.refused_newcomer(&refusal, &publishers).filter(|user| {
-                    let is_pending = !self.facts.evidence.has_user(user) && !self.blamed.contains_key(user);
+                    let is_pending = !self.facts.evidence.has_user(user);
                     let has_room = !is_pending || pending_users_left > 0;
                     pending_users_left -= usize::from(is_pending && has_room);
                     has_room
@@ -232,7 +248,7 @@ impl<'a> Clients<'a> {
         }
 
         let address = sender.visit.map(|visit| visit.address);
-        let doors = sender.user.map(Door::Login).into_iter().chain(address.map(Door::Address));
+        let doors = Door::all(sender.user, address);
         let candidates = doors.filter_map(|door| {
             let DoorRecord { refusals, entered_ms } = self.doors.get(&door)?;
             let mut later = refusals.iter().take_while(|refusal| refusal.at_ms() >= last_ms.max(*entered_ms));
@@ -274,6 +290,9 @@ impl<'a> Clients<'a> {
     /// The login of a client that was turned away, has no topic yet, and has not come in since.
     fn refused_newcomer(&self, refusal: &Refusal<'a>, publishers: &Publishers<'_>) -> Option<&'a str> {
         let user = refusal.user().filter(|user| self.may_be_new_device(refusal, user))?;
+        if self.blamed.contains_key(user) {
+            return None;
+        }
         let evidence = &self.facts.evidence;
         let has_entered = if publishers.users.contains(user) {
             // Other devices have this login too.
@@ -312,8 +331,7 @@ impl<'a> Clients<'a> {
             return (refusal.at_ms() >= ended_ms).then_some(group.name);
         }
 
-        let of_client = publishers.devices.get(&(user, client)).filter(|_| !client.is_empty());
-        let of_client = of_client.map_or(&[][..], Vec::as_slice);
+        let of_client = publishers.devices.get(&(user, client)).map_or(&[][..], Vec::as_slice);
         let has_devices = user.is_none_or(|user| publishers.users.contains(user));
         if is_denial && has_devices && DeviceEvidence::is_housekeeping(topic) {
             return None;
@@ -321,6 +339,17 @@ impl<'a> Clients<'a> {
         if let Some(group) = of_login.or_else(|| of_client.first().copied().filter(|_| of_client.len() == 1))
         {
             return (refusal.at_ms() >= self.last_ms(group)).then_some(group.name);
+        }
+
+        // A denial names its topic. For any other refusal, only the address can tell the device.
+        let at_address = publishers.at_address.get(&(user, &refusal.error.address)).map(Vec::as_slice);
+        if let Some([group]) = at_address.filter(|_| of_client.is_empty() && !is_denial) {
+            if self.sender(*group).visit.is_some_and(|visit| visit.began_ms > refusal.at_ms()) {
+                return None;
+            }
+            if refusal.at_ms() >= self.last_ms(*group) && self.facts.is_overdue(*group) {
+                return Some(group.name);
+            }
         }
 
         // A login that other devices share does not tell which device is new.

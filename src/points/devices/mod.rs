@@ -66,7 +66,7 @@ impl<'a> DeviceFacts<'a> {
         let allowed = allowed.filter(|_| !evidence.is_admin());
         let is_restricted = inspector.is_restricted(gateway);
         let sources = if evidence.is_viewer() {
-            sources::all(gateway, index, is_restricted, now)
+            sources::all(gateway, &evidence, index, is_restricted, now)
         } else {
             BTreeMap::new()
         };

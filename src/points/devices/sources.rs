@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use gatewayd_base::text::shell_command;
 use gatewayd_base::time::Now;
 use gatewayd_documents::{PollStatus, PolledUnit};
-use gatewayd_gateway::{DriverCalls, Gateway};
+use gatewayd_gateway::{DeviceEvidence, DriverCalls, Gateway};
 
 use super::verdict::Verdict;
 use crate::tiles::Index;
@@ -28,6 +28,7 @@ pub(super) struct SourceFailure {
 /// The sources by topic. A driver's own words may name any of its topics, so they are withheld if `is_restricted`.
 pub(super) fn all(
     gateway: &Gateway,
+    evidence: &DeviceEvidence<'_>,
     index: &Index,
     is_restricted: bool,
     now: Now,
@@ -44,11 +45,12 @@ pub(super) fn all(
     for driver in drivers.status(now.mono).iter().filter(|driver| driver.state != "disabled") {
         let mut topics = drivers.topic_failures(now.mono, &driver.name);
         let outage = driver.error.as_ref().filter(|_| driver.state == "down");
-        // A driver that has been down since the start has named no topic, but the collections know them.
-        if outage.is_some() && topics.is_empty() {
+        // A driver may have named no topic since the start, but the collections know its earlier ones.
+        if topics.is_empty() {
             let below = format!("{}/", driver.topic);
-            let stored = index.series().iter().map(|entry| &*entry.origin.topic);
-            topics.extend(stored.filter(|topic| topic.starts_with(&below)).map(|topic| (topic, None)));
+            let earlier = index.series().iter().filter(|entry| entry.extent.last <= evidence.started_ms());
+            let earlier = earlier.map(|entry| &*entry.origin.topic).filter(|topic| topic.starts_with(&below));
+            topics.extend(earlier.map(|topic| (topic, None)));
         }
         if topics.is_empty() {
             topics.push((&driver.topic, None));

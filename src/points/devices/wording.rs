@@ -9,7 +9,7 @@ use super::clients::Refusal;
 use super::grouping::Group;
 use super::verdict::{Cause, Verdict};
 
-const RELOAD: &str = "the users or their rights have changed since the last reload: run gatewayd reload";
+const RELOAD: &str = "run gatewayd reload, since the users or their rights have changed";
 
 impl DeviceFacts<'_> {
     /// The document of a device, without its value.
@@ -113,24 +113,36 @@ impl DeviceFacts<'_> {
             _ => "was refused",
         };
         let times = if *count > 1 { format!(" {count} times") } else { String::new() };
-        format!("{who}{place} {what}{times}: {}", self.reason(refusal))
+        let reload = if self.may_await_reload(refusal) { ", by the files of the last reload" } else { "" };
+        format!("{who}{place} {what}{times}: {}{reload}", self.reason(refusal))
     }
 
     pub(super) fn refusal_fix(&self, refusal: &Refusal<'_>) -> String {
+        let fix = self.fix_without_reload(refusal);
+        if self.may_await_reload(refusal) { format!("{RELOAD}; if that does not help, {fix}") } else { fix }
+    }
+
+    fn may_await_reload(&self, refusal: &Refusal<'_>) -> bool {
+        matches!(refusal.verdict, Verdict::LoginRefused | Verdict::TopicDenied)
+            && self.evidence.is_reload_due()
+    }
+
+    fn fix_without_reload(&self, refusal: &Refusal<'_>) -> String {
         let (evidence, reason) = (&self.evidence, &refusal.error.reason);
         let user_command =
             |verb: &str| shell_command(&["gatewayd", "user", verb, refusal.user().unwrap_or_default()]);
         match refusal.verdict {
-            Verdict::LoginRefused | Verdict::TopicDenied if evidence.is_reload_due() => RELOAD.to_owned(),
             Verdict::LoginRefused if reason.contains("locked out") => {
                 format!("correct the password in the device, and run {}", user_command("unlock"))
             }
-            Verdict::LoginRefused if reason.contains("banned") => "gatewayd ban ls shows the ban".to_owned(),
+            Verdict::LoginRefused if reason.contains("banned") => {
+                "lift the ban that gatewayd ban ls shows".to_owned()
+            }
             Verdict::LoginRefused => match refusal.user() {
                 None => "give the device a user name and a password; gatewayd user add makes them".to_owned(),
                 Some(_) if !reason.contains("password") => "correct what the reason names".to_owned(),
                 Some(user) if evidence.is_admin() && !evidence.has_user(user) => format!(
-                    "no user has this name: correct it in the device, or run {} and gatewayd reload",
+                    "correct the user name in the device, since no user has it, or run {} and gatewayd reload",
                     user_command("add")
                 ),
                 Some(_) => format!(

@@ -2,6 +2,7 @@
 
 mod old_firmware;
 mod refusals;
+mod verdicts;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -162,7 +162,7 @@ fn candidates(name: &str) -> &'static [&'static str] {
         "rule" => &["warm", "copy", "_limits"],
         "uplink" | "to" => &["cloud"],
         "site" => &["north", "south"],
-        "device" => &["sensors%2Fsouth%2Fkraken", "sensors%2Fnorth%2Fown", "Walrus"],
+        "device" => &["Walrus", "Own", "sensors%2Fsouth%2Fkraken", "boss", "press"],
         "poll" => &["meter"],
         "driver" => &["press"],
         "setpoint" => &["lamp", "cold", "cold%2Fsouth%2Fkraken"],

@@ -1,0 +1,155 @@
+//! What the stories do not draw: roles, hidden names, changed passwords, floods and traces.
+
+use std::time::Duration;
+
+use gatewayd_auth::{Acl, Role};
+use gatewayd_documents::{Document, Selection};
+use gatewayd_points::devices::add_to_trace;
+use gatewayd_test_support::driver::World;
+use gatewayd_test_support::points::edit;
+use gatewayd_test_support::setup::{Setup, parse_config};
+
+use super::story::{connect, leave, publish, users};
+use super::{ask, listed};
+
+const CONFIG: &str = "[auth]\nadmins = ['ann']\noperators = ['otto']\nviewers = ['vera']\npassword_file = '/passwd'\n\
+                      failed_delay = '0s'\nlockout_failures = 0\n";
+const ACL: &str = "pattern write sensors/%u/#\nuser fleet\ntopic write sensors/#\n\
+                   user otto\ntopic read sensors/#\ntopic deny sensors/kraken/#\nuser vera\ntopic read #\n";
+const USERS: [&str; 7] = ["ann", "otto", "vera", "boiler", "pump", "kraken", "fleet"];
+
+fn site() -> World {
+    World::new(Setup {
+        users: Some(users(USERS)),
+        acl: Some(Acl::parse(ACL.as_bytes()).unwrap()),
+        allow_anonymous: false,
+        series: true,
+        ..Setup::of(parse_config(CONFIG).unwrap())
+    })
+}
+
+/// Connects from one address, publishes if it gets in, and leaves.
+fn wake(world: &mut World, client: &str, login: (&str, &str), topic: &str) {
+    if connect(world, "10.0.0.1:1", client, Some(login)) {
+        publish(world, "10.0.0.1:1", topic, "20");
+    }
+    leave(world, "10.0.0.1:1");
+    world.pass(Duration::from_secs(1));
+}
+
+fn verdicts(world: &World) -> Vec<String> {
+    listed(world).iter().map(|row| format!("{} {}", row.name, row.verdict)).collect()
+}
+
+#[test]
+fn a_guess_from_the_devices_own_address_is_only_a_suspicion() {
+    let mut world = site();
+    wake(&mut world, "auto-1", ("boiler", "secret"), "sensors/boiler");
+    wake(&mut world, "auto-2", ("boiler", "guess"), "sensors/boiler");
+    assert_eq!(verdicts(&world), ["boiler ok"]);
+    let device = ask(&world, "ann", Some(Role::Admin), |facts| facts.find("boiler")).unwrap().details.device;
+    assert!(device.fix.unwrap().starts_with("if that was this device, correct the login"));
+
+    wake(&mut world, "auto-1", ("boiler", "old"), "sensors/boiler");
+    assert_eq!(verdicts(&world), ["boiler login_refused"]);
+    wake(&mut world, "auto-3", ("boiler", "secret"), "sensors/boiler");
+    assert_eq!(verdicts(&world), ["boiler ok"]);
+}
+
+#[test]
+fn all_devices_of_a_removed_shared_login_say_so_and_a_flood_of_names_adds_no_row() {
+    let mut world = site();
+    for name in ["a", "b"] {
+        wake(&mut world, name, ("fleet", "secret"), &format!("sensors/{name}"));
+    }
+    world.setup.users = Some(users(USERS.into_iter().filter(|user| *user != "fleet")));
+    world.reload(world.setup.config.clone());
+    assert_eq!(verdicts(&world), ["sensors/a ok", "sensors/b ok"]);
+    wake(&mut world, "a", ("fleet", "secret"), "sensors/a");
+    assert_eq!(verdicts(&world), ["sensors/a login_refused", "sensors/b login_refused"]);
+
+    // The flood pushes the login's row out of the list of refusals.
+    wake(&mut world, "b", ("fleet", "secret"), "sensors/b");
+    for number in 0..200 {
+        connect(&mut world, &format!("203.0.113.{number}:1"), "x", Some((&format!("root{number}"), "guess")));
+    }
+    assert_eq!(verdicts(&world), ["sensors/a login_refused", "sensors/b login_refused"]);
+}
+
+#[test]
+fn a_device_that_publishes_to_its_neighbours_topic_is_the_broken_one() {
+    let mut world = site();
+    wake(&mut world, "boiler", ("boiler", "secret"), "sensors/boiler");
+    wake(&mut world, "pump", ("pump", "secret"), "sensors/boiler");
+    assert_eq!(verdicts(&world), ["pump topic_denied", "boiler ok"]);
+    wake(&mut world, "pump", ("pump", "secret"), "sensors/pump");
+    assert_eq!(verdicts(&world), ["boiler ok", "pump ok"]);
+}
+
+#[test]
+fn after_a_restart_a_device_is_unknown_and_then_quiet_and_any_of_its_names_finds_it() {
+    let mut world = site();
+    for _ in 0..3 {
+        wake(&mut world, "esp-17", ("boiler", "secret"), "sensors/boiler/temp");
+        world.pass(Duration::from_mins(1));
+    }
+    edit(&mut world, "captions?topic=sensors/boiler/temp&name=Flow").unwrap();
+    for name in ["boiler", "esp-17", "sensors/boiler/temp", "Flow"] {
+        let found = ask(&world, "ann", Some(Role::Admin), |facts| facts.find(name)).unwrap();
+        assert_eq!(found.details.device.name, "boiler");
+    }
+    world.stop();
+    assert_eq!(verdicts(&world), ["boiler unknown"]);
+    world.pass(Duration::from_mins(10));
+    assert_eq!(verdicts(&world), ["boiler quiet"]);
+    wake(&mut world, "esp-boiler", ("boiler", "old"), "sensors/boiler/temp");
+    assert_eq!(verdicts(&world), ["boiler login_refused"]);
+}
+
+#[test]
+fn each_caller_sees_only_the_evidence_of_its_role_and_the_topics_of_its_acl() {
+    let mut world = site();
+    wake(&mut world, "esp-17", ("boiler", "secret"), "sensors/boiler");
+    wake(&mut world, "esp-17", ("boiler", "secret"), "private/kraken");
+    wake(&mut world, "k", ("kraken", "secret"), "sensors/kraken");
+    wake(&mut world, "k", ("kraken", "old"), "sensors/kraken");
+    wake(&mut world, "p", ("pump", "secret"), "private/kraken");
+    assert_eq!(verdicts(&world), ["kraken login_refused", "boiler topic_denied", "pump topic_denied"]);
+
+    let seen_by = |user, role| {
+        ask(&world, user, Some(role), |facts| {
+            let list = facts.list(None, &Selection::default()).list;
+            let details = ["boiler", "pump"]
+                .map(|name| facts.find(name).map(|found| found.details.to_json()).unwrap_or_default());
+            let verdicts: Vec<_> =
+                list.devices.iter().map(|row| format!("{} {}", row.name, row.verdict)).collect();
+            (verdicts, list.to_json() + &details.concat(), facts.find("kraken").is_ok())
+        })
+    };
+    let (verdicts, text, finds_kraken) = seen_by("otto", Role::Operator);
+    assert_eq!(verdicts, ["boiler topic_denied"]);
+    assert!(!text.contains("kraken") && !finds_kraken && text.contains("esp-17"), "{text}");
+
+    let (verdicts, text, _) = seen_by("vera", Role::Viewer);
+    assert_eq!(verdicts, ["boiler ok", "kraken ok"]);
+    assert!(["esp-17", "10.0.0.1", "private"].iter().all(|word| !text.contains(word)), "{text}");
+}
+
+#[test]
+fn a_trace_has_the_verdict_of_its_device_and_not_the_logins_of_others() {
+    let mut world = site();
+    for user in ["boiler", "pump", "kraken"] {
+        wake(&mut world, user, (user, "old"), "");
+    }
+    let mut trace =
+        gatewayd_gateway::trace_topic(&mut world.gateway, world.now, "sensors/boiler", None).unwrap();
+    assert_eq!(trace.refused_logins.len(), 3);
+    ask(&world, "ann", Some(Role::Admin), |facts| add_to_trace(facts, &mut trace));
+    assert!(
+        trace.advice[0].starts_with("device boiler: login refused: user boiler at"),
+        "{:?}",
+        trace.advice
+    );
+    assert!(!trace.to_json().contains("pump") && !trace.to_json().contains("kraken"), "{trace:?}");
+    assert_eq!(trace.refused_logins.len(), 1);
+}
