@@ -62,9 +62,9 @@ SCHEMA = [
         estimated BOOLEAN NOT NULL, replayed BOOLEAN NOT NULL, tags TEXT, payload TEXT, payload_base64 TEXT)""",
     "CREATE INDEX IF NOT EXISTS readings_by_time ON readings (time_ms, site)",
     "CREATE INDEX IF NOT EXISTS replayed_readings ON readings (id) WHERE replayed",
-    # Messages that could not be decoded, and the span in which each can have reached its gateway.
+    # Messages that could not be decoded, with their site if it is known, and when each can have arrived there.
     """CREATE TABLE IF NOT EXISTS unreadable (
-        properties TEXT, error TEXT, body_base64 TEXT, from_ms BIGINT, to_ms BIGINT)""",
+        properties TEXT, error TEXT, body_base64 TEXT, site TEXT, from_ms BIGINT, to_ms BIGINT)""",
     # The newest promise for each period that a gateway vouches for.
     """CREATE TABLE IF NOT EXISTS reports (
         site TEXT, uplink TEXT, state_id TEXT, since_ms BIGINT, first_report_ms BIGINT, until_ms BIGINT, missing TEXT,
@@ -126,8 +126,8 @@ class Database:
             self.execute(statement)
         if len(self.execute("SELECT * FROM unreadable LIMIT 0").description) == 3:
             # The consumer of 0.9.0 noted no times, and took the message of `uplink test --send` for unreadable.
-            self.execute("ALTER TABLE unreadable ADD COLUMN from_ms BIGINT DEFAULT 0")
-            self.execute(f"ALTER TABLE unreadable ADD COLUMN to_ms BIGINT DEFAULT {now_ms()}")
+            for column in ["site TEXT", "from_ms BIGINT DEFAULT 0", f"to_ms BIGINT DEFAULT {now_ms()}"]:
+                self.execute(f"ALTER TABLE unreadable ADD COLUMN {column}")
             self.execute("UPDATE unreadable SET to_ms = 0 WHERE properties LIKE ?", "%'message_id': '%/%/test-%")
         self.connection.commit()
 
@@ -175,9 +175,11 @@ def reading(key: str, path: str, topic: str, time_ms: int, flags: tuple[bool, bo
 
 def single_reading(properties: Any, body: bytes) -> Reading:
     headers = properties.headers
+    # Any publisher can set these headers. A first identifier counts only from a relay, or for a repeated retained value.
     key = headers.get("x-first-id", properties.message_id)
+    key = key if "," in headers["x-gateway"] or "/retained/" in str(key) else properties.message_id
     flags = "x-time-estimated" in headers, "x-replayed" in headers
-    tags = json.loads(headers.get("x-tags", "{}"))
+    tags = json.loads(headers.get("x-tags", "{}")) if "x-replayed" in headers else None
     return reading(key, headers["x-gateway"], headers["x-topic"], headers["x-received-at"], flags, tags, body)
 
 
@@ -308,10 +310,11 @@ class Writer:
         print(f"message {properties.message_id!a} is unreadable: {error!a}", file=sys.stderr)
         # The message is younger than what its site has reported as complete. An unknown sender can be any site.
         until = dict(self.database.execute("SELECT site, max(until_ms) FROM reports GROUP BY site").fetchall())
-        site, separator, _ = str(properties.message_id).partition("/")
-        from_ms = until.get(site, 0) if separator else min(until.values(), default=0)
+        sender = re.match(r"([\w.-]+)/", str(properties.message_id))
+        site = sender[1] if sender else None
+        from_ms = until.get(site, 0) if site else min(until.values(), default=0)
         row = ascii(vars(properties)), ascii(error), base64.b64encode(body).decode()
-        self.database.insert("unreadable", *row, min(from_ms, now_ms()), now_ms() + 1)
+        self.database.insert("unreadable", *row, site, min(from_ms, now_ms()), now_ms() + 1)
 
     def note_received(self, message_id: str, row: Reading | None, is_new: bool) -> None:
         if not (parts := re.fullmatch(r"([^/]+)/([^/]+)/([0-9]{1,18})", message_id)):
@@ -362,8 +365,8 @@ def add_report(database: Database, report: Report) -> None:
     if "total" in report:
         report["unlisted"] = report["total"] - add_confirmed(database, uplink, report)
         if "total" in previous:
-            if report["state_id"] == previous["state_id"] and report["unlisted"] > previous["unlisted"]:
-                database.insert("lost_reports", *uplink, previous["until_ms"], report["time_ms"])
+            if report["state_id"] == previous["state_id"]:
+                check_unlisted(database, uplink, previous, report)
         elif is_first and report["unlisted"] == 0 and not any(absent_spans(database, uplink, (0, END_OF_TIME_MS))):
             # The table has all that this uplink has ever sent.
             first_report_ms = 0
@@ -380,6 +383,15 @@ def add_report(database: Database, report: Report) -> None:
     position = database.value(f"SELECT count(*) FROM runs WHERE {OF_UPLINK}", *uplink)
     update = "(site, uplink, run) DO UPDATE SET last_report = excluded.last_report"
     database.insert("runs", *uplink, report["run"], position, summary, summary, on_conflict=update)
+
+
+def check_unlisted(database: Database, uplink: Uplink, previous: Report, report: Report) -> None:
+    """`unlisted` counts the confirmed messages that no report has listed here, so a rise shows lost reports."""
+    if report["unlisted"] > previous["unlisted"]:
+        database.insert("lost_reports", *uplink, previous["until_ms"], report["time_ms"])
+    elif report["until_ms"] <= report["time_ms"] - report["uptime_s"] * 1000:
+        # A power cut makes the gateway forget its last confirmations. It counts them again as it repeats the messages.
+        report["unlisted"] = previous["unlisted"]
 
 
 def add_confirmed(database: Database, uplink: Uplink, report: Report) -> int:
@@ -508,10 +520,10 @@ def absent_spans(database: Database, uplink: Uplink, span: Span) -> Iterator[Spa
 
     query = f"SELECT first_offset, last_offset, messages, found, from_ms, to_ms FROM backfills WHERE {OF_UPLINK}"
     for first, last, messages, found, from_ms, to_ms in database.execute(query, *uplink).fetchall():
-        # The rows of a backfill that reaches beyond the span may have been deleted together with an earlier day.
-        was_whole = found >= messages and not is_inside((from_ms, to_ms), span)
-        needs_count = overlap((from_ms, to_ms), span) and not was_whole
-        if needs_count and backfilled_rows(database, uplink, first, last)[0] < messages:
+        # Some rows of a whole backfill may have been deleted since, as duplicates or together with an earlier day.
+        is_emptied = is_inside((from_ms, to_ms), span) and not count_rows(database, uplink, span)
+        is_doubted = is_emptied or found < messages and overlap((from_ms, to_ms), span)
+        if is_doubted and backfilled_rows(database, uplink, first, last)[0] < messages:
             yield from_ms, to_ms
 
 
@@ -551,7 +563,7 @@ def doubts(database: Database, uplink: Uplink, runs: list[tuple[Report, Report]]
         yield (from_ms, to_ms), "reports that listed its messages are lost"
 
 
-def count_rows(database: Database, uplink: Uplink, span: Span, condition: str) -> int:
+def count_rows(database: Database, uplink: Uplink, span: Span, condition: str = "TRUE") -> int:
     query = f"SELECT count(*) FROM readings WHERE time_ms >= ? AND time_ms < ? AND site = ? AND {condition}"
     return database.value(query, *span, uplink[0])
 
@@ -560,7 +572,7 @@ def promised(database: Database, uplink: Uplink, span: Span) -> list[Span] | str
     """The spans that the gateway itself calls missing. If its reports do not cover `span`, the answer."""
     query = f"""SELECT since_ms, first_report_ms, until_ms, missing FROM reports
         WHERE {OF_UPLINK} AND until_ms > 0 ORDER BY first_report_ms"""
-    answer = "unknown, no report covers it"
+    answer = "waiting, the site's clock is not set"
     for since_ms, first_report_ms, until_ms, missing in database.execute(query, *uplink).fetchall():
         # A new site took nothing before `since_ms`, unless rows show that it had another card before.
         is_new = first_report_ms == 0 and not count_rows(database, uplink, (span[0], since_ms), "NOT (estimated OR replayed)")
@@ -656,8 +668,8 @@ def complete(database: Database, site: str, start: str = "", end: str = "") -> b
     # The consumer goes on storing, and all queries must see the same rows.
     database.execute("BEGIN" if database.placeholder == "?" else "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
     found = answers(database, span, site)
-    query = "SELECT count(*) FROM unreadable WHERE to_ms > ? AND from_ms < ?"
-    if found and (count := database.value(query, *span)):
+    query = "SELECT count(*) FROM unreadable WHERE to_ms > ? AND from_ms < ? AND (site IS NULL OR ? IN ('', site))"
+    if found and (count := database.value(query, *span, site)):
         found["unreadable messages"] = str(count)
     database.connection.rollback()
     lines = [f"{name}: {answer}" for name, answer in sorted(found.items())]

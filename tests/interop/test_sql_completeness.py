@@ -105,6 +105,14 @@ class Story:
         self.publish(draw.randint(1, 6))
         self.site.kill().start()
 
+    def cut_after_a_report(self, draw):
+        """The report lists confirmations that may not be on flash yet."""
+        seen = len(self.messages)
+        while not any(map(is_report, self.messages[seen:])):
+            self.publish(1)
+            self.channel.connection.process_data_events(0.08)
+        self.site.kill().start()
+
     def restart(self, draw):
         self.publish(draw.randint(1, 6))
         self.site.stop().start()
@@ -156,6 +164,7 @@ def test_a_day_is_complete_if_and_only_if_no_row_is_absent(gateway):
     draw = random.Random(chosen_seed(1))
     story = Story(gateway, messages_max=20)
     events = [story.quiet, story.power_cut, story.restart, story.change_of_form, story.cuts_in_an_outage, story.overflow]
+    events += [story.cut_after_a_report]
     for event in draw.sample(events + draw.choices(events, k=3), len(events) + 3):
         with story.day():
             event(draw)
@@ -203,6 +212,8 @@ def test_old_days_can_be_deleted_and_a_running_backfill_is_waited_for(gateway):
     assert answer(database, days[2]) == "complete; replayed rows: 25"
     assert answer(database, (0, days[0][0] - 60_000)) == "installed later"
     assert word(database, (0, days[-1][1])) == "complete"
+    database.execute("DELETE FROM readings WHERE id = (SELECT max(id) FROM readings WHERE replayed)")
+    assert word(database, (0, days[-1][1])) == "complete", "duplicates may be deleted"
     for deleted in range(1, 4):
         database.execute("DELETE FROM readings WHERE time_ms < ?", days[deleted][0])
         assert {word(database, day) for day in days[deleted:]} == {"complete"}
@@ -278,7 +289,8 @@ def test_a_test_message_fails_no_day_and_payloads_stay_as_sent(gateway):
     payloads = ["12345678901234567.891", '{"a": 1e400, "payload": 21.50}', "9" * 5000, "ON", '"ON"', "[" * 2000 + "]" * 2000]
     with story.day():
         gateway.verb("uplink test cloud --send")
-        Paho().publish("sensors/a", '{"n": 1}', UserProperty=("x-loss", "true"))
+        Paho().publish("sensors/a", '{"n": 1}', UserProperty=[("x-loss", "true"), ("x-first-id", "a"), ("x-tags", "a")])
+        Paho().publish("sensors/a", '{"n": 2}', UserProperty=("x-first-id", "a"))
         story.wait_for_report()
         gateway.set("uplink.cloud", **BATCHES).reload()
         for payload in payloads:
@@ -286,7 +298,7 @@ def test_a_test_message_fails_no_day_and_payloads_stay_as_sent(gateway):
     story.wait_for_report()
 
     database = table_of(story.messages)
-    assert sorted(payload for (payload,) in database.execute("SELECT payload FROM readings")) == sorted(['{"n": 1}', *payloads])
+    assert sorted(payload for (payload,) in database.execute("SELECT payload FROM readings")) == sorted(['{"n": 1}', '{"n": 2}', *payloads])
     assert example.complete(database, "", *(datetime.fromtimestamp(ms / 1000).isoformat() for ms in next(iter(story.days))))
 
 
@@ -315,7 +327,7 @@ def reading(serial, time_ms, *flags):
 def test_a_site_of_0_9_0_is_complete_within_one_promise_with_a_note():
     words = lambda *spans: [word(table_of(messages), span) for span in spans]
     messages = [report(5)]
-    assert words((200, 300)) == ["unknown"]
+    assert words((200, 300)) == ["waiting"]
     messages += [report(200, 100, 200), report(500, 100, 500, missing=[(300, 400)]), report(5, 100), reading(7, 250, "x-time-estimated"), reading(8, 260)]
     assert words((200, 300), (400, 500), (200, 301), (399, 500)) == ["complete", "complete", "missing", "missing"]
     assert words((199, 300), (400, 501)) == ["unknown", "waiting"]
@@ -373,8 +385,20 @@ def test_an_unreadable_message_counts_only_since_the_last_report(capsys):
     assert capsys.readouterr().out.endswith("unreadable messages: 8\n")
 
 
+def test_confirmations_that_a_power_cut_forgets_are_not_taken_for_lost_reports():
+    second_run = {"run": "s", "uptime_s": 0}
+    after_cut = lambda *ranges: serials(*ranges) | {"starts": 2, "first_write": 2}
+    messages = [report(1, 1, 1, confirmed={}), reading(10, 100), reading(11, 200), report(300, 1, 300, confirmed=serials((10, 11)))]
+    messages += [report(400, 1, 200, **second_run, confirmed=after_cut((10, 10))), reading(11, 200)]
+    messages += [report(500, 1, 500, **second_run | {"uptime_s": 1}, confirmed=after_cut((10, 11)))]
+    assert answer(table_of(messages), (1, 500)) == "complete"
+    messages += [report(900, 1, 900, **second_run | {"uptime_s": 1}, confirmed=after_cut((10, 11)) | {"total": 3})]
+    assert answer(table_of(messages), (1, 900)) == "unknown, reports that listed its messages are lost"
+
+
 def test_one_site_can_be_asked_about(capsys):
-    database = table_of([report(1, 1, example.now_ms()), report(1, 1, 5, site="south")])
+    unreadable = pika.BasicProperties(message_id="south/cloud/2"), b"1"
+    database = table_of([report(1, 1, example.now_ms()), report(1, 1, 5, site="south"), unreadable])
     assert [example.complete(database, site) for site in ["north", "south", "", "west"]] == [True, False, False, False]
     assert capsys.readouterr().out.endswith("site west has not reported yet\n")
 
