@@ -42,9 +42,14 @@ pub(crate) fn trial_summary(trial: &TrialStatus) -> String {
 #[must_use]
 pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&TimeZone>) -> String {
     let mut out = String::new();
+    let is_all_owed = status
+        .drops
+        .as_ref()
+        .is_some_and(|drops| drops.lost == 0 && drops.to_backfill >= status.lost.unacknowledged);
     let health = match (status.healthy, status.lost.dropping, status.lost.unacknowledged) {
         (false, ..) => "NOT HEALTHY",
         (true, 1.., _) => "DROPPING MESSAGES",
+        (true, 0, 1..) if is_all_owed => "BACKFILL PENDING",
         (true, 0, 1..) => "MESSAGES LOST",
         (true, 0, 0) if status.warnings.is_empty() => "healthy",
         (true, 0, 0) => "NEEDS ATTENTION",
@@ -343,6 +348,19 @@ c1    session  100%          12        900B   4s      -
             losses(&serde_json::from_str(status).unwrap()),
             "400 messages; 280 backfilled, 20 still to backfill; dropped: 700 queue bound"
         );
+    }
+
+    #[test]
+    fn the_headline_calls_nothing_lost_that_the_backfill_will_send() {
+        for (unacknowledged, lost, headline) in
+            [(30, 0, "BACKFILL PENDING"), (31, 0, "MESSAGES LOST"), (30, 1, "MESSAGES LOST")]
+        {
+            let status = serde_json::json!({
+                "healthy": true, "lost": { "unacknowledged": unacknowledged }, "drops": { "to_backfill": 30, "lost": lost },
+            });
+            let screen = status_screen(&serde_json::from_value(status).unwrap(), Grouping::Problems, None);
+            assert!(screen.contains(headline), "{screen}");
+        }
     }
 
     #[test]

@@ -115,14 +115,16 @@ function showState(tone, text) {
 }
 
 /** @param {Api.Status} state */
-function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, incidents, alarms, sites }) {
+function showFrame({ id, version, uptime_s: uptime, healthy, lost, drops, problems, incidents, alarms, sites }) {
   byId("views").classList.toggle("central", Boolean(sites));
   document.title = byId("id").textContent = id;
   byId("summary").textContent = `gatewayd ${version} · up ${seconds(uptime)}`;
   byId("alarm-count").hidden = alarms.raised + alarms.silent === 0;
   byId("alarm-count").textContent = counted(alarms.raised + alarms.silent, "alarm");
+  const isAllOwed = drops?.lost === 0 && drops.to_backfill >= lost.unacknowledged;
   if (!healthy) showState("bad", "not healthy");
-  else if (lost.unacknowledged > 0) showState("bad", lost.dropping > 0 ? "dropping messages" : "messages lost");
+  else if (lost.unacknowledged > 0 && lost.dropping > 0) showState("bad", "dropping messages");
+  else if (lost.unacknowledged > 0) showState("bad", isAllOwed ? "backfill pending" : "messages lost");
   else if (problems.length > 0) showState("warn", "needs attention");
   else showState("good", "healthy");
   showProblems(problems, incidents, view.id === "health");
