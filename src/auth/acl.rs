@@ -232,17 +232,6 @@ impl Acl {
         self.of_user(client).is_some_and(|own| own.resources.deny(Resource::Queue, name))
     }
 
-    /// Whether a user's own lines are those of a worker or a subscriber: they let it read a queue, or they let it
-    /// read topics and publish to none.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_consumer(&self, user: &str) -> bool {
-        let gives = |rules: &RuleSet, access| rules.list.iter().any(|line| line.access.includes(access));
-        self.users.get(user).is_some_and(|own| {
-            own.resources.allow_reading_a_queue() || !gives(own, Access::WRITE) && gives(own, Access::READ)
-        })
-    }
-
     /// Whether the rules let `client` write every queue, whatever its name.
     #[must_use]
     pub fn may_write_every_queue(&self, client: Identity<'_>) -> bool {
@@ -304,6 +293,16 @@ impl Acl {
 #[must_use]
 pub fn may_read_everything(acl: &Acl, client: Identity<'_>) -> bool {
     acl.gives_everything(client, Access::READ)
+}
+
+/// Whether a user's own lines are those of a worker or a subscriber: they let it read a queue, or they let it
+/// read topics and publish to none.
+#[must_use]
+pub fn is_consumer(acl: &Acl, user: &str) -> bool {
+    let gives = |rules: &RuleSet, access| rules.list.iter().any(|line| line.access.includes(access));
+    acl.users.get(user).is_some_and(|own| {
+        own.resources.allow_reading_a_queue() || !gives(own, Access::WRITE) && gives(own, Access::READ)
+    })
 }
 
 impl RuleSet {

@@ -26,7 +26,7 @@ mod words;
 
 use std::fmt;
 
-pub use acl::{Acl, AclLine, Whose, may_read_everything};
+pub use acl::{Acl, AclLine, Whose, is_consumer, may_read_everything};
 pub use address::{Network, address_of, is_local_peer};
 pub use bans::{BANS_MAX, Banned, Bans};
 pub use denials::{Denial, Denials, Denied, Report, SharedLimit, Unlisted};

@@ -110,7 +110,7 @@ pub use insight::figures::WantedFigures;
 pub use insight::inventory::{BindingView, ExchangeView, SessionView, TopicView};
 pub use insight::status::{BrokerStatus, QueueStatus};
 pub use insight::taps::Seen;
-pub use insight::topics::LastMessage;
+pub use insight::topics::{LastMessage, last_publisher};
 pub use insight::trace::{Publisher, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch};
 pub use ledger::budget::FlashBudget;
 pub use ledger::gate::{Gate, HoldsGates};

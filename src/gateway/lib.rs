@@ -48,15 +48,12 @@ use connections::{Connections, Endpoint, NO_DEADLINE, Pause};
 use deadlines::Deadlines;
 pub use departed::DepartedPublishers;
 pub use direct_publish::{AcceptedPublish, DirectPublish, PublishRefused, accept_publish};
-pub use gatewayd_ingest::{UnreadableTopic, UnreadableTopics};
 pub use health::CollectionHealth;
 use insight::Insight;
 pub use insight::View;
 pub use insight::acknowledgements::Acknowledgements;
 pub use insight::client_errors::{ClientErrorLog, ErrorLines};
-pub use insight::device_evidence::{
-    DeviceEvidence, Heard, ListedError, PublisherNames, Visit, uplinks_forwarding,
-};
+pub use insight::device_evidence::*;
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
     fill, full_in_s, is_certificate_ending,
@@ -91,7 +88,6 @@ use services::Setup;
 pub use services::captions::{CaptionService, NotKept, caption_as_toml, overridden_settings, tile_id};
 pub use services::displays::{DisplayChoice, Displays};
 pub use services::drivers::DriverCalls;
-pub use services::misreadings::misreading_problem;
 pub use services::readings::collections::{
     LogState, check_series_transaction, collection_rules, default_limits, reconcile_series,
     reconcile_series_age, series_options,
@@ -106,7 +102,6 @@ pub use services::setpoints::replies::{CommandRejection, SetpointOutput};
 pub use services::sites::own_report::OwnReports;
 pub use services::sites::report::{REPORT_BYTES_MAX, parse_loss_receipt, parse_report};
 pub use services::sites::{SiteCommands, SiteQueries, Sites};
-pub use services::unwatched::unwatched_problem;
 pub use services::uplinks::{escalation_counts, is_replayed, prepare_replay, skipped_messages};
 pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
 pub use services::{ServiceContext, ServiceEvent, Services};

@@ -208,16 +208,15 @@ impl fmt::Debug for SeenTopics {
     }
 }
 
-impl LastMessage {
-    /// The interface, the user and the client identifier of its publisher. `None` if there was no room for them.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn publisher(&self) -> Option<(Interface, Option<&str>, &str)> {
-        let LastPublisher { interface, user_bytes, names } = self.publisher.as_ref()?;
-        let (user, client) = names.split_at_checked(user_bytes.unwrap_or(0).into())?;
-        Some((*interface, user_bytes.map(|_| user), client))
-    }
+/// The interface, the user and the client identifier of a message's publisher. `None` if there was no room for them.
+#[must_use]
+pub fn last_publisher(last: &LastMessage) -> Option<(Interface, Option<&str>, &str)> {
+    let LastPublisher { interface, user_bytes, names } = last.publisher.as_ref()?;
+    let (user, client) = names.split_at_checked(user_bytes.unwrap_or(0).into())?;
+    Some((*interface, user_bytes.map(|_| user), client))
+}
 
+impl LastMessage {
     /// `bytes` is the memory of all publishers.
     #[inline(never)]
     fn replace_publisher(
@@ -292,7 +291,7 @@ mod tests {
         let mut note = |topic: &str, username, client_identifier: &str| {
             let source = (Interface::Mqtt, Identity { username, client_identifier });
             topics.note(Mono::ZERO, &message(topic, 1), Some(source), MEMORY_MAX);
-            let (_, user, client) = topics.get(topic)?.publisher()?;
+            let (_, user, client) = last_publisher(topics.get(topic)?)?;
             Some((user.map(str::to_owned), client.to_owned()))
         };
         for (user, client) in [(Some("ab"), "c"), (Some("a"), "bc"), (None, "abc"), (Some(""), "abc")] {

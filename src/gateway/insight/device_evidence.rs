@@ -6,19 +6,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use gatewayd_auth::{Identity, Role, Users, address_of};
+use gatewayd_auth::{Identity, Role, Users, address_of, is_consumer};
 use gatewayd_base::message::is_reserved;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Now, Wall};
-use gatewayd_broker::LastMessage;
+use gatewayd_broker::{LastMessage, last_publisher};
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::{Client, ClientError, DeviceTopic, Disconnect, Selection};
+use gatewayd_ingest::DATABASE_TOPICS;
+pub use gatewayd_ingest::{UnreadableTopic, UnreadableTopics};
 
 use super::View;
 use super::device_topics::{SPARKPLUG, is_housekeeping};
 use super::trace::spool_owner;
 use super::unstored::{is_unstored_reading, taken_filters};
 use crate::Gateway;
+pub use crate::services::misreadings::misreading_problem;
+pub use crate::services::unwatched::unwatched_problem;
 
 /// What the verdicts need to know of the settings.
 #[derive(Debug, Default)]
@@ -59,7 +63,7 @@ impl<'a> Heard<'a> {
     /// The user that has published it. It only decides which topics are one device, so it needs no role.
     #[must_use]
     pub fn user(self) -> Option<&'a str> {
-        self.0.publisher()?.1
+        last_publisher(self.0)?.1
     }
 
     #[must_use]
@@ -158,7 +162,7 @@ impl<'a> DeviceEvidence<'a> {
     /// The client that has published a message. `None` for the gateway's own messages.
     #[must_use]
     pub fn publisher(&self, heard: Heard<'a>) -> Option<PublisherNames<'a>> {
-        let (interface, user, client) = heard.0.publisher().filter(|_| self.is_operator())?;
+        let (interface, user, client) = last_publisher(heard.0).filter(|_| self.is_operator())?;
         (!interface.is_own()).then_some((user, client))
     }
 
@@ -171,12 +175,13 @@ impl<'a> DeviceEvidence<'a> {
     /// Whether a topic without stored readings seems to be that of a device, and not a command or a worker's result.
     #[must_use]
     pub fn brings_readings(&self, topic: &str, heard: Heard<'_>) -> bool {
-        let is_of_program = heard.0.publisher().is_some_and(|(interface, user, _)| {
+        let is_of_program = last_publisher(heard.0).is_some_and(|(interface, user, _)| {
             interface.is_own() || user.is_some_and(|user| self.is_no_device(user))
         });
         if self.is_routed(topic) {
-            // Most topics of Sparkplug never get a series of their own.
-            return !is_of_program && !is_housekeeping(topic) && !topic.starts_with(SPARKPLUG);
+            // The readings of a write to a database, and of most topics of Sparkplug, are filed under other topics.
+            let is_filed_elsewhere = topic.starts_with(DATABASE_TOPICS) || topic.starts_with(SPARKPLUG);
+            return !is_of_program && !is_filed_elsewhere && !is_housekeeping(topic);
         }
         !is_of_program
             && is_unstored_reading(&self.view.insight.device_settings.taken_filters, topic, heard.0)
@@ -204,7 +209,7 @@ impl<'a> DeviceEvidence<'a> {
     #[must_use]
     pub fn is_no_device(&self, user: &str) -> bool {
         self.view.insight.device_settings.staff.contains(user)
-            || self.view.acl.is_some_and(|acl| acl.is_consumer(user))
+            || self.view.acl.is_some_and(|acl| is_consumer(acl, user))
     }
 
     /// When a reload last changed the password of a user, or removed the user.

@@ -171,7 +171,8 @@ impl<'a> Site<'a> {
             self.clients.blamed.keys().map(|name| self.group(name)).filter(|group| group.topics.is_empty());
         let readable = Group::all(self.topics).filter(|group| self.facts.readable(*group).next().is_some());
         let wanted = readable.chain(newcomers).filter(|group| is_wanted(*group));
-        let mut rows: Vec<_> = wanted.map(|group| (self.judge(group).verdict(), group.name)).collect();
+        let mut rows = Vec::with_capacity(self.topics.len() + self.clients.blamed.len());
+        rows.extend(wanted.map(|group| (self.judge(group).verdict(), group.name)));
         rows.compact_sort();
         rows
     }

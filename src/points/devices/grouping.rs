@@ -75,7 +75,10 @@ impl<'a> DeviceFacts<'a> {
             }
         }
         self.join_stray_topics(&mut topics);
-        topics.compact_sort_by_key(|topic| topic.device);
+        // Without a login for each device they are in order already, and a sort takes memory.
+        if !topics.is_sorted_by_key(|topic| topic.device) {
+            topics.compact_sort_by_key(|topic| topic.device);
+        }
         topics
     }
 

@@ -127,6 +127,9 @@ fn a_dead_device_keeps_its_page_after_a_restart_and_a_driver_has_its_own_words()
     daemon.configure(&crate::drivers::answering(&daemon, r#"{"_problem": "the probe is dry"}"#));
     daemon.start_listening();
     Client::new(&daemon).publish("sensors/hall", r#"{"value":21.5}"#);
+    assert_eq!(Request::new("POST", "/write?db=plant").body("flow v=1").send(&daemon).status, 204);
+    expect_shown(&daemon, "influx/plant/flow", &["verdict ok"]);
+    assert!(!done(&daemon, &["device", "ls"]).contains("influx/plant "));
     daemon.terminate();
     daemon.start_listening();
     expect_shown(&daemon, "sensors/hall", &["unknown", "since the gateway started", r#"{"value":21.5}"#]);
