@@ -187,8 +187,21 @@ const BROKER_EDGES: [(&str, &[&str]); 10] = [
     ("recovery", &["terms", "ledger", "context", "queue", "session", "named", "backlog"]),
 ];
 
-/// Files in those folders that name `Broker` and so reach all of it, with the reason. Remove rows; do not add
-/// any.
+/// What each folder of `src/uplink` may use. `calls`, `compat` and `lib.rs` stand above them all.
+const UPLINK_EDGES: [(&str, &[&str]); 9] = [
+    ("terms", &[]),
+    ("link", &["terms"]),
+    ("context", &["terms", "link"]),
+    ("connect", &["terms", "link", "context"]),
+    ("alarms", &["terms", "context"]),
+    ("send", &["terms", "link", "context", "connect", "alarms"]),
+    ("receive", &["terms", "link", "context", "connect"]),
+    ("replay_job", &["terms", "context"]),
+    ("machine", &["terms", "link", "context", "connect", "alarms", "send", "receive", "replay_job"]),
+];
+
+/// Files in the broker's folders that name `Broker` and so reach all of it, with the reason. Remove rows; do
+/// not add any.
 const UPWARD: &[(&[&str], &str)] = &[(
     &["recovery/mod", "recovery/chunks", "recovery/replays", "recovery/rewrite", "recovery/series"],
     "recovery builds the broker, or writes all of it anew",
@@ -377,7 +390,7 @@ fn some_crates_use_only_parts_of_others() {
 #[test]
 fn the_tables_have_no_circle_and_no_edge_between_protocols() {
     let protocols = ["mqtt", "amqp091", "amqp10", "redis"];
-    for rows in [PROTOCOLS.rows, CODECS.rows, SERIES.rows, &BROKER_EDGES] {
+    for rows in [PROTOCOLS.rows, CODECS.rows, SERIES.rows, &BROKER_EDGES, &UPLINK_EDGES] {
         for (at, (module, uses)) in rows.iter().enumerate() {
             for used in *uses {
                 let is_below = rows[at..].iter().any(|(name, _)| name == used);
@@ -407,11 +420,7 @@ fn folders_of_the_broker_use_only_those_below_them() {
         let (_, uses) =
             BROKER_EDGES.iter().find(|(known, _)| *known == folder).expect("a row in BROKER_EDGES");
         let allowed = [&[folder, "mutation", "compat"], *uses].concat();
-        let up = "super::".repeat(name.trim_end_matches("/mod").split('/').count());
-        let code: Vec<_> = file.code().take(file.lines_before_tests()).map(|(_, line)| line).collect();
-        let code = code.join(" ");
-        let mut used = after(&code, "crate::").chain(after(&code, &up)).flat_map(group);
-        if used.any(|path| !is_within(&path, &allowed)) || has_word(&code, "Broker") {
+        if file.uses_other_than(&allowed).is_some() || has_word(&file.code_before_tests(), "Broker") {
             upward.insert(name.to_owned());
         }
     }
@@ -424,6 +433,22 @@ fn folders_of_the_broker_use_only_those_below_them() {
     );
     assert!(mended.is_empty(), "{mended:?} point upward no more: remove them from UPWARD");
     assert!(at_root <= 10, "src/broker has {at_root} files at its root: put the new one into a folder");
+}
+
+#[test]
+fn folders_of_the_uplink_use_only_those_below_them() {
+    for file in rust_files("src/uplink") {
+        let folder = file.module();
+        if ["calls", "compat", "lib"].contains(&folder) {
+            continue;
+        }
+        let Some((_, uses)) = UPLINK_EDGES.iter().find(|(known, _)| *known == folder) else {
+            panic!("{}: put it into a folder of UPLINK_EDGES", file.path);
+        };
+        if let Some(used) = file.uses_other_than(&[&[folder], *uses].concat()) {
+            panic!("{}: {folder} may not use {used}. {MEND}", file.path);
+        }
+    }
 }
 
 #[test]
@@ -761,6 +786,19 @@ impl Source {
             let by_steps = after(line, &up).filter(|rest| !rest.starts_with("super::")).flat_map(group);
             by_name.chain(by_steps).map(|used| (number, used)).collect::<Vec<_>>()
         })
+    }
+
+    /// The code before the tests as one line, so that an import of several lines is read whole.
+    fn code_before_tests(&self) -> String {
+        self.code().take(self.lines_before_tests()).map(|(_, line)| line).collect::<Vec<_>>().join(" ")
+    }
+
+    /// The first path from the crate's root that the code before the tests uses outside `allowed`.
+    fn uses_other_than(&self, allowed: &[&str]) -> Option<String> {
+        let up = "super::".repeat(self.path_in_crate().trim_end_matches("/mod.rs").split('/').count());
+        let code = self.code_before_tests();
+        let mut used = after(&code, "crate::").chain(after(&code, &up)).flat_map(group);
+        used.find(|path| !is_within(path, allowed))
     }
 
     fn lines_before_tests(&self) -> usize {

@@ -8,13 +8,17 @@ use gatewayd_broker::Broker;
 use gatewayd_config::uplink::{Protocol, Transport, Uplink, Url};
 use gatewayd_config::{Config, SiteConfig, UplinkSettings};
 
-use link::Adapter;
-pub use link::{Command, Link, LinkEvent, Wire};
-
-use crate::advice::Advice;
+use crate::Uplinks;
+use crate::calls::by_hand::ParkRefused;
+use crate::calls::control::{ProbeKind, UplinkControl};
+use crate::context::Context;
+use crate::link::advice::Advice;
 use crate::link::smtp::SmtpLink;
 use crate::link::{LinkFactory, LinkSetup, Offer, Step, Token, http};
-use crate::{Arrival, Context, Order, ParkRefused, ProbeKind, Replay, UplinkControl, Uplinks};
+use crate::terms::forwarded::Arrival;
+use crate::terms::{Order, Replay};
+use link::Adapter;
+pub use link::{Command, Link, LinkEvent, Wire};
 
 /// The functions that depend on a protocol. The gateway supplies them.
 #[derive(Clone, Copy, Debug)]
@@ -185,7 +189,7 @@ impl Uplinks {
         let Some(job) = job else { return };
         job.note_spooled(page.len() as u64, next);
         for (offset, message) in page {
-            crate::replay::spool_message(context, &asked.collection, offset, message);
+            crate::replay_job::readings::spool_message(context, &asked.collection, offset, message);
         }
         machine.saved.write(context);
         machine.poll_replay_jobs(context);

@@ -1,100 +1,81 @@
 //! Uplinks and bridges: durable store-and-forward to another broker or to an HTTP or mail server, as a machine
 //! without I/O.
 //!
-//! Messages wait in a spool of the broker. `lanes` chooses the next one, `parcel` groups them, `packing` gives
-//! them their form, `sender` keeps them until the far end has answered, and a [`link`] speaks the protocol.
-//! `pace` limits the speed, and `objections` holds what the far end did not take. `connector` connects and
-//! backs off, `receiver` publishes what the far end sends, `sources` feeds the spool from named queues, and
-//! `machine` joins them for one uplink. `shaping` makes the bodies of webhooks, and `alarms` restates an alarm
-//! that an older message has followed. `resend` gives a remote broker the retained values again. `escalation` holds
-//! alarms back for a second person. `missed` tells what the spool has dropped, and a `replay_job` sends its `selection`
-//! from a collection, for `replay` or `backfill`.
+//! Messages wait in a spool of the broker. Each folder uses only those before it in this table, as `tests/tidy.rs` checks:
+//!
+//! | folder | job |
+//! |---|---|
+//! | `terms` | shared types, and the marks and headers of a message |
+//! | [`link`] | speaks one protocol on one connection |
+//! | `context` | what the parts of an uplink borrow for a call; parcels, line protocol and the bodies of webhooks |
+//! | `connect` | connects and backs off |
+//! | `alarms` | restates an alarm that an older message has followed, and holds alarms back for escalation |
+//! | `send` | chooses, batches and paces messages, and keeps them until the far end has answered |
+//! | `receive` | publishes what the far end sends |
+//! | `replay_job` | sends stored readings again, for a replay or a backfill |
+//! | `machine` | joins these parts for one uplink, with its saved state, status and reports |
+//! | `calls` | the calls of [`Uplinks`] that are not in this file |
 //!
 //! The driver reports what happens to a connection with [`Uplinks::handle`], calls [`Uplinks::poll`] in every
 //! round, and does what [`Uplinks::poll_output`] says.
 
-mod advice;
 mod alarms;
-mod backfill;
-mod by_hand;
-mod clock_wait;
+mod calls;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
-mod connector;
-mod control;
-mod diagnosis;
-mod discards;
-mod escalation;
-mod estimates;
-mod forwarded;
-mod lag;
-mod lanes;
-mod line_protocol;
+mod connect;
+mod context;
 pub mod link;
 mod machine;
-mod missed;
-mod moving;
-mod objections;
-mod pace;
-mod packing;
-mod parcel;
-mod postponed;
-mod reason;
-mod receiver;
-mod refused_logins;
-pub mod replay;
+mod receive;
 mod replay_job;
-mod reporting;
-mod rerouted;
-mod resend;
-mod saved_state;
-mod seen;
-mod selection;
-mod sender;
-mod shaping;
-mod sources;
-mod status;
+mod send;
+mod terms;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use advice::test_advice;
-pub use by_hand::ParkRefused;
-pub use connector::{STEP_TIMEOUT, printable};
-pub use control::{ProbeKind, UplinkControl};
-pub use diagnosis::{Diagnosis, diagnoses};
-pub use discards::{DiscardKind, Discards, discards};
-use escalation::Escalation;
-pub use escalation::{EscalationCounts, MuteLookup, UplinkEscalation};
-use estimates::Estimates;
-pub use forwarded::{Arrival, payload_tags, provenance};
-use line_protocol::Lines;
-use link::websocket::WebSocketLink;
-use link::{Link, LinkFactory, LinkSetup, Step};
-use machine::Machine;
-pub use moving::MoveRefused;
-pub use reason::Reason;
-pub use replay_job::replay_awaits_flush;
-pub use reporting::{Listening, ReportBody, UplinkReports};
-use resend::Resend;
-pub use saved_state::Replay;
-use saved_state::SavedState;
-pub use seen::SeenIds;
-use sender::Confirmations;
-pub use status::{State, skipped_messages};
+use alarms::escalation;
+use alarms::escalation::Escalation;
+pub use alarms::escalation::{EscalationCounts, MuteLookup};
+pub use calls::by_hand::ParkRefused;
+pub use calls::control::{ProbeKind, UplinkControl};
+pub use calls::diagnosis::{Diagnosis, diagnoses};
+pub use calls::escalation::UplinkEscalation;
+pub use calls::moving::MoveRefused;
+pub use calls::replay::replay_awaits_flush;
+pub use calls::reports::UplinkReports;
+pub use calls::{discards, skipped_messages};
+pub use connect::STEP_TIMEOUT;
+pub use context::Context;
+pub use context::discards::{DiscardKind, Discards};
+use context::{Shared, UplinkContext};
+use link::Step;
+pub use link::advice::test_advice;
+use machine::open_alarms::send_open_alarms;
+pub use machine::reporting::{Listening, ReportBody};
+use machine::resend::Resend;
+pub use machine::status::State;
+use machine::{Machine, saved_state};
+use replay_job::selection;
+use send::Confirmations;
+use send::estimates::Estimates;
+pub use terms::forwarded::{Arrival, payload_tags, provenance};
+pub use terms::reason::{Reason, printable};
+pub use terms::seen::SeenIds;
+pub use terms::{Dial, Order, Protocols, Replay, UplinkOutput};
 
-use gatewayd_auth::{Acl, Denials};
+pub use calls::replay;
 use gatewayd_base::invariant::Sure;
-use gatewayd_base::message::{Message, Value};
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker as broker;
 use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{
-    self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolAccounts, SpoolBypass,
-    SpoolIndex, SpoolPlan,
+    Broker, Delivery, QueueBounds, Settlement, SpoolAccounts, SpoolBypass, SpoolIndex, SpoolPlan,
 };
-use gatewayd_config::uplink::{BridgeTopic, Markup, Transport, Uplink, Url};
+use gatewayd_config::uplink::{BridgeTopic, Uplink};
 use gatewayd_config::{Config, Overflow, UplinkSettings};
 use gatewayd_documents::UplinkStatus;
 use gatewayd_ingest::Route;
@@ -107,21 +88,6 @@ const REMOVED_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 const UNSENT_MESSAGES_MAX: usize = 8;
 const UNSENT_SPARE_BYTES: usize = 8 << 20;
 
-/// One attempt to connect, and its connection. Unique for the life of the process.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Dial(pub u64);
-
-/// A request of the uplinks to their driver.
-#[derive(Debug)]
-pub enum UplinkOutput {
-    /// Resolve the host anew, connect, and shake hands if the URL asks for TLS.
-    Connect { dial: Dial, uplink: String, url: Url },
-    /// Send these last bytes if that takes no time, then close.
-    Close { dial: Dial, farewell: OutputBuffer },
-    /// Write a line to the log, as a warning if `troubled` is set.
-    Notice { troubled: bool, line: String },
-}
-
 /// An event on a connection, as the driver reports it.
 #[derive(Clone, Copy, Debug)]
 pub enum DialEvent<'a> {
@@ -131,38 +97,6 @@ pub enum DialEvent<'a> {
     /// So many bytes of [`Uplinks::output`] have left.
     Sent(usize),
     Failed(&'a str),
-}
-
-/// An operator's command to an uplink.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Order {
-    /// Disconnect and keep spooling, also across restarts.
-    Pause,
-    Resume,
-    /// Connect and send now; with `parked`, the parked messages too.
-    Flush {
-        parked: bool,
-    },
-    /// Start a replay in place of the one that runs, or end that one.
-    Replay(Option<Replay>),
-    /// Move the spool of an uplink that is no longer configured to the uplink of this name.
-    Move(String),
-}
-
-/// Reads the headers of a message, whichever protocol has brought it. The gateway supplies the function.
-#[derive(Clone, Copy, Debug)]
-pub struct Protocols {
-    pub header: fn(&Message, &str) -> Option<Value>,
-}
-
-/// The parts of the gateway that the uplinks borrow for one call.
-#[derive(Debug)]
-pub struct Context<'a> {
-    pub now: Now,
-    pub broker: &'a mut Broker,
-    pub acl: Option<&'a Acl>,
-    pub denials: &'a Denials,
-    pub flash_works: bool,
 }
 
 /// All uplinks and bridges.
@@ -181,41 +115,6 @@ struct Entry {
     config: UplinkSettings,
     spool: SpoolIndex,
     machine: Machine,
-}
-
-/// The state that all uplinks share.
-#[derive(Debug)]
-struct Shared {
-    gateway_id: String,
-    labels: BTreeMap<String, String>,
-    message_bytes_max: usize,
-    protocols: Protocols,
-    links: Box<dyn LinkFactory>,
-    lines: Lines,
-    random: Random,
-    outputs: VecDeque<UplinkOutput>,
-    last_number: u64,
-    /// An uplink waits for the body of a status report.
-    awaits_report: bool,
-}
-
-/// The references that the parts of one uplink need during one call.
-struct UplinkContext<'a> {
-    now: Now,
-    broker: &'a mut Broker,
-    acl: Option<&'a Acl>,
-    denials: &'a Denials,
-    flash_works: bool,
-    config: &'a UplinkSettings,
-    spool: SpoolIndex,
-    shared: &'a mut Shared,
-}
-
-impl UplinkContext<'_> {
-    /// Settles deliveries, each given by its queue and its tag.
-    fn settle(&mut self, deliveries: impl Iterator<Item = (QueueIndex, u64)>, settlement: Settlement) {
-        self.broker.settle_deliveries(self.now, deliveries, settlement);
-    }
 }
 
 impl Uplinks {
@@ -251,7 +150,7 @@ impl Uplinks {
             entry.configure(context, &mut self.shared, settings.cloned());
             entry.configure_escalation(context, &mut self.shared);
             let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
-            alarms::send_open_alarms(context, &mut machine.saved);
+            send_open_alarms(context, &mut machine.saved);
         }
         self.note_held_alarms(context.broker);
     }
@@ -411,7 +310,7 @@ impl Uplinks {
     #[must_use]
     pub fn is_connected(&self, name: &str) -> bool {
         let connection = self.entries.get(name).and_then(|entry| entry.machine.connector.connection.as_ref());
-        connection.is_some_and(connector::Connection::is_ready)
+        connection.is_some_and(connect::Connection::is_ready)
     }
 
     /// The topic under `$SYS` of each uplink, with 1 while its link works and else 0.
@@ -496,77 +395,6 @@ impl Entry {
         let connected_only = config.forwarding.connected_only.iter().map(|filter| filter.as_str().into());
         context.broker.set_bypass_filters(context.spool, connected_only.collect());
         self.config = config;
-    }
-}
-
-impl Shared {
-    /// A new number for a connection or a consumer.
-    const fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
-    }
-
-    /// Decodes an uplink's saved state. If it is unreadable, the log gets a warning and the uplink starts
-    /// with the defaults, so that its spool is still forwarded.
-    fn read_saved_state(&mut self, name: &str, stored: &[u8]) -> SavedState {
-        SavedState::read(stored).unwrap_or_else(|error| {
-            let error = printable(&error.to_string());
-            let line = format!(
-                "{name}  its saved state is unreadable ({error}): a pause or a replay is forgotten, \
-                 and losses may be reported again; repeat `gatewayd uplink pause {name}` or \
-                 `gatewayd replay` if needed"
-            );
-            self.outputs.push_back(UplinkOutput::Notice { troubled: true, line });
-            SavedState::default()
-        })
-    }
-
-    /// A new link for a URL. `seed` decides the masks of a WebSocket.
-    fn open_link(
-        &self,
-        uplink: &Uplink,
-        transport: &Transport,
-        url: &Url,
-        is_probe: bool,
-        seed: u64,
-    ) -> Box<dyn Link> {
-        let Self { gateway_id, message_bytes_max, .. } = self;
-        let setup = LinkSetup { uplink, url, gateway_id, message_bytes_max: *message_bytes_max, is_probe };
-        let link = self.links.open(transport, setup);
-        if url.is_websocket() { Box::new(WebSocketLink::new(link, url, seed)) } else { link }
-    }
-
-    /// The message with the body that `json` or e-mail asks for; `None` if the payload is sent as it is.
-    fn shaped(&self, config: &UplinkSettings, message: &Message) -> Option<Message> {
-        if !config.transport.is_shaped() {
-            return None;
-        }
-        let Self { gateway_id, labels, protocols, .. } = self;
-        let first_gateway = protocols.first_gateway(message);
-        let site = first_gateway.as_ref().unwrap_or(gateway_id);
-        let subject = shaping::Subject {
-            markup: Markup::None,
-            time_zone: config.time_zone.as_ref(),
-            message,
-            arrival: protocols.arrival(message),
-            gateway_id,
-            site,
-            labels,
-        };
-        let body = match &config.transport {
-            Transport::Http(http) => {
-                shaping::Subject { markup: http.markup, ..subject }.shaped(http.json.as_ref()?)
-            }
-            Transport::Smtp(mail) => subject.mail(mail),
-            Transport::Amqp091 | Transport::Amqp10 | Transport::Mqtt5 | Transport::Mqtt311 => return None,
-        };
-        // The exchange holds the recipient of a postponed mail.
-        let exchange = message.exchange.clone();
-        Some(Message { address: message.address.clone(), body: body.into(), exchange, ..Message::default() })
-    }
-
-    fn has_passed_here(&self, message: &Message) -> bool {
-        self.protocols.path_of(message).is_some_and(|path| path.split(',').any(|id| id == self.gateway_id))
     }
 }
 

@@ -1,42 +1,12 @@
-//! Sends the open alarms to an uplink that did not carry their topics when they were raised.
+//! Finds the open alarms among the retained messages.
 
 use std::ops::Bound;
 
 use gatewayd_base::message::Message;
-use gatewayd_base::topic::matches_text;
-use gatewayd_broker::SpoolLane;
 use gatewayd_documents::{AlarmEvent, AlarmMessage};
 
-use crate::UplinkContext;
-use crate::resend::is_from_other_gateway;
-use crate::saved_state::SavedState;
-
-/// Spools the open alarms that only the uplink's new filters match. The filters are saved in the same batch, so this
-/// happens once, whether a reload or a start has brought them.
-pub(crate) fn send_open_alarms(context: &mut UplinkContext<'_>, saved: &mut SavedState) {
-    let config = context.config;
-    let filters: Vec<String> = config.filters().filter(|_| config.enabled).map(str::to_owned).collect();
-    if saved.filters.as_ref() == Some(&filters) {
-        return;
-    }
-    let former = saved.filters.replace(filters.clone());
-    saved.write(context);
-    // Earlier releases saved no filters, and an upgrade must not page anybody again.
-    let Some(former) = former else { return };
-    if config.forwarding.resend_retained || config.escalate_after.is_some() {
-        // The alarms come among the retained values or by escalation, and must not page anybody twice.
-        return;
-    }
-
-    let carries = |filters: &[String], topic: &str| filters.iter().any(|filter| matches_text(filter, topic));
-    let alarms = open_alarms(context, &|topic| carries(&filters, topic) && !carries(&former, topic));
-    for Message { address, body, properties, .. } in alarms {
-        // The copy counts as received now, since an alarm may be open for longer than `age_max`.
-        let copy =
-            Message { body, properties, retain: true, ..Message::received(context.now, &address, &[]) };
-        context.broker.add_to_spool(context.now, context.spool, SpoolLane::Live, copy);
-    }
-}
+use crate::context::UplinkContext;
+use crate::context::filters::is_from_other_gateway;
 
 /// The retained messages of the open alarms whose topics are wanted, and which this uplink may send.
 pub(crate) fn open_alarms(context: &UplinkContext<'_>, is_wanted: &dyn Fn(&str) -> bool) -> Vec<Message> {

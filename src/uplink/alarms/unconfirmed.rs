@@ -13,9 +13,10 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, MemoGroup, MemoOwner, MemoSpace, SpoolLane};
 
-use super::{Key, Keys, has_parked, is_deletion, rank_of, ranked};
-use crate::UplinkContext;
-use crate::sender::{has_no_form, is_too_late};
+use super::{Key, Keys, has_parked, rank_of, ranked};
+use crate::context::UplinkContext;
+use crate::context::filters::is_too_late;
+use crate::terms::marks::{has_no_form, is_deletion};
 
 /// The memos of all uplinks.
 const MEMOS: RangeInclusive<u64> = MemoGroup::UnconfirmedAlarms.memos();

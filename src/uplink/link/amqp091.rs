@@ -10,21 +10,22 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use self::properties::{choose, fingerprint, sent_at, write_headers};
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_AMQP091, swap_separators};
 use gatewayd_base::time::{Mono, Now};
+use gatewayd_codec::amqp091 as codec;
 use gatewayd_codec::amqp091::method::{basic, channel, confirm, connection, exchange, queue};
 use gatewayd_codec::amqp091::{
-    self as codec, Arguments, BasicProperties, Decoded, EncodeError, FieldTable, FieldTableBuilder,
-    FieldValue, Frame, FrameType, LongString, Method, PROTOCOL_HEADER, ProtocolError, ShortString,
+    Arguments, BasicProperties, Decoded, EncodeError, FieldTable, FieldTableBuilder, FieldValue, Frame,
+    FrameType, LongString, Method, PROTOCOL_HEADER, ProtocolError, ShortString,
 };
 use gatewayd_config::uplink::{Auth, Uplink, Url};
 
-use self::properties::{choose, fingerprint, sent_at, write_headers};
 use super::{
     COMMANDS_IN_FLIGHT, Command, Failure, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token,
     UNNAMED_COMMAND, Verdict, Wire,
 };
-use crate::receiver::never_expires;
+use crate::terms::never_expires;
 
 const CHANNEL: u16 = 1;
 /// A broker closes the channel of a user who may not write to the default exchange, so replies have their own.

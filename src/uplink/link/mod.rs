@@ -4,8 +4,10 @@
 //! spool, of lanes or of retries. Each connection gets a new link, so an answer on an old connection can
 //! never settle a message.
 
+pub(crate) mod advice;
 pub mod amqp091;
 pub mod amqp10;
+pub(crate) mod buffers;
 pub mod http;
 pub mod mqtt;
 mod retained;

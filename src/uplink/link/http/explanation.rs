@@ -4,7 +4,7 @@ use gatewayd_base::percent;
 use gatewayd_config::uplink::Url;
 use serde_json::Value;
 
-use crate::reason::HIDDEN;
+use crate::terms::reason::HIDDEN;
 
 /// Where services put their reason. Other members may repeat the request.
 const POINTERS: [&str; 6] = ["/errors/0", "/description", "/error/message", "/message", "/error", "/detail"];

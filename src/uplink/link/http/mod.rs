@@ -19,16 +19,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_codec::amqp091::{BasicProperties, ShortString};
-use gatewayd_config::uplink::{self as config, HttpSettings, Password, Uplink, Url, is_free_http_header};
-use response::{Body, Head};
+use gatewayd_config::uplink as config;
+use gatewayd_config::uplink::{HttpSettings, Password, Uplink, Url, is_free_http_header};
 use serde::de::IgnoredAny;
 
+use super::advice::Advice;
 use super::amqp091::Convert;
 use super::{
     CONTENT_ENCODING, Failure, FailureKind, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token,
     Verdict, Wire,
 };
-use crate::advice::Advice;
+use response::{Body, Head};
 
 const REQUEST_ADVICE: &str = "check the path in url, and token or user and password; no redirect is followed";
 pub(crate) const ADVICE: Advice = Advice {

@@ -1,7 +1,7 @@
 //! Why a mail server has refused something, and what the operator can do about it.
 
 use super::{Reply, State};
-use crate::advice::Advice;
+use crate::link::advice::Advice;
 
 const ADDRESS_ADVICE: &str = "check from and to, and that the server lets this user send such mail";
 

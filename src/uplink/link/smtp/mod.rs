@@ -22,20 +22,21 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-pub(crate) use cause::ADVICE;
-use cause::Cause;
 use gatewayd_base::message::rank::recipient_of;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::units::show_duration;
 use gatewayd_config::uplink::{MailSettings, Password, uses_starttls};
-pub use hello::ehlo_command;
-pub use reply::Reply;
 
 use super::{
     Diagnosis, Failure, FailureKind, Link, LinkEvent, LinkSetup, MissedRecipient, NO_ANSWER, Offer, Outcome,
     Outgoing, Step, Token, Verdict, Wire,
 };
-use crate::postponed::recipient_key;
+use crate::terms::marks::recipient_key;
+use crate::terms::reason::plain_response;
+pub(crate) use cause::ADVICE;
+use cause::Cause;
+pub use hello::ehlo_command;
+pub use reply::Reply;
 
 /// Begin the reason of a failure before STARTTLS, which the driver can report only as text.
 pub const AT_GREETING: &str = "greeting: ";
@@ -266,11 +267,6 @@ impl SmtpLink {
             wire.tell(LinkEvent::Answered(token, outcome));
         }
     }
-}
-
-/// The login as AUTH PLAIN sends it.
-pub(crate) fn plain_response(user: &str, password: &[u8]) -> String {
-    STANDARD.encode([b"\0", user.as_bytes(), b"\0", password].concat())
 }
 
 impl Link for SmtpLink {

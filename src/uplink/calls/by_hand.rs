@@ -1,0 +1,111 @@
+//! What an operator does with single messages: parks one, or sends one as a test.
+
+use std::borrow::Cow;
+
+use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::time::Now;
+use gatewayd_broker::{Settlement, SpoolAlarmQueue};
+use gatewayd_config::UplinkSettings;
+use gatewayd_config::uplink::Uplink;
+use gatewayd_documents::{AlarmMessage, AlarmSubject, UplinkStatus};
+
+use crate::context::Context;
+use crate::context::parcel::{Item, Load, Parcel, find_key};
+use crate::link::{HeaderValue, Offer, Outgoing};
+use crate::send::lanes::earlier_queue;
+use crate::send::objections::{can_park, park};
+use crate::terms::marks::short_id;
+use crate::{Uplinks, alarms};
+
+/// Why no message was parked.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ParkRefused {
+    NoSuchUplink,
+    NothingWaits,
+    /// The message is being read from flash.
+    NotInMemory,
+    /// The parking queue is full.
+    NoRoom,
+}
+
+impl Uplinks {
+    /// See [`crate::UplinkControl::park_next`].
+    pub(crate) fn park_by_hand(
+        &mut self,
+        context: &mut Context<'_>,
+        name: &str,
+    ) -> Result<UplinkStatus, ParkRefused> {
+        let entry = self.entries.get_mut(name).ok_or(ParkRefused::NoSuchUplink)?;
+        let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+        if context.broker.spool_account(context.spool).waiting == 0 {
+            return Err(ParkRefused::NothingWaits);
+        }
+        machine.close(context);
+        machine.wake(Some(context.now.mono));
+        let queues = context.broker.spool_queues(context.spool);
+        let has_ready = |queue: &_| context.broker.queue_facts(*queue).is_some_and(|facts| facts.ready > 0);
+        let alarms = context.broker.alarm_queue(context.spool);
+        let mut in_order =
+            queues.segments.iter().copied().chain(alarms).chain([queues.receipts, queues.replay]);
+        let first = in_order.find(has_ready).ok_or(ParkRefused::NothingWaits)?;
+        let queue = earlier_queue(context.broker, alarms, first);
+        let item = Item::take(context.now, context.broker, queue).ok_or(ParkRefused::NotInMemory)?;
+        let parcel = Parcel::of(item, context.now.mono);
+        if !can_park(context, Load::of(&parcel)) {
+            context.settle(parcel.tags(), Settlement::Release);
+            return Err(ParkRefused::NoRoom);
+        }
+        park(context, &parcel);
+        machine.sender.alarms.parked_by_hand(context, &alarms::of_parcel(&parcel));
+        *machine.sender.tally.parked.entry("refused").or_default() += 1;
+        machine.sender.flush(context.now.mono);
+        machine.poll(context);
+        Ok(machine.status(context.now, context.broker, context.spool, context.config))
+    }
+
+    /// Closes a connection to a web or mail server that awaits no answer, as its server may at any time. The next message opens another.
+    #[doc(hidden)]
+    pub fn close_idle_http(&mut self, context: &mut Context<'_>, name: &str) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+        let is_idle = machine.connector.ready().is_some_and(|connection| connection.link.may_be_closed());
+        if is_idle && !context.config.transport.has_broker() {
+            machine.lose_connection(context, "closed for a test");
+            machine.poll(context);
+        }
+    }
+
+    /// Gives `offer` a test alarm, in the form in which the uplink would send a real one.
+    pub(crate) fn with_test_alarm(
+        &self,
+        now: Now,
+        config: &UplinkSettings,
+        offer: impl FnOnce(&Outgoing<'_>) -> Offer,
+    ) -> Offer {
+        let gateway = &self.shared.gateway_id;
+        let topic = test_topic(config);
+        let subject = AlarmSubject::Series { rule: "test", topic: &topic, tags: Vec::new() };
+        let text = format!("test of uplink {}: an alarm would look like this", config.name);
+        let body = AlarmMessage::new(subject, "raised", "ok", now.wall.0.cast_signed(), &text).to_json();
+        let message = Message { assurance: Assurance::AtLeastOnce, ..Message::received(now, &topic, &body) };
+        let shaped = self.shared.shaped(config, &message);
+        let headers =
+            config.headers.iter().map(|(name, value)| (&**name, HeaderValue::Text(Cow::from(value))));
+        let outgoing = Outgoing {
+            message: shaped.as_ref().unwrap_or(&message),
+            key: &find_key(&topic, config, &[]),
+            id: short_id(format!("{gateway}/{}/test-{}", config.name, now.wall.0)),
+            headers: headers.collect(),
+            content_type: config.content_type.is_none().then_some("application/json"),
+            time_to_live_ms: None,
+            redelivered: false,
+        };
+        offer(&outgoing)
+    }
+}
+
+/// A topic that the uplink forwards and that no device has: a filter with `test` for its wildcards.
+pub(crate) fn test_topic(config: &Uplink) -> String {
+    let filter = config.filters().find(|filter| filter.contains(['+', '#']));
+    filter.unwrap_or("alarms/#").replace(['+', '#'], "test")
+}

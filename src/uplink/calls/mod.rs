@@ -1,0 +1,55 @@
+//! The calls of the gateway that concern all uplinks, or name one.
+
+pub(crate) mod by_hand;
+pub(crate) mod control;
+pub(crate) mod diagnosis;
+pub(crate) mod escalation;
+pub(crate) mod moving;
+pub mod replay;
+pub(crate) mod reports;
+
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::Broker;
+use gatewayd_config::SiteConfig;
+
+use crate::Uplinks;
+use crate::context::Context;
+use crate::context::discards::Discards;
+use crate::context::line_protocol::Take;
+
+impl Uplinks {
+    /// Has line protocol follow the routes of `config`, and the settings that the entries have.
+    pub(crate) fn prepare_lines(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take) {
+        let find = |name: &str| self.entries.get(name).map(|entry| (&entry.config, entry.spool));
+        self.shared.lines.configure(context, config, take, &find);
+    }
+}
+
+impl Uplinks {
+    /// Notes the alarms that have entered the spools. The gateway calls this before it closes their batch.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_alarms(&mut self, now: Now, broker: &mut Broker) {
+        self.take_diverted(now, broker);
+        for entry in self.entries.values_mut() {
+            entry.machine.sender.alarms.note_entered(now, broker, entry.spool);
+        }
+    }
+}
+
+/// What has been discarded lately, with the name of each uplink.
+pub fn discards(uplinks: &Uplinks, now: Mono) -> impl Iterator<Item = (&str, Discards)> {
+    let entries = uplinks.entries.iter();
+    entries.flat_map(move |(name, entry)| entry.machine.discards(now).map(|one| (name.as_str(), one)))
+}
+
+/// For each uplink, the messages of `connected_only` that it has not forwarded since the start.
+pub fn skipped_messages<'a>(
+    uplinks: &'a Uplinks,
+    broker: &'a Broker,
+) -> impl Iterator<Item = (&'a str, u64)> {
+    uplinks
+        .entries
+        .iter()
+        .map(|(name, entry)| (name.as_str(), entry.machine.sender.skipped(broker, entry.spool)))
+}

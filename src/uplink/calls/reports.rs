@@ -1,0 +1,92 @@
+//! The calls by which the gateway supplies status reports, and learns how long an uplink has listened.
+
+use std::time::Duration;
+
+use gatewayd_base::time::Mono;
+use gatewayd_documents::{Completeness, ConfirmedMessages};
+
+use crate::Uplinks;
+use crate::context::Context;
+use crate::machine::reporting::{Listening, ReportBody, Stage, report_key};
+use crate::terms::reason::Reason;
+
+/// The calls of [`Uplinks`] that concern status reports. It is a trait so that the frozen library does not gain them.
+pub trait UplinkReports {
+    /// True when an uplink waits for [`UplinkReports::send_reports`].
+    fn awaits_report(&self) -> bool;
+
+    /// Gives each uplink that waits for one the report that `make` returns for the uplink's interval and its account.
+    fn send_reports(
+        &mut self,
+        context: &mut Context<'_>,
+        make: &mut dyn FnMut(Duration, Completeness, ConfirmedMessages) -> ReportBody,
+    );
+
+    /// True when any uplink has the key `report`.
+    fn sends_reports(&self) -> bool;
+
+    /// The status has changed, so the next reports are sent early.
+    fn report_soon(&mut self, now: Mono);
+
+    /// The uplinks whose last report was not taken, each with the report's key and the reason.
+    fn refused_reports(&self) -> Vec<(&str, String, &Reason)>;
+
+    /// `None` unless an enabled uplink of this name receives.
+    fn listening(&self, now: Mono, name: &str) -> Option<Listening>;
+}
+
+impl UplinkReports for Uplinks {
+    #[inline]
+    fn awaits_report(&self) -> bool {
+        self.shared.awaits_report
+    }
+
+    fn send_reports(
+        &mut self,
+        context: &mut Context<'_>,
+        make: &mut dyn FnMut(Duration, Completeness, ConfirmedMessages) -> ReportBody,
+    ) {
+        self.shared.awaits_report = false;
+        for entry in self.entries.values_mut() {
+            let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+            if let (Stage::AwaitingBody, Some(interval)) = (machine.reporter.stage, context.config.report) {
+                let completeness =
+                    machine.completeness(context.now, context.broker, context.spool, context.config);
+                let mut confirmed = machine.sender.confirmations.report(context, completeness.until_ms);
+                let missed = machine.missed(context.broker, context.spool, context.config);
+                confirmed.backfill_from_ms =
+                    missed.iter().filter(|span| span.backfilled).map(|span| span.from_ms).min();
+                machine.send_report(context, make(interval, completeness, confirmed));
+                machine.poll(context);
+            }
+        }
+    }
+
+    fn sends_reports(&self) -> bool {
+        self.entries.values().any(|entry| entry.config.report.is_some())
+    }
+
+    fn report_soon(&mut self, now: Mono) {
+        for entry in self.entries.values_mut().filter(|entry| entry.config.report.is_some()) {
+            entry.machine.reporter.mark_outdated();
+            entry.machine.wake(Some(now));
+        }
+    }
+
+    fn refused_reports(&self) -> Vec<(&str, String, &Reason)> {
+        let refusals = self.entries.iter().filter_map(|(name, entry)| {
+            let reason = entry.config.report.and(entry.machine.reporter.refusal.as_ref())?;
+            let topic = format!("gateway/{}/status", self.shared.gateway_id);
+            Some((name.as_str(), report_key(&topic, &entry.config), reason))
+        });
+        refusals.collect()
+    }
+
+    fn listening(&self, now: Mono, name: &str) -> Option<Listening> {
+        let entry = self.entries.get(name).filter(|entry| entry.config.enabled && entry.config.receives())?;
+        let unproven = entry.machine.unproven_listening(now);
+        // Without heartbeats a quiet line gives no proof, so it is believed.
+        let believed = unproven.filter(|_| entry.config.heartbeat.is_zero()).unwrap_or_default();
+        Some(Listening { total: entry.machine.listened + believed, is_up: unproven.is_some() })
+    }
+}

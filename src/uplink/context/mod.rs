@@ -1,0 +1,124 @@
+//! What the parts of an uplink borrow for one call, and the parcels and bodies that they pass to each other.
+
+pub(crate) mod discards;
+pub(crate) mod filters;
+pub(crate) mod line_protocol;
+pub(crate) mod parcel;
+mod shaping;
+pub(crate) mod unsynced;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use gatewayd_auth::{Acl, Denials};
+use gatewayd_base::message::Message;
+use gatewayd_base::random::Random;
+use gatewayd_base::time::Now;
+use gatewayd_broker::{Broker, QueueIndex, Settlement, SpoolIndex};
+use gatewayd_config::UplinkSettings;
+use gatewayd_config::uplink::{Markup, Transport, Uplink, Url};
+
+use crate::link::websocket::WebSocketLink;
+use crate::link::{Link, LinkFactory, LinkSetup};
+use crate::terms::{Protocols, UplinkOutput};
+use line_protocol::Lines;
+
+/// The parts of the gateway that the uplinks borrow for one call.
+#[derive(Debug)]
+pub struct Context<'a> {
+    pub now: Now,
+    pub broker: &'a mut Broker,
+    pub acl: Option<&'a Acl>,
+    pub denials: &'a Denials,
+    pub flash_works: bool,
+}
+
+/// The state that all uplinks share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub gateway_id: String,
+    pub labels: BTreeMap<String, String>,
+    pub message_bytes_max: usize,
+    pub protocols: Protocols,
+    pub links: Box<dyn LinkFactory>,
+    pub lines: Lines,
+    pub random: Random,
+    pub outputs: VecDeque<UplinkOutput>,
+    pub last_number: u64,
+    /// An uplink waits for the body of a status report.
+    pub awaits_report: bool,
+}
+
+/// The references that the parts of one uplink need during one call.
+pub(crate) struct UplinkContext<'a> {
+    pub now: Now,
+    pub broker: &'a mut Broker,
+    pub acl: Option<&'a Acl>,
+    pub denials: &'a Denials,
+    pub flash_works: bool,
+    pub config: &'a UplinkSettings,
+    pub spool: SpoolIndex,
+    pub shared: &'a mut Shared,
+}
+
+impl UplinkContext<'_> {
+    /// Settles deliveries, each given by its queue and its tag.
+    pub fn settle(&mut self, deliveries: impl Iterator<Item = (QueueIndex, u64)>, settlement: Settlement) {
+        self.broker.settle_deliveries(self.now, deliveries, settlement);
+    }
+}
+
+impl Shared {
+    /// A new number for a connection or a consumer.
+    pub const fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    /// A new link for a URL. `seed` decides the masks of a WebSocket.
+    pub fn open_link(
+        &self,
+        uplink: &Uplink,
+        transport: &Transport,
+        url: &Url,
+        is_probe: bool,
+        seed: u64,
+    ) -> Box<dyn Link> {
+        let Self { gateway_id, message_bytes_max, .. } = self;
+        let setup = LinkSetup { uplink, url, gateway_id, message_bytes_max: *message_bytes_max, is_probe };
+        let link = self.links.open(transport, setup);
+        if url.is_websocket() { Box::new(WebSocketLink::new(link, url, seed)) } else { link }
+    }
+
+    /// The message with the body that `json` or e-mail asks for; `None` if the payload is sent as it is.
+    pub fn shaped(&self, config: &UplinkSettings, message: &Message) -> Option<Message> {
+        if !config.transport.is_shaped() {
+            return None;
+        }
+        let Self { gateway_id, labels, protocols, .. } = self;
+        let first_gateway = protocols.first_gateway(message);
+        let site = first_gateway.as_ref().unwrap_or(gateway_id);
+        let subject = shaping::Subject {
+            markup: Markup::None,
+            time_zone: config.time_zone.as_ref(),
+            message,
+            arrival: protocols.arrival(message),
+            gateway_id,
+            site,
+            labels,
+        };
+        let body = match &config.transport {
+            Transport::Http(http) => {
+                shaping::Subject { markup: http.markup, ..subject }.shaped(http.json.as_ref()?)
+            }
+            Transport::Smtp(mail) => subject.mail(mail),
+            Transport::Amqp091 | Transport::Amqp10 | Transport::Mqtt5 | Transport::Mqtt311 => return None,
+        };
+        // The exchange holds the recipient of a postponed mail.
+        let exchange = message.exchange.clone();
+        Some(Message { address: message.address.clone(), body: body.into(), exchange, ..Message::default() })
+    }
+
+    pub fn has_passed_here(&self, message: &Message) -> bool {
+        self.protocols.path_of(message).is_some_and(|path| path.split(',').any(|id| id == self.gateway_id))
+    }
+}

@@ -1,0 +1,154 @@
+//! What an operator should check when an uplink fails or falls behind, for each transport.
+
+use gatewayd_config::UplinkSettings;
+use gatewayd_config::uplink::{Transport, Uplink, Url};
+
+use super::{Step, http, smtp};
+use crate::terms::SendLimit;
+
+/// The advice of one transport.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Advice {
+    /// For a connection that fails at one of these steps.
+    pub tls: &'static str,
+    pub login: &'static str,
+    pub target: &'static str,
+    pub transfer: &'static str,
+    /// The test alarm of `uplink test --send` was not taken.
+    pub test_refused: &'static str,
+    /// The remote server refuses every message.
+    pub all_refused: &'static str,
+    /// The remote server has asked for a pause.
+    pub busy: &'static str,
+}
+
+impl Advice {
+    pub const AMQP: Self = Self {
+        tls: "check this machine's clock, the host in url, and ca, cert and key of the [tls.*] table",
+        login: "check user, password and the virtual host in url",
+        target: "create what is missing at the remote broker and check the user's rights; declare = true creates the exchange",
+        transfer: "it reconnects by itself; if this is frequent, check the user's rights, the MTU and middleboxes",
+        test_refused: "check the rights of the login, and that the remote server wants this topic and this body",
+        all_refused: "check the remote broker's bindings, rights and limits",
+        busy: "check the remote server's disk, memory, queue limits and quota",
+    };
+
+    pub const MQTT: Self = Self {
+        login: "check user, password, client_id and protocol",
+        target: "allow the inbound topics at the remote broker",
+        ..Self::AMQP
+    };
+
+    pub const fn of(transport: &Transport) -> &'static Self {
+        match transport {
+            Transport::Amqp091 | Transport::Amqp10 => &Self::AMQP,
+            Transport::Mqtt5 | Transport::Mqtt311 => &Self::MQTT,
+            Transport::Http(_) => &http::ADVICE,
+            Transport::Smtp(_) => &smtp::ADVICE,
+        }
+    }
+
+    pub const fn for_step(&self, step: Step, config: &Uplink) -> &'static str {
+        match step {
+            Step::Name | Step::Tcp if config.proxy.is_some() => {
+                "check proxy, and that it allows CONNECT to the host and port in url"
+            }
+            Step::Name if has_mdns_host(config.urls.as_slice()) => {
+                "check the host in url, and this machine's name server; the static program cannot ask Avahi (mDNS) for \
+                 a .local name, so use the IP address, and tls_name with TLS"
+            }
+            Step::Name => "check the host in url, and this machine's name server",
+            Step::Tcp => "check the port in url, the route and the firewall",
+            Step::Tls => self.tls,
+            Step::Login => self.login,
+            Step::Target => self.target,
+            Step::Transfer => self.transfer,
+        }
+    }
+}
+
+/// Whether a host ends in `.local`. The library's `advice` is `const`, which rules out iterators and `ends_with`.
+const fn has_mdns_host(mut urls: &[Url]) -> bool {
+    while let [url, rest @ ..] = urls {
+        if matches!(url.host.as_bytes().last_chunk::<6>(), Some(b".local")) {
+            return true;
+        }
+        urls = rest;
+    }
+    false
+}
+
+/// Advice about the step at which `uplink test` has failed.
+#[must_use]
+pub fn test_advice(step: Step, config: &UplinkSettings) -> &'static str {
+    let advice = Advice::of(&config.transport);
+    if step == Step::Transfer { advice.test_refused } else { advice.for_step(step, config) }
+}
+
+/// The uplink's table in the configuration.
+pub(crate) fn table_of(config: &Uplink) -> String {
+    format!("{}.{}", if config.protocol.is_mqtt() { "bridge" } else { "uplink" }, config.name)
+}
+
+/// Reason and advice for an uplink that falls behind at this limit. A pause is meant to hold messages back.
+pub(crate) fn explain_limit(limit: SendLimit, config: &UplinkSettings) -> Option<(String, String)> {
+    let table = table_of(config);
+    let (cause, fix) = match (limit, &config.transport) {
+        (SendLimit::Pause, _) => return None,
+        (SendLimit::RemoteWindow(window), Transport::Mqtt5) => (
+            format!("the remote broker's window of {window} unconfirmed messages"),
+            "raise its Receive Maximum (max_inflight_messages in Mosquitto)".to_owned(),
+        ),
+        (SendLimit::RemoteWindow(window), Transport::Mqtt311) => (
+            format!("the fixed window of {window} unconfirmed messages with MQTT 3.1.1"),
+            format!("set {table}.protocol = \"mqtt5\" and give the remote broker a larger Receive Maximum"),
+        ),
+        (SendLimit::RemoteWindow(_), Transport::Amqp091 | Transport::Amqp10) => (
+            "the remote broker's window".to_owned(),
+            "check the link credit that it grants, and its load".to_owned(),
+        ),
+        (SendLimit::RemoteWindow(_), Transport::Http(_) | Transport::Smtp(_)) => {
+            ("the wait for each answer of the remote server".to_owned(), "forward fewer messages".to_owned())
+        }
+        (SendLimit::InFlight, _) => (
+            format!("in_flight = {}", config.in_flight),
+            format!("raise {table}.in_flight, which allows more repeats after a disconnect"),
+        ),
+        (SendLimit::Rate, _) => ("the configured rate".to_owned(), format!("raise {table}.rate")),
+        (SendLimit::RemoteRate, _) => {
+            ("the remote server's rate limit".to_owned(), "raise that quota".to_owned())
+        }
+        (SendLimit::Bandwidth, _) => {
+            ("the configured bandwidth".to_owned(), format!("raise {table}.bandwidth"))
+        }
+        (SendLimit::Line, _) => (
+            "the speed of the line or of the remote server".to_owned(),
+            "forward fewer messages, or get a faster line".to_owned(),
+        ),
+    };
+
+    // `in_flight` counts the messages in batches too.
+    let batches = match limit {
+        SendLimit::InFlight => String::new(),
+        _ if matches!(config.transport, Transport::Smtp(_)) => String::new(),
+        SendLimit::Bandwidth | SendLimit::Line if !config.gzips => {
+            format!("; or, if the receiver can unpack batches, set {table}.batch.messages and compress")
+        }
+        _ => format!("; or, if the receiver can unpack batches, raise {table}.batch.messages"),
+    };
+    Some((format!("it is limited by {cause}"), fix + &batches))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_local_name_gets_the_advice_about_mdns() {
+        for (host, is_mdns) in [("venus.local", true), ("venus.local.example.com", false), ("local", false)] {
+            let urls = ["hub", host].map(|host| Url::parse(&format!("mqtt://{host}")).unwrap());
+            let config = Uplink { urls: urls.into(), ..Uplink::default() };
+            assert_eq!(Advice::MQTT.for_step(Step::Name, &config).contains("mDNS"), is_mdns, "{host}");
+        }
+    }
+}

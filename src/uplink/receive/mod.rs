@@ -1,0 +1,446 @@
+//! The receiving half of an uplink: commands of a down-link and inbound messages of a bridge.
+//!
+//! Each is published under the ACL as the user `uplink.NAME` or `bridge.NAME`, and acknowledged when its gate
+//! opens.
+
+mod batches;
+pub(crate) mod rejected;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use gatewayd_auth::{Identity, Rights};
+use gatewayd_base::interface::Interface;
+use gatewayd_base::limits::STEP_WORK;
+use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::topic::TopicName;
+use gatewayd_broker::{
+    Broker, Envelope, FlashFaults, Gate, HoldsGates, LossReason, Published, Routed, Sent, Service,
+    ServiceSubscriptions, Source,
+};
+use gatewayd_config::uplink::{Downlink, NEVER_EXPIRES};
+
+use crate::connect::Connection;
+use crate::context::UplinkContext;
+use crate::link::{Command, Token, Verdict};
+use crate::terms::never_expires;
+use batches::{Progress, is_batch};
+use rejected::Rejected;
+
+/// The number of commands that are remembered in order to recognise a repeat.
+const REMEMBERED_MAX: usize = 256;
+/// The longest identifier that is remembered whole. AMQP 0-9-1 and Azure allow no longer one.
+const ID_BYTES_MAX: usize = 255;
+/// With so many answers waiting for flash the connection is not read.
+const OWED_MAX: usize = 1024;
+/// Nor is it read while messages of this size in all wait for room.
+const WAITING_BYTES_MAX: usize = 1 << 20;
+/// The pause before a full queue is tried again.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// Publishes the far end's messages in the local broker, and answers them in order.
+#[derive(Debug, Default)]
+pub(crate) struct Receiver {
+    /// The number of received messages, by the name of their result.
+    pub tally: BTreeMap<&'static str, u64>,
+    pub rejected: Rejected,
+    /// Messages that wait for room in a local queue, their size, and the time of the next try.
+    waiting: VecDeque<Command>,
+    waiting_bytes: usize,
+    pub retry_at: Option<Mono>,
+    batch: Option<Progress>,
+    /// Answers that have not been sent, the oldest first.
+    owed: VecDeque<(Token, Handled)>,
+    /// Fingerprints of commands that were published, with their gates.
+    published: VecDeque<(Fingerprint, Gate)>,
+    /// Fingerprints of commands that no queue took at their first delivery.
+    released: VecDeque<Fingerprint>,
+}
+
+/// What a repeat of a command has in common with it.
+#[derive(PartialEq, Eq, Debug)]
+struct Fingerprint {
+    id: Box<str>,
+    /// The checksums of the rest of the identifier, of the topic and of the body.
+    checksums: [u32; 3],
+}
+
+/// The result of handling a message from the far end.
+#[derive(Debug)]
+struct Handled {
+    /// The name under which the message is counted.
+    result: &'static str,
+    verdict: Verdict,
+    /// The answer waits for this gate.
+    gate: Gate,
+}
+
+/// Why a message from the far end is rejected.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Rejection {
+    /// The message's topic or size is not acceptable.
+    Invalid,
+    MalformedBatch,
+    /// No inbound topic matches it, or no queue took it at its second delivery either.
+    Unwanted,
+    Expired,
+    /// The command may have waited at the far end, and nothing tells for how long.
+    UnknownAge,
+    Denied,
+    QueueFull,
+}
+
+impl Rejection {
+    /// The name in `status` and in the metrics.
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Invalid | Self::MalformedBatch => "invalid",
+            Self::Unwanted => "unwanted",
+            Self::Expired => "expired",
+            Self::UnknownAge => "unknown_age",
+            Self::Denied => "denied",
+            Self::QueueFull => "queue_full",
+        }
+    }
+
+    /// The reason as it follows a number of messages, and the remedy.
+    pub const fn explain(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Invalid => (
+                "too large or with an invalid topic",
+                "check limits.message_bytes_max, and send no key with a wildcard or a leading $; batches on $batch need \
+                 downlink.expire = \"\"",
+            ),
+            Self::MalformedBatch => (
+                "with a batch that is malformed or too large",
+                "set batch_topic = \"$batch/{id}/{name}\" at the sites, and check limits.message_bytes_max here",
+            ),
+            Self::Unwanted => (
+                "without a local subscriber",
+                "add a route or a persistent subscriber for their topics, or stop the remote broker from sending them",
+            ),
+            Self::Expired => ("expired", "raise downlink.expire, or set it to \"\" for a queue of readings"),
+            Self::UnknownAge => (
+                "of unknown age",
+                "give commands a timestamp and synchronise this clock, or set downlink.unknown_age = \"take\"",
+            ),
+            Self::Denied => {
+                ("denied by the ACL", "let the user uplink.NAME or bridge.NAME write their topics")
+            }
+            Self::QueueFull => ("refused by a full queue", "empty that queue, or raise its limit"),
+        }
+    }
+}
+
+impl Receiver {
+    /// True while the connection must not be read, because too many messages wait for flash or for room in a queue.
+    pub fn is_full(&self, broker: &Broker) -> bool {
+        self.owed.len() + self.waiting.len() >= OWED_MAX
+            || self.waiting_bytes >= WAITING_BYTES_MAX
+            || self.owes() && broker.is_congested()
+    }
+
+    pub fn owes(&self) -> bool {
+        !self.owed.is_empty() || self.batch.is_some() && self.retry_at.is_none()
+    }
+
+    pub fn take(&mut self, context: &mut UplinkContext<'_>, command: Command) {
+        if never_expires(context.config) {
+            self.waiting_bytes += command.message.charge();
+            self.waiting.push_back(command);
+            // One read can bring hundreds of batches, so they are left to `answer`, which runs once in a round.
+            let batch_work = 0;
+            self.publish_waiting(context, batch_work);
+        } else {
+            let token = command.token;
+            let handled = self.handle(context, command);
+            let handled = self.count(context, handled);
+            self.owed.push_back((token, handled));
+        }
+    }
+
+    /// When the waiting messages can go on.
+    pub fn poll_timeout(&self, context: &UplinkContext<'_>) -> Option<Mono> {
+        self.retry_at.or_else(|| self.can_publish(context).then_some(context.now.mono))
+    }
+
+    /// A collection does not refuse readings: it drops them unless their source is held back.
+    fn can_publish(&self, context: &UplinkContext<'_>) -> bool {
+        let broker = &*context.broker;
+        !self.waiting.is_empty()
+            && self.retry_at.is_none()
+            && !broker.is_congested()
+            && !(broker.is_outage_buffer_filling() && self.awaits_flash(broker))
+    }
+
+    /// True while the answer to the last published message waits for a write. A route with an interval needs none, so its
+    /// readings go on during an outage of the flash.
+    fn awaits_flash(&self, broker: &Broker) -> bool {
+        let of_batch = self.batch.as_ref().and_then(Progress::answer);
+        let mut answers = self.owed.back().map(|(_, handled)| handled).into_iter().chain(of_batch);
+        answers.any(|handled| !handled.gate.is_due(broker.acknowledged_batch()))
+    }
+
+    /// Publishes the messages that never expire, in order, as far as the local queues have room. The others stay
+    /// unanswered: a broker counts each message that is given back, and drops it at its delivery limit.
+    /// Batches go on until they have used `batch_work`.
+    fn publish_waiting(&mut self, context: &mut UplinkContext<'_>, mut batch_work: u64) {
+        self.retry_at.take_if(|at| *at <= context.now.mono);
+        while self.can_publish(context) {
+            let command = self.waiting[0].clone();
+            let (token, bytes) = (command.token, command.message.charge());
+            let handled = if !is_batch(&command) {
+                self.publish_reading(context, command)
+            } else if batch_work > 0 {
+                self.advance_batch(context, command, &mut batch_work)
+            } else {
+                return;
+            };
+
+            if let Some(handled) = handled {
+                self.waiting.pop_front();
+                self.waiting_bytes -= bytes;
+                self.owed.push_back((token, handled));
+            }
+        }
+    }
+
+    /// Publishes a message that never expires. `None` if it has to wait for room.
+    fn publish_reading(&mut self, context: &mut UplinkContext<'_>, command: Command) -> Option<Handled> {
+        let bytes = command.message.charge();
+        let handled = self.handle(context, command);
+        match handled {
+            Err(Rejection::QueueFull) => {
+                self.retry_at = Some(context.now.mono + RETRY_AFTER);
+                return None;
+            }
+            // Its own sender has limited its life.
+            Ok(_) | Err(Rejection::Expired) => {}
+            Err(_) => report_loss(context, bytes),
+        }
+        Some(self.count(context, handled))
+    }
+
+    /// Counts a result, and returns the answer for it.
+    fn count(&mut self, context: &mut UplinkContext<'_>, handled: Result<Handled, Rejection>) -> Handled {
+        let handled = handled.unwrap_or_else(|rejection| {
+            self.rejected.add(context, rejection);
+            Handled { result: rejection.name(), verdict: Verdict::Reject, gate: Gate::Open }
+        });
+        *self.tally.entry(handled.result).or_default() += 1;
+        handled
+    }
+
+    /// Acknowledges a message that the uplink itself has sent. Nothing is lost by dropping it.
+    pub fn drop_echo(&mut self, token: Token) {
+        self.owed.push_back((token, Handled { result: "echo", verdict: Verdict::Accept, gate: Gate::Open }));
+    }
+
+    /// True when an answer is due for a message that an outage of the flash may have dropped. The connection must end
+    /// instead, so that the remote broker sends the message again.
+    pub fn must_reconnect(&self, broker: &Broker) -> bool {
+        let gates = self.owed.iter().map(|(_, handled)| &handled.gate);
+        let mut due = gates.take_while(|gate| gate.is_due(broker.acknowledged_batch()));
+        due.any(|gate| broker.is_withheld(Service::Uplink, gate))
+    }
+
+    /// Sends the answers that are due, in order.
+    pub fn answer(&mut self, context: &mut UplinkContext<'_>, connection: &mut Connection) {
+        self.publish_waiting(context, STEP_WORK);
+        if context.broker.are_replies_stalled() {
+            self.owed.iter_mut().for_each(|(_, handled)| handled.gate.free_settled_messages());
+        }
+        let acknowledged = context.broker.acknowledged_batch();
+        while let Some((token, handled)) =
+            self.owed.pop_front_if(|(_, handled)| handled.gate.is_due(acknowledged))
+        {
+            connection.link.settle(context.now, token, handled.verdict, &mut connection.wire);
+        }
+    }
+
+    /// Forgets the answers that were not sent: the far end delivers those messages again.
+    pub fn disconnected(&mut self) {
+        self.owed.clear();
+        self.released.clear();
+        self.waiting.clear();
+        self.waiting_bytes = 0;
+        self.retry_at = None;
+        self.batch = None;
+    }
+
+    fn handle(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        mut command: Command,
+    ) -> Result<Handled, Rejection> {
+        if command.message.address.is_empty() {
+            return Err(Rejection::Invalid);
+        }
+        if let Some(downlink) = &context.config.downlink {
+            return self.handle_command(context, downlink, command);
+        }
+        if context.shared.has_passed_here(&command.message) {
+            let was_spooled = false;
+            context.broker.count_looped(context.now, context.spool, &command.message, was_spooled);
+            return Ok(Handled { result: "looped", verdict: Verdict::Accept, gate: Gate::Open });
+        }
+        let local = context.config.topics.iter().find_map(|topic| topic.to_local(&command.message.address));
+        command.message.address = local.ok_or(Rejection::Unwanted)?.into();
+        // An MQTT broker drops a message whatever its PUBACK says, so a refusal here is a loss.
+        let is_refusal_a_loss = command.message.assurance != Assurance::AtMostOnce;
+        let sent = if command.waited { Sent::Retained } else { Sent::Unknown };
+        let Routed { gate, refused, .. } = publish(context, command.message, sent, is_refusal_a_loss)?;
+        if refused {
+            return Ok(Handled { result: Rejection::QueueFull.name(), verdict: Verdict::Reject, gate });
+        }
+        Ok(Handled { result: "published", verdict: Verdict::Accept, gate })
+    }
+
+    fn handle_command(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        downlink: &Downlink,
+        mut command: Command,
+    ) -> Result<Handled, Rejection> {
+        let fingerprint = fingerprint(&command);
+        let is_kept = |gate| !context.broker.is_withheld(Service::Uplink, gate);
+        if let Some((_, gate)) =
+            self.published.iter().find(|(known, gate)| *known == fingerprint && is_kept(gate))
+        {
+            if gate.batch() == Some(context.broker.open_batch()) {
+                context.broker.hurry_batch(context.now);
+            }
+            return Ok(Handled { result: "repeated", verdict: Verdict::Accept, gate: gate.clone() });
+        }
+        let released = self.released.iter().position(|known| *known == fingerprint);
+        let was_released = released.and_then(|at| self.released.remove(at)).is_some();
+        command.waited &= !was_released;
+        let address = format!("{}{}", downlink.topic_prefix, command.message.address);
+        if address.starts_with('$') {
+            return Err(Rejection::Invalid);
+        }
+        let life_left = life_left_ms(context.now, downlink, &command);
+        let assurance = Assurance::AtLeastOnce;
+        let mut message = Message { address: address.into(), assurance, retain: false, ..command.message };
+        // The time to live makes the command expire also in the session of an actuator that is offline.
+        message.time_to_live_ms = match life_left {
+            Ok(life_ms) => life_ms,
+            Err(rejection) => {
+                as_uplink(context, |broker, source| broker.offer_expired(source, message));
+                return Err(rejection);
+            }
+        };
+        // A message that is tried again must not reach the queues with room each time.
+        let never_expires = never_expires(context.config);
+        if never_expires {
+            check_room(context, &message)?;
+        }
+        let is_refusal_a_loss = false;
+        let sent = command.sent_at.map_or(Sent::Unknown, Sent::At);
+        let Routed { gate, refused, queues, .. } = publish(context, message, sent, is_refusal_a_loss)?;
+        if refused {
+            return Err(Rejection::QueueFull);
+        }
+        let is_taken = queues > 0;
+        // In a long queue, a released message could return after it has been forgotten, and so for ever.
+        match (is_taken, was_released || never_expires) {
+            (false, true) => return Err(Rejection::Unwanted),
+            (false, false) => {
+                remember(&mut self.released, fingerprint);
+                return Ok(Handled { result: "released", verdict: Verdict::Release, gate });
+            }
+            (true, _) if command.id.is_some() => {
+                remember(&mut self.published, (fingerprint, gate.batch().map_or(Gate::Open, Gate::Batch)));
+            }
+            (true, _) => {}
+        }
+        Ok(Handled { result: "published", verdict: Verdict::Accept, gate })
+    }
+}
+
+fn report_loss(context: &mut UplinkContext<'_>, bytes: usize) {
+    context.broker.report_service_loss(
+        context.now,
+        &context.config.path(),
+        LossReason::Unrouted,
+        bytes as u64,
+    );
+}
+
+/// Fails if a queue would refuse the message. One that can never fit must not hold up those behind it.
+fn check_room(context: &mut UplinkContext<'_>, message: &Message) -> Result<(), Rejection> {
+    let full = context.broker.queue_without_room(std::slice::from_ref(message), &Envelope::default());
+    match full.and_then(|queue| context.broker.status_of_queue(queue)) {
+        None => Ok(()),
+        Some(queue) if message.charge() as u64 > queue.bytes_max => Err(Rejection::Invalid),
+        Some(_) => Err(Rejection::QueueFull),
+    }
+}
+
+/// The time until a command expires, by `expire` or by its own lifetime. A clock that is not trusted can only
+/// be behind, so it can prove that a command is old, but not that it is young.
+fn life_left_ms(now: Now, downlink: &Downlink, command: &Command) -> Result<Option<u64>, Rejection> {
+    let expire_ms = u64::try_from(downlink.expire.as_millis()).unwrap_or(u64::MAX);
+    let age_ms = command.sent_at.map_or(0, |at| now.wall.0.saturating_sub(at.0));
+    let is_age_known =
+        now.wall_trusted && command.sent_at.is_some_and(|at| at.0 <= now.wall.0.saturating_add(expire_ms));
+    // A timestamp may have whole seconds only, which must not use up the short life of a fresh command.
+    let waited_ms = if command.waited { age_ms } else { 0 };
+    let own_life_ms = command.message.time_to_live_ms.map_or(u64::MAX, |ms| ms.max(1));
+    let is_past_expiry = command.expires_at.is_some_and(|at| at.0 <= now.wall.0);
+    if is_past_expiry || age_ms >= expire_ms || waited_ms >= own_life_ms {
+        Err(Rejection::Expired)
+    } else if downlink.expire == NEVER_EXPIRES {
+        Ok(command.message.time_to_live_ms.map(|_| own_life_ms - waited_ms))
+    } else if command.waited && !is_age_known && !downlink.takes_unknown_age {
+        Err(Rejection::UnknownAge)
+    } else {
+        Ok(Some((expire_ms - age_ms).min(own_life_ms - waited_ms)))
+    }
+}
+
+/// Routes a message to all queues except this uplink's own spool.
+fn publish(
+    context: &mut UplinkContext<'_>,
+    message: Message,
+    sent: Sent,
+    is_refusal_a_loss: bool,
+) -> Result<Routed, Rejection> {
+    if TopicName::parse(&message.address).is_err() || message.body.len() > context.shared.message_bytes_max {
+        return Err(Rejection::Invalid);
+    }
+    let now = context.now;
+    let envelope = Envelope::default().awaited_by(Service::Uplink);
+    context.broker.mute_spool(context.spool, true);
+    let Published { is_allowed, routed } = as_uplink(context, |broker, source| {
+        broker.publish_from(now, source.losing_refusals(is_refusal_a_loss).sent(sent), message, envelope)
+    });
+    context.broker.mute_spool(context.spool, false);
+    if !is_allowed {
+        return Err(Rejection::Denied);
+    }
+    Ok(routed)
+}
+
+/// Calls the broker with the uplink's user and its rights.
+fn as_uplink<T>(context: &mut UplinkContext<'_>, call: impl FnOnce(&mut Broker, Source<'_>) -> T) -> T {
+    let user = context.config.path();
+    let client = Identity { username: Some(&user), client_identifier: &user };
+    let rights = Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client };
+    call(context.broker, Source::bound_by(Interface::Uplink, &rights))
+}
+
+fn fingerprint(Command { id, message, .. }: &Command) -> Fingerprint {
+    let id = id.as_deref().unwrap_or_default();
+    let (id, rest) = id.split_at(id.floor_char_boundary(ID_BYTES_MAX));
+    let checksums = [rest.as_bytes(), message.address.as_bytes(), &message.body].map(crc32fast::hash);
+    Fingerprint { id: id.into(), checksums }
+}
+
+fn remember<T>(recent: &mut VecDeque<T>, item: T) {
+    if recent.len() == REMEMBERED_MAX {
+        recent.pop_front();
+    }
+    recent.push_back(item);
+}

@@ -1,0 +1,388 @@
+//! What each answer of the far end, and the end of a connection, does to the parcels in flight.
+
+use std::time::Duration;
+
+use gatewayd_broker::{Settlement, SpoolLosses};
+use gatewayd_config::uplink::Uplink;
+
+use super::line_window::LineWindow;
+use super::meaning::{Meaning, meaning};
+use super::objections::Objection;
+use super::{CUTS_MAX, Failures, Sender, Throttle, Unsynced};
+use crate::alarms;
+use crate::connect::{Connection, backoff_pause};
+use crate::context::parcel::Parcel;
+use crate::context::{UplinkContext, line_protocol};
+use crate::link::{Failure, FailureKind, Outcome, Token};
+use crate::terms::reason::Reason;
+
+/// After this many connections in a row have ended at the same message, or without a confirm, the parcels
+/// that were in flight are sent singly.
+const CUTS_BEFORE_SINGLES: u8 = 2;
+/// After this many failures in a row at one parcel, the sender tries others.
+const FAILURES_IN_ORDER: u32 = 2;
+/// The parcels that may fail between two pauses. The runs grow, so that any number of bad messages is passed.
+const FAILED_RUN_MIN: u32 = 8;
+const FAILED_RUN_MAX: u32 = 64;
+/// After this many pauses in a row whose length the far end has not named, the next URL is tried.
+const PAUSES_PER_URL: u32 = 2;
+/// The next URL is also tried when the far end names a pause that makes those in a row longer than this.
+pub(super) const NAMED_PAUSES_MAX: Duration = Duration::from_secs(60);
+
+impl Sender {
+    /// Acts on the far end's answer to the parcel that was sent with `token`. `is_last` says that the far end
+    /// has ended the connection together with this answer.
+    pub fn answered(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        token: Token,
+        outcome: Outcome,
+        is_last: bool,
+    ) {
+        let now = context.now.mono;
+        let Some(position) = self.position_of(token) else { return };
+        let is_oldest = position == 0;
+        if is_oldest {
+            self.reset_watchdog(now);
+        }
+        let Some(parcel) = self.sent.remove(position) else { return };
+        self.line_window.answered(parcel.items.len());
+        let outcome = line_protocol::review(context, &parcel, outcome);
+        self.window.remove(&parcel);
+        self.singles_left = self.singles_left.saturating_sub(parcel.items.len());
+        if is_oldest {
+            self.cuts.at_message = 0;
+        }
+        if let Outcome::Unroutable(reason) | Outcome::Refused(reason) = &outcome {
+            self.note_refusal(context, reason, &parcel);
+        }
+        if !is_last || outcome == Outcome::Confirmed {
+            self.objections.answered(&parcel);
+        }
+        if outcome != Outcome::Confirmed {
+            self.pace.hold_until(now + context.config.retry_delay);
+        }
+        let reason = match &outcome {
+            Outcome::Confirmed => "",
+            Outcome::Unroutable(reason) | Outcome::Throttled(reason, _) | Outcome::Refused(reason) => reason,
+        };
+        match meaning(&outcome, parcel.items.len(), is_last, context.config) {
+            Meaning::Taken => self.confirm(context, &parcel),
+            Meaning::Halve => self.halve(parcel),
+            Meaning::Object(how) => {
+                self.object(context, parcel, how);
+                if self.objections.have_lasted(now, self.url_left_at) {
+                    self.wants_other_url = true;
+                    self.url_left_at = now;
+                }
+            }
+            Meaning::Postpone => {
+                self.objections.postponed.reason =
+                    Some(Reason::new(reason, context.config, parcel.payloads()));
+                self.objections.postpone(context, parcel);
+            }
+            Meaning::Blame => {
+                // The link has only guessed which message the far end means.
+                self.singles_left = self.singles_left.max(self.in_flight());
+                self.blame(context, parcel);
+            }
+            Meaning::Pause(delay) => self.back_off(context, &parcel, reason, delay),
+            Meaning::Shorten(delay) => {
+                self.batch_messages_max = Some(parcel.items.len() / 2);
+                self.back_off(context, &parcel, reason, delay);
+            }
+            Meaning::Fail => self.note_failure(context, parcel, reason),
+        }
+    }
+
+    /// Notes that the far end had no subscriber for the parcel that it confirms next.
+    pub fn discarded(&mut self, context: &mut UplinkContext<'_>, token: Token) {
+        let Some(parcel) = self.position_of(token).map(|position| &self.sent[position]) else { return };
+        let config = context.config;
+        if parcel.first().is_replayed() {
+            context.broker.edit_loss_spans(context.now, context.spool).doubt_backfill();
+        }
+        // Mosquitto answers so for a message that it has retained, too. Loss reports need no subscriber.
+        let is_retained = config.retain && is_single(parcel, config) && parcel.first().held.message.retain;
+        if !is_retained && !parcel.first().is_receipt() {
+            self.last_discarded = parcel.number;
+            self.unrouted.discarded(context, remote_topic(parcel, config), parcel.items.len() as u64);
+        }
+    }
+
+    pub fn parcel_in_flight(&self, token: Token) -> Option<&Parcel> {
+        self.sent.get(self.position_of(token)?)
+    }
+
+    /// Where the parcel with this token stands among those in flight. Most answers are for the oldest.
+    fn position_of(&self, token: Token) -> Option<usize> {
+        let token_of = |parcel: &Parcel| Token(parcel.number - 1);
+        if token_of(self.sent.front()?) == token {
+            return Some(0);
+        }
+        self.sent.binary_search_by_key(&token, token_of).ok()
+    }
+
+    /// A failure that passes soon leaves the order alone. One that lasts is an objection, so that other messages
+    /// get their turn. While these fail too, they are sent in short runs with pauses between.
+    fn note_failure(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel, reason: &str) {
+        self.failures.in_a_row = self.failures.in_a_row.saturating_add(1);
+        let is_doubted = parcel.objections > 0 || parcel.is_half || self.objections.isolates(&parcel);
+        // Each further failure in order ends in a pause that turns to the next URL.
+        let other_urls = u32::try_from(context.config.urls.len().saturating_sub(1)).unwrap_or(u32::MAX);
+        if self.failures.in_a_row <= FAILURES_IN_ORDER.saturating_add(other_urls) && !is_doubted {
+            self.back_off(context, &parcel, reason, None);
+            return;
+        }
+        self.failures.since_pause += 1;
+        if self.failures.since_pause >= (self.failures.in_a_row / 2).clamp(FAILED_RUN_MIN, FAILED_RUN_MAX) {
+            self.pause(context, &parcel, reason, None);
+        }
+        if parcel.items.len() > 1 {
+            self.halve(parcel);
+        } else {
+            self.object(context, parcel, Objection::Failed);
+        }
+        // Few messages make no run that ends in a pause, so the URLs take turns at their tries.
+        let waiting = context.broker.spool_account(context.spool).waiting;
+        let has_tried_all = self.is_empty() && self.has_caught_up(waiting);
+        self.wants_other_url |= has_tried_all && self.failures.in_a_row > FAILURES_IN_ORDER;
+    }
+
+    pub fn payloads_in_flight(&self) -> impl Iterator<Item = &[u8]> {
+        self.sent.iter().flat_map(Parcel::payloads)
+    }
+
+    fn note_refusal(&mut self, context: &UplinkContext<'_>, reason: &str, parcel: &Parcel) {
+        let key = if parcel.key().is_empty() { "a batch" } else { parcel.key() };
+        self.tally.last_refusal = Some(Reason::new(reason, context.config, parcel.payloads()).about(key));
+    }
+
+    /// Takes a parcel as the reason why the connection ends. Of a batch, one half is the reason.
+    fn blame(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel) {
+        if parcel.items.len() > 1 {
+            self.singles_left = self.singles_left.max(parcel.items.len());
+            self.has_found_cause = true;
+            self.halve(parcel);
+            return;
+        }
+        let is_news = self.objections.hung_up(context.now.mono, &parcel);
+        let is_parked = self.object(context, parcel, Objection::HangUp);
+        self.has_found_cause |= is_news || is_parked;
+    }
+
+    /// Acts on an objection. True when the parcel was parked.
+    pub(super) fn object(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel, how: Objection) -> bool {
+        if parcel.first().bypasses_spool {
+            // A retry or the parking queue would deliver it late.
+            self.tally.refused_unspooled += 1;
+            return false;
+        }
+        let messages = parcel.items.len() as u64;
+        let alarms = alarms::of_parcel(&parcel);
+        let is_parked =
+            self.alarms.end_retry(context, &parcel) || self.objections.object(context, parcel, how);
+        if is_parked {
+            self.alarms.parked(context, &alarms);
+            let reason = if how == Objection::Unroutable { "unroutable" } else { "refused" };
+            *self.tally.parked.entry(reason).or_default() += messages;
+        }
+        is_parked
+    }
+
+    /// Removes the messages of a confirmed parcel from the spool.
+    fn confirm(&mut self, context: &mut UplinkContext<'_>, parcel: &Parcel) {
+        let now = context.now.mono;
+        let messages = parcel.items.len();
+        if parcel.first().bypasses_spool {
+            self.tally.confirmed_unspooled += 1;
+        } else {
+            let batch = context.broker.open_batch();
+            context.settle(parcel.tags(), Settlement::Accept);
+            match self.unsynced.back_mut() {
+                Some(newest) if newest.batch == batch => newest.messages += messages,
+                _ => self.unsynced.push_back(Unsynced { batch, messages }),
+            }
+            self.tally.confirmed += messages as u64;
+        }
+        self.confirmations.confirmed(context, parcel);
+        self.tally.add_round_trip(now.since(parcel.since));
+        self.line_window.confirmed(now, context.config, messages, now.since(parcel.since));
+        self.cuts.fruitless = 0;
+        self.failures = Failures::default();
+        self.batch_messages_max = self
+            .batch_messages_max
+            .map(|length| length.max(messages + messages.div_ceil(4)))
+            .filter(|length| *length < usize::from(context.config.batch.messages));
+        if !self.unrouted.is_empty() && parcel.number != self.last_discarded {
+            self.unrouted.kept(remote_topic(parcel, context.config));
+        }
+        self.alarms.confirmed(context, parcel);
+        self.pace.confirmed(now);
+        self.objections.confirmed(context, parcel);
+        if self.throttle.as_ref().is_some_and(|throttle| throttle.ended_before(parcel)) {
+            self.throttle = None;
+        }
+    }
+
+    /// Returns a throttled parcel and all unsent ones to the spool.
+    fn back_off(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        parcel: &Parcel,
+        reason: &str,
+        delay: Option<Duration>,
+    ) {
+        context.settle(parcel.tags(), Settlement::Requeue);
+        self.release_unsent(context);
+        self.pause(context, parcel, reason, delay);
+    }
+
+    /// Pauses sending for `delay`, or for the uplink's back-off if the far end named no delay.
+    fn pause(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        parcel: &Parcel,
+        reason: &str,
+        delay: Option<Duration>,
+    ) {
+        let repeats = match &self.throttle {
+            None => 0,
+            Some(throttle) if throttle.ended_before(parcel) => throttle.repeats.saturating_add(1),
+            // The parcel left before the present pause, so its answer does not call for another one.
+            Some(_) => return,
+        };
+        self.failures.since_pause = 0;
+        let now = context.now.mono;
+        let since = self.throttle.as_ref().map_or(now, |throttle| throttle.since);
+        self.wants_other_url = match delay {
+            None => repeats >= PAUSES_PER_URL,
+            Some(delay) => !delay.is_zero() && now.since(since) + delay > NAMED_PAUSES_MAX,
+        };
+        let is_named = delay.is_some();
+        let delay = match delay {
+            Some(delay) => delay,
+            None => backoff_pause(context.config.backoff, repeats, &mut context.shared.random),
+        };
+        let until = now + delay;
+        let reason = Reason::new(reason, context.config, parcel.payloads());
+        self.throttle = Some(Throttle { reason, repeats, since, until, is_named, leaves_at: None });
+    }
+
+    /// Stages the halves of a batch that the far end did not take, so that only the bad messages are parked.
+    pub(super) fn halve(&mut self, parcel: Parcel) {
+        self.window.add(&parcel);
+        parcel.into_halves().into_iter().rev().for_each(|half| self.staged.push_front(half));
+    }
+
+    /// Returns the gathered and staged parcels to the spool, without marking them as redelivered.
+    fn release_unsent(&mut self, context: &mut UplinkContext<'_>) {
+        self.stage_gathered();
+        let staged = std::mem::take(&mut self.staged);
+        self.give_back(context, staged.into(), Settlement::Release);
+    }
+
+    /// Takes parcels out of the window. Those that were deferred are deferred again, so that their objections
+    /// still count; the others return to the spool.
+    fn give_back(&mut self, context: &mut UplinkContext<'_>, parcels: Vec<Parcel>, settlement: Settlement) {
+        let mut deliveries = Vec::new();
+        for parcel in parcels {
+            self.window.remove(&parcel);
+            if parcel.number > 0 && parcel.objections > 0 {
+                self.objections.put_back(parcel);
+            } else {
+                deliveries.extend(parcel.tags());
+            }
+        }
+        context.settle(deliveries.into_iter(), settlement);
+    }
+
+    /// Handles the end of a connection by `failure`. True when the message that causes such ends has just been
+    /// found, so that the next connection will get further.
+    pub fn failed(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        failure: &Failure,
+        connection: &Connection,
+    ) -> bool {
+        let is_cut = matches!(failure.kind, FailureKind::Broken | FailureKind::Denied)
+            && connection.blocked.is_none()
+            && !self.has_found_cause
+            && !self.sent.is_empty();
+        if is_cut {
+            self.cuts.fruitless = self.cuts.fruitless.saturating_add(u8::from(!connection.has_confirmed));
+            self.seek_cause(context, failure);
+        }
+        self.pace.disconnected(is_cut && failure.kind == FailureKind::Broken && !self.has_found_cause);
+        self.disconnected(context);
+        std::mem::take(&mut self.has_found_cause)
+    }
+
+    /// A line fails at any message, and a far end that objects by hanging up always at the same one. That one
+    /// is found by sending singly. A far end that speaks of a missing right is believed at once.
+    fn seek_cause(&mut self, context: &mut UplinkContext<'_>, failure: &Failure) {
+        let in_flight = self.in_flight();
+        let is_only = self.sent.len() == 1;
+        let Some(oldest) = self.sent.front() else { return };
+        let serial = oldest.first().serial();
+        if self.cuts.serial != serial {
+            serial.clone_into(&mut self.cuts.serial);
+            self.cuts.at_message = 0;
+        }
+        self.cuts.at_message = self.cuts.at_message.saturating_add(1);
+        let is_expected = oldest.is_alone || self.objections.suspects(oldest);
+        let is_certain =
+            failure.kind == FailureKind::Denied || is_expected || self.cuts.at_message >= CUTS_MAX;
+        if is_certain
+            && is_only
+            && let Some(parcel) = self.sent.pop_front()
+        {
+            self.window.remove(&parcel);
+            self.singles_left = self.singles_left.saturating_sub(in_flight);
+            if in_flight == 1 {
+                self.cuts.at_message = 0;
+            }
+            self.note_refusal(context, &failure.reason, &parcel);
+            self.blame(context, parcel);
+        } else if is_certain || self.cuts.at_message.max(self.cuts.fruitless) >= CUTS_BEFORE_SINGLES {
+            self.singles_left = self.singles_left.max(in_flight);
+        }
+    }
+
+    /// Gives back the unconfirmed messages, because the connection is gone. Halves of batches stay staged.
+    pub fn disconnected(&mut self, context: &mut UplinkContext<'_>) {
+        self.has_waited |= !self.gathering.is_empty();
+        let (mut halves, sent): (Vec<_>, _) =
+            std::mem::take(&mut self.sent).into_iter().partition(|parcel| parcel.is_half);
+        let (staged_halves, staged): (Vec<_>, Vec<_>) =
+            self.staged.drain(..).partition(|parcel| parcel.is_half);
+        halves.extend(staged_halves);
+        self.staged = staged.into();
+        self.release_unsent(context);
+        self.give_back(context, sent, Settlement::Requeue);
+        self.staged = halves.into();
+        self.objections.resume(context);
+        self.confirmations.disconnected();
+        self.pace.disconnected(false);
+        self.line_window = LineWindow::default();
+        self.unwritten_bytes = 0;
+        self.resume_at = None;
+    }
+
+    /// Returns every message to the spool after [`Sender::disconnected`], when no connection follows soon. Only
+    /// there do the spool's bounds reach them.
+    pub fn release(&mut self, context: &mut UplinkContext<'_>) {
+        let halves = std::mem::take(&mut self.staged);
+        self.give_back(context, halves.into(), Settlement::Requeue);
+        self.objections.release(context);
+    }
+}
+
+/// True for a parcel that was sent without a batch around it.
+fn is_single(parcel: &Parcel, config: &Uplink) -> bool {
+    config.batch.messages == 1 || parcel.goes_singly || parcel.first().is_receipt()
+}
+
+fn remote_topic<'a>(parcel: &'a Parcel, config: &'a Uplink) -> &'a str {
+    config.batch_topic.as_deref().filter(|_| !is_single(parcel, config)).unwrap_or_else(|| parcel.key())
+}
