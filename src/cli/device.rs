@@ -51,7 +51,7 @@ fn device_table(devices: &[Device], now_ms: i64) -> String {
             "device": device.name,
             "verdict": words(&device.verdict),
             "value": device.value.as_ref().map(|value| shortened(&value_text(value), VALUE_CHARS_MAX).to_owned()),
-            "age": device.last_at_ms.map(|at_ms| age(now_ms, at_ms)),
+            "age": device.value.as_ref().map(|value| value.time_ms).or(device.last_at_ms).map(|at_ms| age(now_ms, at_ms)),
             "point": device.point.as_deref().unwrap_or_default(),
         })
     };
@@ -116,11 +116,13 @@ fn wrapped(label: &str, text: &str) -> String {
     out + "\n"
 }
 
-fn point_text(tile: &Tile) -> String {
+fn point_text(tile: &Tile, now_ms: i64) -> String {
     let value = tile.main.as_ref().map_or_else(|| "no value".to_owned(), value_text);
+    let old = tile.main.iter().filter(|main| tile.stale || main.time_ms < tile.last_at_ms);
+    let old = old.map(|main| format!(", {} old", age(now_ms, main.time_ms)));
     let alarm = tile.alarm.iter().map(|alarm| format!("; alarm: {}", alarm.text));
     let unwatched = tile.unwatched.iter().map(|unwatched| format!("; not watched: {}", unwatched.text));
-    format!("{}: {value}", tile.name) + &alarm.chain(unwatched).collect::<String>()
+    format!("{}: {value}", tile.name) + &old.chain(alarm).chain(unwatched).collect::<String>()
 }
 
 fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
@@ -172,7 +174,7 @@ fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<St
     if let more @ 1.. = details.topic_count.saturating_sub(details.topics.len()) {
         lines.push(("topic", format!("and {more} more")));
     }
-    lines.extend(details.points.iter().map(|tile| ("point", point_text(tile))));
+    lines.extend(details.points.iter().map(|tile| ("point", point_text(tile, *now_ms))));
     lines.extend((!details.uplinks.is_empty()).then(|| ("uplinks", details.uplinks.join(", "))));
     lines.extend(details.refusals_hidden.then(|| ("note", REFUSALS_HIDDEN.to_owned())));
     text.extend((!lines.is_empty()).then_some('\n'));

@@ -100,9 +100,18 @@ async fn list(
     });
     let (devices, wanted): (Vec<_>, Vec<_>) = with_point.unzip();
     for (device, tile) in devices.into_iter().zip(tiles::documents(state, &wanted, allowed).await?.1) {
-        device.value = tile.main;
+        set_value(device, &tile);
     }
     Ok(list)
+}
+
+/// Only the tile knows whether the device's newer messages have lacked its main field.
+fn set_value(device: &mut Device, tile: &Tile) {
+    device.value.clone_from(&tile.main);
+    let outdated = tile.main.as_ref().filter(|main| main.time_ms < tile.last_at_ms);
+    if let Some(main) = outdated.filter(|_| device.verdict == "ok") {
+        device.cause += &format!("; the last reading on {} has no value for {}", tile.topic, main.field);
+    }
 }
 
 async fn details(state: &HttpState, caller: &Caller, name: &str) -> Result<DeviceDetails, ApiError> {
@@ -111,7 +120,9 @@ async fn details(state: &HttpState, caller: &Caller, name: &str) -> Result<Devic
     let readable = points.into_iter().filter(|point| point.is_readable(allowed));
     let wanted: Vec<_> = readable.map(|point| Wanted::new(point, false, allowed)).collect();
     details.points = tiles::documents(state, &wanted, allowed).await?.1;
-    details.device.value = details.points.first().and_then(|tile| tile.main.clone());
+    if let Some(tile) = details.points.first() {
+        set_value(&mut details.device, tile);
+    }
 
     for topic in details.topics.iter_mut().filter(|topic| topic.payload.is_none()) {
         topic.payload = newest_reading(state, caller, topic).await;

@@ -18,6 +18,7 @@ pub use gatewayd_ingest::{UnreadableTopic, UnreadableTopics};
 
 use super::View;
 use super::device_topics::{SPARKPLUG, is_housekeeping};
+use super::disconnects::MAY_BE_ONE_DEVICE;
 use super::trace::spool_owner;
 use super::unstored::{is_unstored_reading, taken_filters};
 use crate::Gateway;
@@ -31,8 +32,9 @@ pub(crate) struct DeviceSettings {
     taken_filters: Vec<String>,
     /// The users that the configuration gives a role.
     staff: BTreeSet<String>,
-    /// When a reload changed a user's password, or removed the user.
+    /// When a reload changed a user's password, or added or removed the user.
     password_changes: BTreeMap<Box<str>, Wall>,
+    message_bytes_max: u64,
 }
 
 impl DeviceSettings {
@@ -48,7 +50,9 @@ impl DeviceSettings {
         self.staff = auth.admins.iter().chain(&auth.operators).chain(&auth.viewers).cloned().collect_tree();
         self.password_changes.retain(|user, _| before.is_some_and(|users| users.entry(user).is_some()));
         let changed = before.into_iter().flat_map(|users| users.differing(after));
-        self.password_changes.extend(changed.map(|user| (user.into(), now)));
+        let added = after.filter(|_| before.is_some()).into_iter().flat_map(|users| users.differing(before));
+        self.message_bytes_max = config.limits.message_bytes_max;
+        self.password_changes.extend(changed.chain(added).map(|user| (user.into(), now)));
     }
 }
 
@@ -69,6 +73,18 @@ impl<'a> Heard<'a> {
     #[must_use]
     pub const fn at_ms(self) -> i64 {
         self.0.received_at.0.cast_signed()
+    }
+
+    /// How many messages the topic has had since the start.
+    #[must_use]
+    pub const fn messages(self) -> u64 {
+        self.0.messages
+    }
+
+    /// The beginning of the payload.
+    #[must_use]
+    pub fn payload(self) -> &'a [u8] {
+        &self.0.payload
     }
 
     /// The document of the topic, without its collection.
@@ -193,6 +209,18 @@ impl<'a> DeviceEvidence<'a> {
         is_housekeeping(topic)
     }
 
+    /// Whether the takeovers of a row of `client errors` may all be those of one device.
+    #[must_use]
+    pub fn may_be_one_device(error: &ClientError) -> bool {
+        error.reason.ends_with(MAY_BE_ONE_DEVICE)
+    }
+
+    /// The value of `limits.message_bytes_max`.
+    #[must_use]
+    pub const fn message_bytes_max(&self) -> u64 {
+        self.view.insight.device_settings.message_bytes_max
+    }
+
     /// Why no collection can store readings now, if that is so.
     #[must_use]
     pub fn storing_failure(&self) -> Option<&'a str> {
@@ -212,7 +240,7 @@ impl<'a> DeviceEvidence<'a> {
             || self.view.acl.is_some_and(|acl| is_consumer(acl, user))
     }
 
-    /// When a reload last changed the password of a user, or removed the user.
+    /// When a reload last changed the password of a user, or added or removed the user.
     #[must_use]
     pub fn password_changed_ms(&self, user: &str) -> Option<i64> {
         self.view.insight.device_settings.password_changes.get(user).map(|at| at.0.cast_signed())

@@ -30,6 +30,9 @@ const TRANSIENT_BYTES_MAX: usize = 256 * 1024;
 const ENTRY_BYTES: usize = 256;
 /// A device that reconnects after a lost link takes over from itself, but not this soon and again and again.
 const QUICK_TAKEOVER: Duration = Duration::from_secs(30);
+/// Ends the note on takeovers at one address, where two clients look just like one that sleeps.
+pub(super) const MAY_BE_ONE_DEVICE: &str =
+    ", unless that is one device that wakes often and never disconnects";
 
 struct Ending {
     /// Counts the endings, so that it tells their order whatever the clock does.
@@ -256,9 +259,10 @@ impl Insight {
         let client = RefusedClient::of(endpoint);
         let subject = shortened(client.identifier, NAME_CHARS_MAX);
         let own = address_of(client.peer);
+        let doubt = if own == other { MAY_BE_ONE_DEVICE } else { "" };
         // Both clients get the same sentence, so that `doctor` shows it once.
         let reason = format!(
-            "clients at {} and {} keep taking the client identifier '{subject}' from each other: give each its own",
+            "clients at {} and {} keep taking the client identifier '{subject}' from each other: give each its own{doubt}",
             own.min(other),
             own.max(other)
         );

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gatewayd_base::sort::{CollectTree, CompactSort};
-use gatewayd_base::text::excerpt;
+use gatewayd_base::text::{excerpt, shell_command};
 use gatewayd_base::topic::matches_text;
 use gatewayd_documents::{ClientError, Device, DeviceDetails, DeviceTopic, Devices, Selection, Trace};
 use gatewayd_gateway::Visit;
@@ -13,6 +13,7 @@ use super::DeviceFacts;
 use super::clients::{Clients, Refusal, Sender};
 use super::grouping::{Group, Topic};
 use super::verdict::{Cause, Verdict};
+use super::wording::AWAIT_RETRY;
 use crate::Refused;
 use crate::tiles::Entry;
 
@@ -208,7 +209,13 @@ impl<'a> Site<'a> {
         let series = self.facts.readable(group).flat_map(|topic| self.facts.series(topic)).take(SHOWN_MAX);
         let positions = series.flat_map(|entry| index.positions(&entry.collection, &entry.origin));
         let mut points: Vec<_> = positions.map(|at| Arc::clone(&index.entries[at])).collect();
-        points.compact_sort_by_key(|entry| (entry.is_hidden, entry.caption.name.is_none()));
+        points.compact_sort_by_key(|entry| {
+            (
+                entry.is_hidden,
+                entry.caption.name.is_none(),
+                self.facts.unreadable.get(&entry.origin.topic).is_some(),
+            )
+        });
         points.into_iter()
     }
 
@@ -248,13 +255,22 @@ impl<'a> Site<'a> {
             return Ok(self.details(Group { name, topics: &[] }, refusal.copied()));
         }
 
-        let hint = self.clients.refusals.iter().find(|refusal| self.clients.is_unidentified(refusal));
-        let hint = match hint {
-            Some(refusal) => format!(
-                "if it is new, note that {}; {}",
-                facts.refusal_text(refusal),
-                facts.refusal_fix(refusal)
-            ),
+        // A refused client has not named its topic yet.
+        let newcomers = self
+            .clients
+            .blamed
+            .iter()
+            .filter(|(name, one)| one.is_at_door() && self.group(name).topics.is_empty());
+        let hint = match newcomers.max_by_key(|(_, refusal)| refusal.at_ms()) {
+            Some((login, _)) => {
+                format!(
+                    "if it is new, it may be a refused client: run {}",
+                    shell_command(&["gatewayd", "device", "show", login])
+                )
+            }
+            None if self.clients.refusals.iter().any(|refusal| self.clients.is_unidentified(refusal)) => {
+                "if it is new, it may be a refused client: run gatewayd client errors".to_owned()
+            }
             None if evidence.is_reload_due() => "if it is a new user, run gatewayd reload".to_owned(),
             None => "gatewayd device ls lists the devices".to_owned(),
         };
@@ -286,7 +302,14 @@ impl<'a> Site<'a> {
             self.clients.related(group.name, Sender { visit, ..sender }).copied().collect();
         // An earlier refusal of another client at its address explains nothing.
         refusals.retain(|one| !self.clients.is_unidentified(one) || Some(one.at_ms()) >= device.last_at_ms);
-        if cause.verdict() == Verdict::NeverSeen && visit.is_some() {
+        let is_allowed_now = |one: &Refusal<'_>| {
+            one.verdict == Verdict::TopicDenied && !evidence.denies((one.user(), one.client()), one.topic)
+        };
+        if cause.verdict() == Verdict::NeverSeen && refusals.first().is_some_and(is_allowed_now) {
+            "its last message was denied, and the ACL has allowed that topic since"
+                .clone_into(&mut device.cause);
+            device.fix = Some(AWAIT_RETRY.to_owned());
+        } else if cause.verdict() == Verdict::NeverSeen && visit.is_some() {
             "it has logged in, but has published no reading".clone_into(&mut device.cause);
             device.fix = Some("check that its program publishes, and to which topic".to_owned());
         } else if open.is_none() && (!device.fault || cause.verdict() == Verdict::Silent) {
@@ -297,11 +320,21 @@ impl<'a> Site<'a> {
                 refusals.dedup_by(|one, other| std::ptr::eq(one.error, other.error));
             }
             let seen_ms = device.last_at_ms.max(ended.and_then(|visit| visit.ended_ms));
-            if let Some(suspect) =
-                refusals.iter().find(|one| one.is_at_door() && Some(one.at_ms()) >= seen_ms)
-            {
-                device.cause += &format!("; meanwhile {}", facts.refusal_text(suspect));
-                device.fix = Some(format!("if that was this device, {}", facts.refusal_fix(suspect)));
+            let is_ok = cause.verdict() == Verdict::Ok;
+            let has_own_login = |one: &Refusal<'_>| one.user() == sender.user.or(Some(group.name));
+            let suspects = refusals.iter().filter(|one| {
+                one.is_at_door()
+                    && Some(one.at_ms()) >= seen_ms
+                    && !self.clients.is_identified(one)
+                    && (!is_ok || has_own_login(one))
+            });
+            // A client with another name is the least likely to be this device.
+            if let Some(suspect) = suspects.min_by_key(|one| (!has_own_login(one), one.user().is_some())) {
+                let text = facts.refusal_text(suspect);
+                device.cause +=
+                    &format!("; meanwhile {text}; the gateway cannot tell whether that was this device");
+                device.fix =
+                    (!is_ok).then(|| format!("if that was this device, {}", facts.refusal_fix(suspect)));
             }
         }
 

@@ -58,6 +58,13 @@ impl<'a> Refusal<'a> {
         self.error.last_at_ms.cast_signed()
     }
 
+    /// Twice the mean time between its repeats. Once that has passed without another, the client has stopped.
+    fn calm_ms(&self) -> i64 {
+        let ClientError { first_at_ms, last_at_ms, count, .. } = self.error;
+        let mean_gap_ms = last_at_ms.saturating_sub(*first_at_ms) / count.saturating_sub(1).max(1);
+        mean_gap_ms.cast_signed().saturating_mul(2)
+    }
+
     /// Whether the client was turned away before it could publish.
     pub fn is_at_door(&self) -> bool {
         self.verdict <= Verdict::LoginRefused
@@ -111,6 +118,8 @@ pub(super) struct Clients<'a> {
     doors: BTreeMap<Door<'a>, DoorRecord<'a>>,
     /// The refusal that is the verdict of a device, by its name. A name without topics is a device only through this.
     pub blamed: BTreeMap<&'a str, Refusal<'a>>,
+    /// The users and addresses of the clients in `blamed` that were turned away.
+    identified: BTreeSet<(Option<&'a str>, &'a str)>,
 }
 
 /// The devices that the clients of the refusals have published for.
@@ -134,11 +143,15 @@ impl<'a> Clients<'a> {
             open: BTreeMap::new(),
             doors: BTreeMap::new(),
             blamed: BTreeMap::new(),
+            identified: BTreeSet::new(),
         };
         if !clients.refusals.is_empty() {
             clients.open.extend(facts.evidence.open_visits().map(|visit| (visit.client, visit)));
             clients.note_doors();
             clients.blame_all();
+            let at_door = clients.blamed.values().filter(|refusal| refusal.is_at_door());
+            clients.identified =
+                at_door.map(|refusal| (refusal.user(), &*refusal.error.address)).collect_tree();
         }
         clients
     }
@@ -174,7 +187,9 @@ impl<'a> Clients<'a> {
         for refusal in self.refusals.iter().rev() {
             publishers.devices.insert((refusal.user(), refusal.client()), Vec::new());
             publishers.at_address.insert((refusal.user(), &refusal.error.address), Vec::new());
-            if refusal.verdict == Verdict::IdentifierShared {
+            if refusal.verdict == Verdict::IdentifierShared
+                && !DeviceEvidence::may_be_one_device(refusal.error)
+            {
                 shared_identifiers.insert(refusal.client(), *refusal);
             }
         }
@@ -238,7 +253,9 @@ impl<'a> Clients<'a> {
 
     /// The refusal that keeps a device with topics from connecting, if the evidence is enough to say so.
     fn turned_away(&self, group: Group<'a>, sender: Sender<'a>) -> Option<Refusal<'a>> {
-        if sender.visit.is_some_and(|visit| visit.ended_ms.is_none()) {
+        // A person who has published to a topic is not its device.
+        let is_person = || sender.user.is_some_and(|user| self.facts.evidence.is_no_device(user));
+        if sender.visit.is_some_and(|visit| visit.ended_ms.is_none()) || is_person() {
             return None;
         }
         let last_ms = self.last_ms(group);
@@ -265,7 +282,7 @@ impl<'a> Clients<'a> {
             let is_like_device = |refusal: &&Refusal<'_>| match address {
                 Some(address) => address == refusal.error.address || refusal.client() == sender.client,
                 // A quiet device may be sound, so the login alone decides only for one that has a fault anyway.
-                None => refusal.client().contains(group.name) || self.facts.has_no_data_alarm(group),
+                None => self.facts.has_no_data_alarm(group),
             };
             self.is_unused(group, entered_ms).then(|| later.find(is_like_device))?
         });
@@ -279,9 +296,7 @@ impl<'a> Clients<'a> {
 
     /// Both clients publish between the takeovers, so only a longer calm shows that one has another identifier now.
     fn is_still_shared(&self, refusal: &Refusal<'_>, group: Group<'_>, sender: Sender<'_>) -> bool {
-        let ClientError { first_at_ms, last_at_ms, count, .. } = refusal.error;
-        let mean_gap_ms = last_at_ms.saturating_sub(*first_at_ms) / count.saturating_sub(1).max(1);
-        let calm_ms = mean_gap_ms.cast_signed().saturating_mul(2).clamp(CALM_MS.0, CALM_MS.1);
+        let calm_ms = refusal.calm_ms().clamp(CALM_MS.0, CALM_MS.1);
         let is_connected = sender.visit.is_some_and(|visit| visit.ended_ms.is_none());
         let seen_ms = if is_connected { self.facts.now_ms } else { self.last_ms(group) };
         seen_ms.abs_diff(refusal.at_ms()) <= calm_ms.cast_unsigned()
@@ -336,18 +351,28 @@ impl<'a> Clients<'a> {
         if is_denial && has_devices && DeviceEvidence::is_housekeeping(topic) {
             return None;
         }
+        let still_stands = |group| {
+            self.facts.still_stands(
+                group,
+                refusal.at_ms(),
+                refusal.error.count,
+                Some(if is_denial { refusal.calm_ms() } else { 0 }),
+            )
+        };
         if let Some(group) = of_login.or_else(|| of_client.first().copied().filter(|_| of_client.len() == 1))
         {
-            return (refusal.at_ms() >= self.last_ms(group)).then_some(group.name);
+            return still_stands(group).then_some(group.name);
         }
 
-        // A denial names its topic. For any other refusal, only the address can tell the device.
+        // Only the address can tell a device that takes a new client identifier each time. A denial names its topic.
         let at_address = publishers.at_address.get(&(user, &refusal.error.address)).map(Vec::as_slice);
-        if let Some([group]) = at_address.filter(|_| of_client.is_empty() && !is_denial) {
-            if self.sender(*group).visit.is_some_and(|visit| visit.began_ms > refusal.at_ms()) {
+        if let Some([group]) = at_address.filter(|_| of_client.is_empty()) {
+            let has_returned =
+                self.sender(*group).visit.is_some_and(|visit| visit.began_ms > refusal.at_ms());
+            if has_returned && !still_stands(*group) {
                 return None;
             }
-            if refusal.at_ms() >= self.last_ms(*group) && self.facts.is_overdue(*group) {
+            if !is_denial && refusal.at_ms() >= self.last_ms(*group) && self.facts.is_overdue(*group) {
                 return Some(group.name);
             }
         }
@@ -369,7 +394,7 @@ impl<'a> Clients<'a> {
         refusal: &Refusal<'a>,
         has_own_device: bool,
     ) -> Option<(Group<'a>, &'a Topic<'a>)> {
-        let names = [Some(self.facts.device_of(refusal.topic, None)), refusal.user()];
+        let names = [Some(self.facts.device_of(refusal.topic, None)), refusal.user(), Some(refusal.topic)];
         let (group, denied) = names.into_iter().flatten().find_map(|name| {
             let group = Group::named(self.topics, name);
             Some((group, group.topics.iter().find(|topic| topic.topic == refusal.topic)?))
@@ -399,8 +424,15 @@ impl<'a> Clients<'a> {
         })
     }
 
-    /// Whether a client was turned away without a name, or with one that no user has.
-    pub fn is_unidentified(&self, refusal: &Refusal<'_>) -> bool {
-        refusal.is_at_door() && refusal.user().is_none_or(|user| !self.facts.evidence.has_user(user))
+    /// Whether a client that was turned away is the verdict of some device.
+    pub fn is_identified(&self, refusal: &Refusal<'a>) -> bool {
+        self.identified.contains(&(refusal.user(), &*refusal.error.address))
+    }
+
+    /// Whether a client was turned away without a name, or with one that no user has, and is no device's verdict.
+    pub fn is_unidentified(&self, refusal: &Refusal<'a>) -> bool {
+        refusal.is_at_door()
+            && !self.is_identified(refusal)
+            && refusal.user().is_none_or(|user| !self.facts.evidence.has_user(user))
     }
 }

@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use gatewayd_base::sort::{CollectTree, CompactSort};
-use gatewayd_gateway::{Heard, PublisherNames};
+use gatewayd_gateway::{DeviceEvidence, Heard, PublisherNames};
 
 use super::DeviceFacts;
 use crate::tiles::Entry;
 
 /// A topic without stored readings, or a refused client without a topic, leaves the list after so long without news.
 pub(super) const FORGOTTEN_AFTER_MS: i64 = 86_400_000;
+/// A mistake that a device has made this often is part of its cycle, and no single try.
+const REPEATS_MIN: u64 = 3;
 
 /// A topic of a device. There may be tens of thousands, so it only borrows.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +71,7 @@ impl<'a> DeviceFacts<'a> {
             };
             if sources.next_if_eq(&name).is_some() {
                 topics.push(topic);
-            } else if self.series(&topic).next().is_some() || self.brings_unlisted_readings(&topic) {
+            } else if self.has_stored_readings(&topic) || self.brings_unlisted_readings(&topic) {
                 topic.device = self.device_of(name, topic.heard);
                 topics.push(topic);
             }
@@ -87,7 +89,51 @@ impl<'a> DeviceFacts<'a> {
         let publisher = heard.and_then(Heard::user);
         let levels = || topic.split('/').skip(1);
         let own = levels().find(|level| Some(*level) == publisher);
-        own.or_else(|| levels().find(|level| self.evidence.has_user(level))).unwrap_or(topic)
+        // A level that another device's login publishes equals a user's name only by chance.
+        let may_be_of_user = || publisher.is_none_or(|user| self.evidence.is_no_device(user));
+        own.or_else(|| levels().find(|level| self.evidence.has_user(level)).filter(|_| may_be_of_user()))
+            .unwrap_or(topic)
+    }
+
+    /// Whether a user has published readings on a topic that is not named after that user.
+    pub(super) fn is_shared_login(&self, user: &str) -> bool {
+        let shared = self.shared_logins.get_or_init(|| {
+            let users = self.evidence.topics().filter_map(|(topic, heard)| {
+                let is_shared = |user: &&str| self.device_of(topic, Some(heard)) != *user;
+                heard.user().filter(|user| is_shared(user) && self.evidence.is_routed(topic))
+            });
+            users.map(str::to_owned).collect_tree()
+        });
+        shared.contains(user)
+    }
+
+    /// Stored commands and housekeeping are no readings, unless they have been given a name or limits.
+    fn has_stored_readings(&self, topic: &Topic<'_>) -> bool {
+        self.series(topic).any(|entry| {
+            entry.caption.name.is_some()
+                || !DeviceEvidence::is_housekeeping(topic.topic)
+                || entry.caption.expects_limits()
+                || self.rules.has_silence(topic.topic)
+        })
+    }
+
+    /// Whether a mistake that a device has made `count` times, last at `at_ms`, still stands. A later message ends it,
+    /// unless the device has been making it beside a working topic. Then it stands for `patience_ms`, or else for as
+    /// long as that topic takes to go stale.
+    pub(super) fn still_stands(
+        &self,
+        group: Group<'_>,
+        at_ms: i64,
+        count: u64,
+        patience_ms: Option<i64>,
+    ) -> bool {
+        let earlier = group.topics.iter().flat_map(|topic| self.series(topic));
+        let stale_ms =
+            earlier.filter(|entry| entry.extent.first <= at_ms).map(|entry| entry.stale_after_ms(None));
+        let grace_ms =
+            stale_ms.max().filter(|_| count >= REPEATS_MIN).map_or(0, |ms| patience_ms.unwrap_or(ms));
+        let until_ms = at_ms.saturating_add(grace_ms.min(FORGOTTEN_AFTER_MS));
+        group.topics.iter().all(|topic| self.last_ms(topic) <= Some(until_ms))
     }
 
     fn brings_unlisted_readings(&self, topic: &Topic<'_>) -> bool {

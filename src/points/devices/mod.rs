@@ -19,7 +19,8 @@ mod sources;
 mod verdict;
 mod wording;
 
-use std::collections::BTreeMap;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::time::Now;
 use gatewayd_gateway::{DeviceEvidence, Gateway, Inspector, UnreadableTopics};
@@ -49,6 +50,8 @@ pub struct DeviceFacts<'a> {
     /// By topic.
     sources: BTreeMap<String, Source>,
     rules: RuleFindings<'a>,
+    /// See [`Self::is_shared_login`]. Few requests need it.
+    shared_logins: OnceCell<BTreeSet<String>>,
     now_ms: i64,
 }
 
@@ -79,6 +82,7 @@ impl<'a> DeviceFacts<'a> {
             allowed,
             sources,
             rules,
+            shared_logins: OnceCell::new(),
             now_ms: now.wall.0.cast_signed(),
         }
     }

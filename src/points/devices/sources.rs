@@ -34,9 +34,14 @@ pub(super) fn all(
     now: Now,
 ) -> BTreeMap<String, Source> {
     let mut sources = BTreeMap::new();
+    let troubles = gateway.buses().troubles(now.mono);
     for poll in gateway.buses().status(now.mono).iter().filter(|poll| poll.state != "disabled") {
+        let outage =
+            troubles.iter().find(|trouble| trouble.about == poll.bus && trouble.what.contains(" is down"));
+        let outage = outage.map(|trouble| trouble.what.as_str());
         for unit in &poll.units {
-            let source = Source { table: format!("poll.{}", poll.name), failure: unit_failure(poll, unit) };
+            let source =
+                Source { table: format!("poll.{}", poll.name), failure: unit_failure(poll, unit, outage) };
             sources.insert(unit.topic.clone(), source);
         }
     }
@@ -71,9 +76,11 @@ pub(super) fn all(
     sources
 }
 
-/// One failed cycle is common on a serial line, so a unit fails only once its poll has a problem.
-fn unit_failure(poll: &PollStatus, unit: &PolledUnit) -> Option<SourceFailure> {
+/// One failed cycle is common on a serial line, so a unit fails only once its poll has a problem. `outage` says why
+/// the bus is down, which the unit's own error does not.
+fn unit_failure(poll: &PollStatus, unit: &PolledUnit, outage: Option<&str>) -> Option<SourceFailure> {
     let error = unit.error.as_ref().filter(|_| poll.error.is_some())?;
+    let error = outage.filter(|_| error.ends_with(" is down")).unwrap_or(error);
     let mut test = shell_command(&["gatewayd", "poll", "test", &poll.name, "--unit", &unit.unit.to_string()]);
     test.extend(unit.host.iter().map(|host| format!(" --host {host}")));
     // The poll's advice ends with the test of its first failing unit.

@@ -9,6 +9,7 @@ use gatewayd_gateway::{Gateway, UnreadableTopic};
 use gatewayd_rules::{
     Misreading, MisreadingCause, OpenAlarm, UnwatchedTile, misreadings, pending_misreadings, unwatched_tiles,
 };
+use gatewayd_series::captions::UnwatchedCause;
 
 use super::DeviceFacts;
 use super::clients::Refusal;
@@ -79,8 +80,9 @@ impl Verdict {
 pub(super) struct RuleFindings<'a> {
     silences: BTreeMap<Box<str>, OpenAlarm<'a>>,
     misreadings: BTreeMap<&'a str, Misreading<'a>>,
-    /// The tiles whose limits meet a text such as `20.6 °C`. Unlike a misreading, that is known again after a restart.
-    texts: BTreeMap<&'a str, UnwatchedTile<'a>>,
+    /// The tiles whose limits meet a text such as `20.6 °C`, or no such field. Unlike a misreading, that is known again
+    /// after a restart.
+    unwatched: BTreeMap<&'a str, UnwatchedTile<'a>>,
 }
 
 impl<'a> RuleFindings<'a> {
@@ -89,15 +91,20 @@ impl<'a> RuleFindings<'a> {
         let silences = rules.alarms_by_series().into_iter().filter(|alarm| !alarm.is_raised);
         // A verdict pages nobody, so it need not wait the minutes that a problem does.
         let repeated = pending_misreadings(rules, now).filter(|one| one.readings >= MISREADINGS_MIN);
-        let texts = unwatched_tiles(rules).filter(|tile| tile.why.is_text);
+        let unwatched =
+            unwatched_tiles(rules).filter(|tile| tile.why.cause != UnwatchedCause::NeverEvaluated);
         Self {
             silences: silences.map(|alarm| (alarm.origin.topic.clone(), alarm)).collect_tree(),
             misreadings: repeated
                 .chain(misreadings(rules, now))
                 .map(|one| (&*one.sensor.topic, one))
                 .collect_tree(),
-            texts: texts.map(|tile| (&*tile.sensor.topic, tile)).collect_tree(),
+            unwatched: unwatched.map(|tile| (&*tile.sensor.topic, tile)).collect_tree(),
         }
+    }
+
+    pub fn has_silence(&self, topic: &str) -> bool {
+        self.silences.contains_key(topic)
     }
 }
 
@@ -108,7 +115,7 @@ pub(super) enum Cause<'a> {
     SourceFails(&'a SourceFailure),
     Undecoded(&'a str, &'a UnreadableTopic),
     Misread(&'a Misreading<'a>),
-    Text(&'a UnwatchedTile<'a>),
+    Unwatched(&'a UnwatchedTile<'a>),
     /// No route takes this topic.
     Unrouted(&'a str),
     /// The collections cannot be written, for this reason.
@@ -119,6 +126,8 @@ pub(super) enum Cause<'a> {
     /// A route takes this topic, and the index has no series of it.
     AwaitsReading(&'a str),
     NotHeardSinceStart,
+    /// The last message on each of its topics has no payload.
+    Empty,
     Reports,
 }
 
@@ -128,15 +137,21 @@ impl Cause<'_> {
             Self::Refused(refusal) => refusal.verdict,
             Self::SourceFails(failure) => failure.verdict,
             Self::Misread(Misreading { cause: MisreadingCause::WrongType { .. }, .. }) => Verdict::WrongType,
-            Self::Undecoded(..) | Self::Misread(_) | Self::Text(_) => Verdict::Unreadable,
+            Self::Undecoded(..) | Self::Misread(_) | Self::Unwatched(_) => Verdict::Unreadable,
             Self::Unrouted(_) | Self::StoringFails(_) => Verdict::NotStored,
             Self::Silent(_) => Verdict::Silent,
             Self::NeverSeen => Verdict::NeverSeen,
             Self::Quiet => Verdict::Quiet,
-            Self::AwaitsReading(_) | Self::NotHeardSinceStart => Verdict::Unknown,
+            Self::AwaitsReading(_) | Self::NotHeardSinceStart | Self::Empty => Verdict::Unknown,
             Self::Reports => Verdict::Ok,
         }
     }
+}
+
+/// A text such as `[I] wifi connected` only begins like JSON.
+fn is_log_line(payload: &[u8]) -> bool {
+    let after_tag = payload.strip_prefix(b"[").and_then(|rest| rest.split(|byte| *byte == b']').nth(1));
+    after_tag.is_some_and(|text| text.starts_with(b" ") || text.starts_with(b"["))
 }
 
 impl DeviceFacts<'_> {
@@ -146,13 +161,18 @@ impl DeviceFacts<'_> {
             return Cause::Refused(refusal);
         }
         let (mut reading_fault, mut silence, mut newest) = (None, None, None);
-        let mut is_reporting = false;
+        let (mut is_reporting, mut is_empty, mut unrouted) = (false, true, None);
         for topic in self.readable(group) {
             let last_ms = self.last_ms(topic);
             let is_routed = topic.heard.is_none() || self.evidence.is_routed(topic.topic);
             reading_fault = reading_fault.or_else(|| self.reading_fault(topic, last_ms, group));
             silence = silence.or_else(|| self.rules.silences.get(topic.topic));
             is_reporting |= is_routed && !self.is_stale(topic);
+            is_empty &= topic.heard.is_some_and(|heard| heard.payload().is_empty());
+            unrouted = unrouted.or_else(|| {
+                let heard = topic.heard.filter(|heard| !is_routed && heard.messages() >= MISREADINGS_MIN)?;
+                self.still_stands(group, heard.at_ms(), heard.messages(), None).then_some(topic.topic)
+            });
             if newest.is_none_or(|(_, newest_ms, _)| last_ms > newest_ms) {
                 newest = Some((topic, last_ms, is_routed));
             }
@@ -163,9 +183,9 @@ impl DeviceFacts<'_> {
         let Some((topic, last_ms, is_routed)) = newest else { return Cause::NeverSeen };
         let has_series = self.series(topic).next().is_some();
 
-        // Beside topics whose readings arrive, a device may have others that need no storing.
-        if !is_routed && !is_reporting {
-            return Cause::Unrouted(topic.topic);
+        // Beside topics whose readings arrive, an unstored topic is a fault only if the device keeps using it.
+        if let Some(topic) = unrouted.or((!is_routed && !is_reporting).then_some(topic.topic)) {
+            return Cause::Unrouted(topic);
         }
         if let Some(why) = self.evidence.storing_failure().filter(|_| topic.heard.is_some()) {
             return Cause::StoringFails(why);
@@ -178,6 +198,7 @@ impl DeviceFacts<'_> {
             _ if topic.heard.is_none() && last_ms < Some(self.evidence.started_ms()) => {
                 Cause::NotHeardSinceStart
             }
+            _ if is_empty => Cause::Empty,
             _ => Cause::Reports,
         }
     }
@@ -192,10 +213,15 @@ impl DeviceFacts<'_> {
         if let Some(failure) = self.sources.get(topic.topic).and_then(|source| source.failure.as_ref()) {
             return Some(Cause::SourceFails(failure));
         }
-        let undecoded = self.unreadable.get(topic.topic).map(|fault| Cause::Undecoded(topic.topic, fault));
+        let undecoded = self
+            .unreadable
+            .get(topic.topic)
+            .filter(|_| !topic.heard.is_some_and(|heard| is_log_line(heard.payload())));
+        let undecoded = undecoded.map(|fault| Cause::Undecoded(topic.topic, fault));
         let misread = || self.rules.misreadings.get(topic.topic).map(Cause::Misread);
-        let cause =
-            undecoded.or_else(misread).or_else(|| self.rules.texts.get(topic.topic).map(Cause::Text))?;
+        let cause = undecoded
+            .or_else(misread)
+            .or_else(|| self.rules.unwatched.get(topic.topic).map(Cause::Unwatched))?;
         // A later message ends the fault of a topic that the device has given up.
         let is_given_up =
             self.is_stale(topic) && group.topics.iter().any(|other| self.last_ms(other) > last_ms);

@@ -1,15 +1,17 @@
 //! The cause and the fix of each verdict, in words.
 
 use gatewayd_base::text::shell_command;
+use gatewayd_base::units::show_bytes;
 use gatewayd_documents::{ClientError, Device, Problem};
 use gatewayd_gateway::{misreading_problem, unwatched_problem};
 
 use super::DeviceFacts;
 use super::clients::Refusal;
-use super::grouping::Group;
+use super::grouping::{Group, Topic};
 use super::verdict::{Cause, Verdict};
 
 const RELOAD: &str = "run gatewayd reload, since the users or their rights have changed";
+pub(super) const AWAIT_RETRY: &str = "wait for the device's next attempt, or restart the device";
 
 impl DeviceFacts<'_> {
     /// The document of a device, without its value.
@@ -39,7 +41,7 @@ impl DeviceFacts<'_> {
                 let Problem { what, advice, .. } = misreading_problem(one);
                 (Some(one.since_ms), what, Some(advice))
             }
-            Cause::Text(tile) => {
+            Cause::Unwatched(tile) => {
                 let Problem { what, advice, .. } = unwatched_problem(tile);
                 (None, what, Some(advice))
             }
@@ -52,8 +54,15 @@ impl DeviceFacts<'_> {
                 (None, format!("no collection can be written: {why}"), Some(fix.to_owned()))
             }
             Cause::Silent(alarm) => {
+                let topic = group.topics.iter().find(|topic| *topic.topic == *alarm.origin.topic);
                 let alarm = alarm.document();
-                let fix = "check the device's power and network, and that it still sends the watched value";
+                let still_sends =
+                    topic.and_then(|topic| self.last_ms(topic)) > Some(alarm.since_ms.midpoint(self.now_ms));
+                let fix = if still_sends {
+                    "its messages arrive without a usable value: check the probe, the field's name and the point's valid range"
+                } else {
+                    "check the device's power and network, and that it still sends the watched value"
+                };
                 (Some(alarm.since_ms), alarm.text, Some(fix.to_owned()))
             }
             Cause::NeverSeen => {
@@ -65,9 +74,16 @@ impl DeviceFacts<'_> {
                     "it has been quiet for longer than usual, which is no fault if it reports only changes";
                 let topic = self.readable(group).next().map_or("", |topic| topic.topic);
                 let limit = shell_command(&["gatewayd", "point", "set", "--topic", topic, "--no-data", "1h"]);
-                let fix = format!(
-                    "if it should have reported, check its power and network; for an alarm, run {limit}"
-                );
+                let mut series = self.readable(group).flat_map(|topic| self.series(topic));
+                let has_limit = series.any(|entry| {
+                    entry.caption.limits().iter().any(|(_, limits)| limits.no_data_ms.is_some())
+                });
+                let alarm = if has_limit {
+                    "its no-data limit has not passed yet".to_owned()
+                } else {
+                    format!("for an alarm, run {limit}")
+                };
+                let fix = format!("if it should have reported, check its power and network; {alarm}");
                 (last_at_ms, text.to_owned(), Some(fix))
             }
             Cause::AwaitsReading(topic) => (
@@ -79,7 +95,18 @@ impl DeviceFacts<'_> {
                 let text = "it has sent nothing since the gateway started, and is not overdue yet";
                 (Some(self.evidence.started_ms()), text.to_owned(), None)
             }
-            Cause::Reports => (None, "its readings arrive and are stored".to_owned(), None),
+            Cause::Empty => {
+                let fix = "if it should send a value, check its program";
+                (None, "its last message has an empty payload".to_owned(), Some(fix.to_owned()))
+            }
+            Cause::Reports => {
+                let is_quiet =
+                    |topic: &&Topic<'_>| self.series(topic).next().is_some() && self.is_stale(topic);
+                let quiet = self.readable(group).find(is_quiet);
+                let but =
+                    quiet.map(|one| format!(", but {} has been quiet for longer than usual", one.topic));
+                (None, format!("its readings arrive and are stored{}", but.unwrap_or_default()), None)
+            }
         };
         Device {
             name: group.name.to_owned(),
@@ -113,8 +140,16 @@ impl DeviceFacts<'_> {
             _ => "was refused",
         };
         let times = if *count > 1 { format!(" {count} times") } else { String::new() };
-        let reload = if self.may_await_reload(refusal) { ", by the files of the last reload" } else { "" };
-        format!("{who}{place} {what}{times}: {}{reload}", self.reason(refusal))
+        let remark = if self.may_await_reload(refusal) {
+            ", by the files of the last reload".to_owned()
+        } else if self.is_reloaded_since(refusal) {
+            "; a reload has changed this user since".to_owned()
+        } else if refusal.verdict == Verdict::MessageTooLarge {
+            format!("; limits.message_bytes_max is {}", show_bytes(self.evidence.message_bytes_max()))
+        } else {
+            String::new()
+        };
+        format!("{who}{place} {what}{times}: {}{remark}", self.reason(refusal))
     }
 
     pub(super) fn refusal_fix(&self, refusal: &Refusal<'_>) -> String {
@@ -125,6 +160,13 @@ impl DeviceFacts<'_> {
     fn may_await_reload(&self, refusal: &Refusal<'_>) -> bool {
         matches!(refusal.verdict, Verdict::LoginRefused | Verdict::TopicDenied)
             && self.evidence.is_reload_due()
+    }
+
+    /// Whether a refused login was checked against a password that is no longer in force.
+    fn is_reloaded_since(&self, refusal: &Refusal<'_>) -> bool {
+        let user = refusal.user().filter(|user| self.evidence.has_user(user));
+        refusal.verdict == Verdict::LoginRefused
+            && user.and_then(|user| self.evidence.password_changed_ms(user)) > Some(refusal.at_ms())
     }
 
     fn fix_without_reload(&self, refusal: &Refusal<'_>) -> String {
@@ -141,10 +183,15 @@ impl DeviceFacts<'_> {
             Verdict::LoginRefused => match refusal.user() {
                 None => "give the device a user name and a password; gatewayd user add makes them".to_owned(),
                 Some(_) if !reason.contains("password") => "correct what the reason names".to_owned(),
+                Some(_) if self.is_reloaded_since(refusal) => AWAIT_RETRY.to_owned(),
                 Some(user) if evidence.is_admin() && !evidence.has_user(user) => format!(
                     "correct the user name in the device, since no user has it, or run {} and gatewayd reload",
                     user_command("add")
                 ),
+                Some(user) if self.is_shared_login(user) => {
+                    "correct the login in the device; a new password would lock out all others that use it"
+                        .to_owned()
+                }
                 Some(_) => format!(
                     "correct the login in the device, or set a new password with {} and gatewayd reload",
                     user_command("passwd")

@@ -79,7 +79,7 @@ fn device_show_leads_from_each_ordinary_mistake_to_its_fix() {
 
     let mut camera = device(daemon, "camera");
     camera.send("sensors/camera", [b'x'; 2000], 1, false);
-    expect_shown(daemon, "camera", &["message too large", "raise limits.message_bytes_max"]);
+    expect_shown(daemon, "camera", &["message too large", "is 1KiB", "raise limits.message_bytes_max"]);
 
     let mut wild = device(daemon, "wild");
     wild.send("sensors/wild/#", "1", 1, false);
@@ -90,23 +90,25 @@ fn device_show_leads_from_each_ordinary_mistake_to_its_fix() {
         twin.publish("sensors/twin", "1");
         twin
     });
-    expect_shown(daemon, "twin", &["identifier shared", "change the client identifier"]);
+    expect_shown(daemon, "twin", &["verdict ok", "give each its own, unless that is one device"]);
     drop(twins);
 
     let _mute = device(daemon, "mute");
     expect_shown(daemon, "mute", &["never seen", "has logged in, but has published no reading"]);
 
-    let _wrong_port = send(daemon.amqp(), CONNECT);
-    expect_shown(daemon, "far", &["never seen", "speaks MQTT", "check the device's port"]);
-
     assert!(log_in(daemon, "esp-far", "fra", "secret").is_err());
     expect_shown(daemon, "far", &["user fra at", "no user has it"]);
+
+    let _wrong_port = send(daemon.amqp(), CONNECT);
+    expect_shown(daemon, "far", &["never seen", "speaks MQTT", "check the device's port"]);
 
     daemon.write_users(&[&USERS[..], &["late"]].concat(), ACL);
     assert!(log_in(daemon, "esp-late", "late", "secret").is_err());
     expect_shown(daemon, "late", &["login refused", "run gatewayd reload"]);
     assert!(done(daemon, &["client", "errors"]).contains("is new, run gatewayd reload"));
+    expect_shown(daemon, "far", &["check the device's port"]);
     done(daemon, &["reload"]);
+    expect_shown(daemon, "late", &["a reload has changed this user since", "next attempt"]);
     device(daemon, "late").publish("sensors/late", "1");
     expect_shown(daemon, "late", &["verdict ok"]);
 

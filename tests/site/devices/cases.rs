@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_auth::{Acl, Role};
-use gatewayd_documents::{Document, Selection};
+use gatewayd_documents::{Device, Document, Selection};
 use gatewayd_points::devices::add_to_trace;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::points::edit;
@@ -37,6 +37,18 @@ fn wake(world: &mut World, client: &str, login: (&str, &str), topic: &str) {
     world.pass(Duration::from_secs(1));
 }
 
+fn shown(world: &World, name: &str) -> Device {
+    ask(world, "ann", Some(Role::Admin), |facts| facts.find(name)).unwrap().details.device
+}
+
+/// Sends one payload with a user's own login.
+fn report(world: &mut World, user: &str, topic: &str, payload: &str) {
+    assert!(connect(world, "10.0.0.2:1", user, Some((user, "secret"))));
+    publish(world, "10.0.0.2:1", topic, payload);
+    leave(world, "10.0.0.2:1");
+    world.pass(Duration::from_secs(1));
+}
+
 fn verdicts(world: &World) -> Vec<String> {
     listed(world).iter().map(|row| format!("{} {}", row.name, row.verdict)).collect()
 }
@@ -47,8 +59,8 @@ fn a_guess_from_the_devices_own_address_is_only_a_suspicion() {
     wake(&mut world, "auto-1", ("boiler", "secret"), "sensors/boiler");
     wake(&mut world, "auto-2", ("boiler", "guess"), "sensors/boiler");
     assert_eq!(verdicts(&world), ["boiler ok"]);
-    let device = ask(&world, "ann", Some(Role::Admin), |facts| facts.find("boiler")).unwrap().details.device;
-    assert!(device.fix.unwrap().starts_with("if that was this device, correct the login"));
+    let device = shown(&world, "boiler");
+    assert!(device.cause.contains("meanwhile user boiler") && device.fix.is_none(), "{device:?}");
 
     wake(&mut world, "auto-1", ("boiler", "old"), "sensors/boiler");
     assert_eq!(verdicts(&world), ["boiler login_refused"]);
@@ -103,7 +115,8 @@ fn after_a_restart_a_device_is_unknown_and_then_quiet_and_any_of_its_names_finds
     world.pass(Duration::from_mins(10));
     assert_eq!(verdicts(&world), ["boiler quiet"]);
     wake(&mut world, "esp-boiler", ("boiler", "old"), "sensors/boiler/temp");
-    assert_eq!(verdicts(&world), ["boiler login_refused"]);
+    assert_eq!(verdicts(&world), ["boiler quiet"]);
+    assert!(shown(&world, "boiler").cause.contains("cannot tell whether that was this device"));
 }
 
 #[test]
@@ -152,4 +165,49 @@ fn a_trace_has_the_verdict_of_its_device_and_not_the_logins_of_others() {
     );
     assert!(!trace.to_json().contains("pump") && !trace.to_json().contains("kraken"), "{trace:?}");
     assert_eq!(trace.refused_logins.len(), 1);
+}
+
+#[test]
+fn a_working_topic_hides_no_repeated_denial_and_no_quiet_topic() {
+    let mut world = site();
+    for cycle in 0..20 {
+        if cycle < 4 {
+            report(&mut world, "boiler", "sensor/boiler/temp", "20");
+            report(&mut world, "pump", "sensors/pump/temp", "20");
+        }
+        report(&mut world, "boiler", "sensors/boiler/co2", "500");
+        report(&mut world, "pump", "sensors/pump/rssi", "-60");
+        world.pass(Duration::from_mins(1));
+        if cycle == 3 {
+            assert_eq!(verdicts(&world), ["boiler topic_denied", "pump ok"]);
+        }
+    }
+    assert_eq!(verdicts(&world), ["boiler ok", "pump ok"]);
+    assert!(shown(&world, "pump").cause.contains("sensors/pump/temp has been quiet"));
+}
+
+#[test]
+fn a_log_line_is_no_fault_and_a_limit_on_a_missing_field_is_one() {
+    let mut world = site();
+    report(&mut world, "boiler", "sensors/boiler/temp", "20");
+    report(&mut world, "boiler", "sensors/boiler/log", "[I] wifi connected");
+    report(&mut world, "kraken", "sensors/kraken", "");
+    report(&mut world, "pump", "sensors/pump", r#"{"state":"ON"}"#);
+    edit(&mut world, "captions?topic=sensors/pump&field=temperature&high=30").unwrap();
+    world.pass(Duration::from_mins(1));
+    assert_eq!(verdicts(&world), ["pump unreadable", "kraken unknown", "boiler ok"]);
+}
+
+#[test]
+fn a_shared_login_keeps_its_password_its_own_topics_and_no_corrected_typo() {
+    let mut world = site();
+    wake(&mut world, "auto-1", ("fleet", "secret"), "sensor/hall/pump");
+    wake(&mut world, "auto-2", ("fleet", "secret"), "sensors/hall/pump");
+    assert_eq!(verdicts(&world), ["sensors/hall/pump ok"]);
+
+    assert!(!connect(&mut world, "10.0.0.4:1", "new", Some(("fleet", "typo"))));
+    let device = shown(&world, "fleet");
+    assert!(device.fault && !device.fix.unwrap().contains("passwd"));
+    let missing = ask(&world, "ann", Some(Role::Admin), |facts| facts.find("sensors/new")).unwrap_err();
+    assert!(format!("{missing:?}").contains("gatewayd device show fleet"), "{missing:?}");
 }

@@ -37,6 +37,8 @@ enum Habit {
     /// It reports at each tick at first, and then hardly ever.
     ReportsChanges,
     NewIdentifierEachTime,
+    /// It wakes several times in quick succession, and each connection takes over from the last.
+    NeverDisconnects,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,6 +52,9 @@ pub enum Fault {
     NullValue,
     WrongType,
     Unrouted,
+    /// Its first topic works.
+    SecondTopicDenied,
+    SecondTopicUnrouted,
     Dead,
     UnitDead,
     DriverProblem,
@@ -61,11 +66,11 @@ impl Fault {
             Self::Handshake => "handshake_failed",
             Self::WrongPassword => "login_refused",
             Self::SharedIdentifier => "identifier_shared",
-            Self::Denied => "topic_denied",
+            Self::Denied | Self::SecondTopicDenied => "topic_denied",
             Self::TooLarge => "message_too_large",
             Self::BrokenJson | Self::NullValue => "unreadable",
             Self::WrongType => "wrong_type",
-            Self::Unrouted => "not_stored",
+            Self::Unrouted | Self::SecondTopicUnrouted => "not_stored",
             Self::Dead => "silent",
             Self::UnitDead => "poll_fails",
             Self::DriverProblem => "driver_fails",
@@ -131,16 +136,19 @@ fn fail_handshake(world: &mut World, peer: &str) {
 
 impl Story {
     pub fn new(seed: u64) -> Self {
-        use Habit::{NewIdentifierEachTime, ReportsChanges, SleepsForAnHour, StaysConnected};
+        use Habit::{
+            NeverDisconnects, NewIdentifierEachTime, ReportsChanges, SleepsForAnHour, StaysConnected,
+        };
         let kinds = [Kind::OwnLogins, Kind::SharedLogin, Kind::NoLogins, Kind::Zigbee, Kind::Polled];
         let kind = kinds[usize::try_from(seed % 5).unwrap()];
         let mut random = Random::new(seed);
         let device = |number: usize| {
-            let habits = [StaysConnected, SleepsForAnHour, ReportsChanges, NewIdentifierEachTime];
+            let habits =
+                [StaysConnected, SleepsForAnHour, ReportsChanges, NewIdentifierEachTime, NeverDisconnects];
             let habit = if kind == Kind::Polled {
                 StaysConnected
             } else {
-                habits[usize::try_from(random.below(4)).unwrap()]
+                habits[usize::try_from(random.below(5)).unwrap()]
             };
             let topic = match kind {
                 Kind::OwnLogins if number.is_multiple_of(2) => format!("sensors/d{number}/state"),
@@ -263,8 +271,9 @@ impl Story {
         }
         if self.kind == Kind::Zigbee {
             assert!(connect(world, "10.0.0.1:1", BRIDGE, Some((BRIDGE, "secret"))));
-            publish(world, "10.0.0.1:1", "zigbee2mqtt/bridge/state", "online");
-            return publish(world, "10.0.0.1:1", topic, &payload);
+            // A rule only samples the types of a reading that follows another within a second, so the device is first.
+            publish(world, "10.0.0.1:1", topic, &payload);
+            return publish(world, "10.0.0.1:1", "zigbee2mqtt/bridge/state", "online");
         }
 
         let peer = format!("10.0.0.{number}:1");
@@ -285,7 +294,16 @@ impl Story {
         if *fault == Some(Fault::SharedIdentifier) {
             assert!(connect(world, &format!("10.0.1.{number}:1"), &client, login));
         }
+        if *habit == Habit::NeverDisconnects && fault.is_none() {
+            for port in 2..6 {
+                assert!(connect(world, &format!("10.0.0.{number}:{port}"), &client, login));
+            }
+        }
         if connect(world, &peer, &client, login) {
+            if matches!(fault, Some(Fault::SecondTopicDenied | Fault::SecondTopicUnrouted)) {
+                publish(world, &peer, &format!("sensors/{name}/co2"), "500");
+                world.pass(Duration::from_millis(10));
+            }
             publish(world, &peer, topic, &payload);
         }
         if *habit != Habit::StaysConnected {
@@ -326,6 +344,9 @@ impl Story {
                 faults.extend((self.kind != Kind::NoLogins).then_some(Fault::WrongPassword));
                 faults.extend((habit == Habit::StaysConnected).then_some(Fault::SharedIdentifier));
                 faults.push(Fault::TooLarge);
+                if self.kind == Kind::OwnLogins {
+                    faults.extend([Fault::SecondTopicDenied, Fault::SecondTopicUnrouted]);
+                }
             }
         }
         faults.extend([Fault::Denied, Fault::BrokenJson, Fault::Unrouted]);
@@ -379,7 +400,11 @@ impl Story {
 
 fn settings(kind: Kind, devices: &[Device]) -> (gatewayd_config::SiteConfig, Acl) {
     let routed = devices.iter().filter(|device| device.fault != Some(Fault::Unrouted));
-    let topics: Vec<_> = routed.map(|device| &device.topic).collect();
+    let second_topic = |device: &Device| format!("sensors/{}/co2", device.name);
+    let with_second = devices.iter().filter(|device| device.fault != Some(Fault::SecondTopicUnrouted));
+    let mut topics: Vec<_> = routed.map(|device| device.topic.clone()).collect();
+    topics.extend(with_second.filter(|_| kind == Kind::OwnLogins).map(second_topic));
+    topics.push(format!("{BRIDGE}/bridge/#"));
     let mut config = format!(
         "[auth]\nadmins = ['ann']\nfailed_delay = '0s'\nlockout_failures = 0\npassword_file = '/passwd'\n\
          [limits]\nmessage_bytes_max = '2KiB'\n\
@@ -391,8 +416,12 @@ fn settings(kind: Kind, devices: &[Device]) -> (gatewayd_config::SiteConfig, Acl
                    [driver.press]\nsocket = '/run/press.sock'\nsilent = '1h'\n";
     }
 
-    let denied = devices.iter().filter(|device| device.fault == Some(Fault::Denied));
-    let denied: Vec<_> = denied.map(|device| format!("pattern deny {}\n", device.topic)).collect();
+    let denied = devices.iter().filter_map(|device| match device.fault? {
+        Fault::Denied => Some(device.topic.clone()),
+        Fault::SecondTopicDenied => Some(second_topic(device)),
+        _ => None,
+    });
+    let denied: Vec<_> = denied.map(|topic| format!("pattern deny {topic}\n")).collect();
     let allowed = if kind == Kind::OwnLogins { "sensors/%u/#" } else { "#" };
     let acl =
         format!("pattern write {allowed}\n{}user worker\nqueue read work\ntopic read #\n", denied.concat());
