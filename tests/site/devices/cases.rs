@@ -211,3 +211,17 @@ fn a_shared_login_keeps_its_password_its_own_topics_and_no_corrected_typo() {
     let missing = ask(&world, "ann", Some(Role::Admin), |facts| facts.find("sensors/new")).unwrap_err();
     assert!(format!("{missing:?}").contains("gatewayd device show fleet"), "{missing:?}");
 }
+
+#[test]
+fn takeovers_are_a_fault_only_between_two_addresses() {
+    let mut world = site();
+    for turn in 1..8 {
+        for (user, host) in [("boiler", 1), ("pump", 2 + turn % 2)] {
+            let peer = format!("10.0.0.{host}:{turn}");
+            assert!(connect(&mut world, &peer, user, Some((user, "secret"))));
+            publish(&mut world, &peer, &format!("sensors/{user}"), "20");
+        }
+        world.pass(Duration::from_secs(10));
+    }
+    assert_eq!(verdicts(&world), ["pump identifier_shared", "boiler ok"]);
+}
