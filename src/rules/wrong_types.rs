@@ -28,9 +28,19 @@ pub(crate) struct WrongTypes {
     /// `check` drops the parts that have had an answer, and this one keeps all.
     series_check: TypeCheck,
     pub streaks: Streaks,
-    /// By the hash of a series, the readings to skip before its next inspection.
-    skips: Vec<u8>,
+    /// By the hash of a series.
+    counters: Vec<Counter>,
     next_inspection_ms: i64,
+}
+
+/// Decides which readings of a series are inspected: the first of each minute, and then a sample. So a sensor that
+/// reports once an hour is always inspected, even if it reports in the same second as many others.
+#[derive(Clone, Copy, Debug, Default)]
+struct Counter {
+    /// The readings to skip before the next inspection.
+    skips: u8,
+    /// The lowest byte of the minute of the last reading.
+    minute: u8,
 }
 
 impl WrongTypes {
@@ -42,7 +52,7 @@ impl WrongTypes {
             seen: Default::default(),
             series_check: check(),
             streaks: Streaks::default(),
-            skips: Vec::new(),
+            counters: Vec::new(),
             next_inspection_ms: i64::MIN,
         }
     }
@@ -63,10 +73,11 @@ impl WrongTypes {
 
     #[inline]
     fn is_due(&mut self, series: &Origin, listened_ms: i64) -> bool {
-        self.skips.resize(COUNTERS, 0);
-        let skips = &mut self.skips[usize::try_from(fingerprint(series) % COUNTERS as u64).unwrap_or(0)];
-        let is_sampled = *skips == 0;
-        *skips = if is_sampled { INSPECTION_STRIDE - 1 } else { *skips - 1 };
+        self.counters.resize(COUNTERS, Counter::default());
+        let counter = &mut self.counters[usize::try_from(fingerprint(series) % COUNTERS as u64).unwrap_or(0)];
+        let minute = (listened_ms / 60_000).to_le_bytes()[0];
+        let is_sampled = counter.skips == 0 || counter.minute != minute;
+        *counter = Counter { skips: counter.skips.checked_sub(1).unwrap_or(INSPECTION_STRIDE - 1), minute };
         is_sampled || listened_ms >= self.next_inspection_ms || self.streaks.has(series)
     }
 

@@ -369,6 +369,18 @@ fn a_pump_that_changes_its_type_among_busy_ones_is_named_until_it_is_forgotten()
 }
 
 #[test]
+fn an_hourly_pump_that_reports_just_after_another_is_named_after_three_readings() {
+    let mut site = Site::new(PUMPS);
+    for running in ["true", "1", "1", "1"] {
+        site.world.pass(HOUR);
+        site.queue("sensors/a", r#"{"temp":40,"running":true}"#);
+        site.queue("sensors/b", &format!(r#"{{"temp":95,"running":{running}}}"#));
+        site.world.settle();
+    }
+    assert_eq!(naming(&site, "sensors/b").len(), 1);
+}
+
+#[test]
 fn the_alarm_about_a_wrong_type_outlasts_a_power_cut_and_ends_with_the_device() {
     let mut site = Site::new(&format!("{PUMPS}[health]\npublish = 'out/health/{{problem}}'\n"));
     let mut states = Vec::new();
