@@ -183,7 +183,8 @@ impl UplinkSettings {
             report: _,
             escalate_after: _,
             serves_setpoints: _,
-            options: UplinkOptions { backfill: _, alarms_first: _, clock_wait: _ },
+            options:
+                UplinkOptions { backfill: _, alarms_first: _, clock_wait: _, linger: _, connect_for_alarms: _ },
         } = self;
         *base == other.base
             && transport.has_same_connection(&other.transport)

@@ -24,6 +24,11 @@ table! {
         /// While the clock is not trusted, holds readings for at most this long after connecting, so that they leave
         /// with corrected times. Alarms do not wait.
         clock_wait: Duration = Duration::ZERO, Time(Duration::ZERO, Duration::from_hours(1));
+        /// Gathers messages for up to this long and writes them together, which saves TLS and TCP overhead. They stay
+        /// single messages. Alarms, `connected_only` messages and a backlog do not wait.
+        linger: Duration = Duration::ZERO, Time(Duration::ZERO, Duration::from_mins(1));
+        /// With `connect_interval`, connects early for an alarm, at most every five minutes.
+        connect_for_alarms: bool = false, Flag;
     }
 }
 
@@ -35,6 +40,18 @@ impl SiteConfig {
 }
 
 impl UplinkSettings {
+    /// Why `linger` does not apply to this uplink.
+    #[must_use]
+    pub fn why_nothing_lingers(&self) -> Option<&'static str> {
+        if !self.transport.has_broker() {
+            Some("HTTP and e-mail send one message at a time")
+        } else if self.batch.messages > 1 {
+            Some("batches wait for batch.wait instead")
+        } else {
+            None
+        }
+    }
+
     /// Why this uplink must not have `backfill`: its receiver would take an old reading for news.
     #[must_use]
     pub fn backfill_refusal(&self) -> Option<&'static str> {
@@ -105,6 +122,13 @@ pub(super) fn warnings(config: &SiteConfig, warn: &mut dyn FnMut(&str, String)) 
         if uplink.options.alarms_first && uplink.drain != Drain::Fifo {
             let text = "has no effect: alarms always pass readings unless drain is \"fifo\"";
             warn(&format!("{table}.alarms_first"), text.to_owned());
+        }
+        if let Some(why) = uplink.why_nothing_lingers().filter(|_| !uplink.options.linger.is_zero()) {
+            warn(&format!("{table}.linger"), format!("has no effect: {why}"));
+        }
+        if uplink.options.connect_for_alarms && uplink.connect_interval.is_none() {
+            let text = "has no effect: without connect_interval, every message opens a connection";
+            warn(&format!("{table}.connect_for_alarms"), text.to_owned());
         }
     }
 }
