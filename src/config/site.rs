@@ -36,6 +36,8 @@ macro_rules! later_sections {
         pub struct SiteConfig {
             pub base: Config,
             pub system_zone: captions::SystemZone,
+            /// The uplinks and bridges that set `stall`, even if to its default.
+            pub uplinks_with_stall: std::collections::BTreeSet<String>,
             $($(#[doc = $doc])+ pub $field: $type,)+
         }
 
@@ -53,6 +55,7 @@ macro_rules! later_sections {
                 Self {
                     base: Config::read(documents, findings),
                     system_zone: captions::SystemZone::read(),
+                    uplinks_with_stall: std::collections::BTreeSet::new(),
                     $($field: LaterShape::read(&mut Reader::new($name, documents, findings)),)+
                 }
             }
@@ -179,6 +182,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     uplink::check_escalation,
     uplink::check_forwarding,
     uplink::check_options,
+    uplink::note_stall_keys,
     super::old_timestamps::check,
     super::binary::check,
     listener_protocols::resolve,

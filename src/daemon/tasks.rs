@@ -110,7 +110,7 @@ impl Tasks {
         if is_clean {
             tracing::info!("stopped cleanly");
         }
-        self.sockets.finish_closing().await;
+        tokio::join!(self.sockets.finish_closing(), self.dialer.finish_closing());
     }
 
     /// Ends each connection as soon as it has no exchange of QoS 2 under way.

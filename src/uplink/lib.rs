@@ -63,7 +63,7 @@ use send::estimates::Estimates;
 pub use terms::forwarded::{Arrival, payload_tags, provenance};
 pub use terms::reason::{Reason, printable};
 pub use terms::seen::SeenIds;
-pub use terms::{Dial, Order, Protocols, Replay, UplinkOutput};
+pub use terms::{Dial, Ending, Order, Protocols, Replay, UplinkOutput};
 
 pub use calls::replay;
 use gatewayd_base::invariant::Sure;
@@ -270,6 +270,9 @@ impl Uplinks {
 
     /// The next request to the driver.
     pub fn poll_output(&mut self) -> Option<UplinkOutput> {
+        if self.shared.outputs.is_empty() {
+            self.shared.endings.clear();
+        }
         self.shared.outputs.pop_front()
     }
 

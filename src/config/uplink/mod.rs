@@ -167,6 +167,7 @@ uplink_tables! {
         /// Randomised reconnect delay.
         backoff: Backoff = Backoff::default(), Nested;
         /// Reconnects when the remote server has confirmed nothing for this long. For e-mail, the default is `"10m"`.
+        /// Unless this is set, AMQP and MQTT also reconnect when the network has acknowledged nothing for 15 s.
         stall: Duration = MINUTE, Time(10 * TICK, HOUR);
         /// Added to each message, with the labels; values expand `{id}` and labels.
         headers: BTreeMap<String, String> = BTreeMap::new(), Private(Labels);
@@ -556,5 +557,14 @@ impl Deref for Bridge {
 impl DerefMut for Bridge {
     fn deref_mut(&mut self) -> &mut Uplink {
         &mut self.0
+    }
+}
+
+/// Fills in [`SiteConfig::uplinks_with_stall`].
+pub(crate) fn note_stall_keys(config: &mut SiteConfig, findings: &mut crate::findings::Findings) {
+    for uplink in config.base.all_uplinks() {
+        if findings.is_written(&format!("{}.stall", crate::futile_keys::table_of(uplink))) {
+            config.uplinks_with_stall.insert(uplink.name.clone());
+        }
     }
 }

@@ -4,25 +4,31 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use rustix::net::sockopt::set_socket_linger;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::sync::{Notify, oneshot};
-use tokio::task::yield_now;
+use tokio::task::{JoinHandle, yield_now};
 use tokio::time::timeout;
 
+use super::ack_watch::AckWatch;
 use super::dial::{self, DialSettings, Stream};
 use crate::core::Core;
 use crate::spawn::spawn_local;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_config::uplink::Url;
-use gatewayd_uplink::{Dial, DialEvent};
+use gatewayd_uplink::{Dial, DialEvent, Ending};
 
 /// The time that a connection gets for its last bytes when it is closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The same, if acknowledgements of commands may wait behind messages. A slow line holds a few seconds of those.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The most bytes that are sent at a close. Longer output holds messages, which the next connection sends
 /// anyway.
@@ -34,8 +40,10 @@ const YIELD_BYTES: usize = 4096;
 
 /// The handle by which a round wakes the task of a connection or closes it.
 pub(super) struct Connection {
+    pub uplink: String,
     signals: Rc<Signals>,
-    close: oneshot::Sender<OutputBuffer>,
+    close: oneshot::Sender<(OutputBuffer, Ending)>,
+    task: JoinHandle<()>,
 }
 
 /// What a [`Connection`] and its task share.
@@ -44,16 +52,28 @@ struct Signals {
     wake: Notify,
     /// Whether the task has stopped reading, and must be woken to ask the gateway again.
     is_held_back: Cell<bool>,
+    /// See [`DialSettings::watches_acks`]. A reload may change it.
+    watches_acks: Cell<bool>,
+    /// The socket's own address, once it is connected.
+    source: Cell<Option<SocketAddr>>,
 }
 
 impl Connection {
     /// Starts the task, which connects to `url`.
-    pub fn start(core: &Rc<Core>, dial: Dial, transport: DialSettings, url: Url) -> Self {
+    pub fn start(core: &Rc<Core>, dial: Dial, uplink: String, transport: DialSettings, url: Url) -> Self {
         let signals = Rc::<Signals>::default();
+        signals.watches_acks.set(transport.watches_acks);
         let (close, closed) = oneshot::channel();
         let task = ConnectionTask { core: Rc::clone(core), dial, signals: Rc::clone(&signals) };
-        spawn_local(task.run(transport, url, closed));
-        Self { signals, close }
+        Self { uplink, signals, close, task: spawn_local(task.run(transport, url, closed)) }
+    }
+
+    pub fn set_watches_acks(&self, watches_acks: bool) {
+        self.signals.watches_acks.set(watches_acks);
+    }
+
+    pub fn source(&self) -> Option<SocketAddr> {
+        self.signals.source.get()
     }
 
     pub fn is_held_back(&self) -> bool {
@@ -64,10 +84,11 @@ impl Connection {
         self.signals.wake.notify_one();
     }
 
-    /// Has the task send `last_bytes` and close the socket.
-    pub fn close(self, last_bytes: OutputBuffer) {
-        // The task has ended already if the connection failed.
-        drop(self.close.send(last_bytes));
+    /// Has the task send `last_bytes` and close the socket. Returns the task.
+    pub fn close(self, last_bytes: OutputBuffer, ending: Ending) -> JoinHandle<()> {
+        // The task has ended already if it could not connect.
+        drop(self.close.send((last_bytes, ending)));
+        self.task
     }
 }
 
@@ -79,7 +100,12 @@ struct ConnectionTask {
 }
 
 impl ConnectionTask {
-    async fn run(self, transport: DialSettings, url: Url, mut closed: oneshot::Receiver<OutputBuffer>) {
+    async fn run(
+        self,
+        transport: DialSettings,
+        url: Url,
+        mut closed: oneshot::Receiver<(OutputBuffer, Ending)>,
+    ) {
         let dialing = transport.dial(&url, self.core.now(), |step, _| self.report(DialEvent::Reached(step)));
         let mut stream = tokio::select! {
             dialed = dialing => match dialed {
@@ -88,9 +114,25 @@ impl ConnectionTask {
             },
             _ = &mut closed => return,
         };
-        tokio::select! {
-            error = self.carry(&mut stream) => self.report(DialEvent::Failed(&dial::describe(&error))),
-            last_bytes = closed => close_gracefully(&mut stream, last_bytes.unwrap_or_default()).await,
+        self.signals.source.set(stream.tcp().local_addr().ok());
+        // From here on any close aborts the connection, also that of a killed process. Otherwise the kernel would go on
+        // sending, and an old alarm could arrive after the next connection has sent its end.
+        _ = set_socket_linger(stream.tcp(), Some(Duration::ZERO));
+
+        let (last_bytes, ending) = tokio::select! {
+            error = self.carry(&mut stream) => {
+                self.report(DialEvent::Failed(&dial::describe(&error)));
+                (OutputBuffer::default(), closed.await.map_or(Ending::Abort, |(_, ending)| ending))
+            }
+            closed = &mut closed => closed.unwrap_or_default(),
+        };
+        match ending {
+            Ending::Orderly => {
+                _ = set_socket_linger(stream.tcp(), None);
+                close_gracefully(&mut stream, last_bytes).await;
+            }
+            Ending::Abort => close_gracefully(&mut stream, last_bytes).await,
+            Ending::DrainAndAbort => drop(timeout(DRAIN_TIMEOUT, leave(&mut stream, last_bytes)).await),
         }
     }
 
@@ -102,10 +144,14 @@ impl ConnectionTask {
 
     async fn carry(&self, stream: &mut Stream) -> io::Error {
         let mut moved_bytes = 0;
+        let mut ack_watch = AckWatch::default();
         loop {
             let exchange = poll_fn(|cx| {
                 let read = self.poll_read(cx, stream)?;
                 let written = self.poll_write(cx, stream)?;
+                let is_watched = self.signals.watches_acks.get()
+                    && self.core.gateway().uplinks().awaits_confirm(self.dial);
+                ack_watch.check(cx, stream.tcp(), is_watched)?;
                 match (read, written) {
                     (Poll::Ready(read), Poll::Ready(written)) => Poll::Ready(Ok(read + written)),
                     (Poll::Pending, moved) | (moved, Poll::Pending) => moved.map(Ok),
@@ -175,14 +221,16 @@ pub(super) async fn write_all(stream: &mut Stream, output: &mut OutputBuffer) ->
     stream.flush().await
 }
 
-/// Sends the last bytes and lets the far end close first, so that it logs no broken connection.
-pub(super) async fn close_gracefully(stream: &mut Stream, mut last_bytes: OutputBuffer) {
+/// Leaves in good order, if that takes little time.
+pub(super) async fn close_gracefully(stream: &mut Stream, last_bytes: OutputBuffer) {
     if (1..=CLOSING_BYTES_MAX).contains(&last_bytes.len()) {
-        let leaving = async {
-            write_all(stream, &mut last_bytes).await?;
-            stream.shutdown().await?;
-            tokio::io::copy(stream, &mut tokio::io::sink()).await
-        };
-        drop(timeout(CLOSE_TIMEOUT, leaving).await);
+        drop(timeout(CLOSE_TIMEOUT, leave(stream, last_bytes)).await);
     }
+}
+
+/// Sends the last bytes and lets the far end close first, so that it logs no broken connection.
+async fn leave(stream: &mut Stream, mut last_bytes: OutputBuffer) -> io::Result<u64> {
+    write_all(stream, &mut last_bytes).await?;
+    stream.shutdown().await?;
+    tokio::io::copy(stream, &mut tokio::io::sink()).await
 }

@@ -9,11 +9,13 @@ use std::{env, fs, io, thread};
 
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig};
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 use super::proxy::Proxy;
 use super::starttls;
@@ -28,12 +30,28 @@ use gatewayd_uplink::link::{Step, smtp};
 /// The time for connecting to an address that is not the host's last.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// The largest TCP segment of an uplink, in both directions. Mobile networks and tunnels may drop larger packets
+/// without notice. With its headers this fits the 1 280 bytes that every IPv6 path must carry.
+const SEGMENT_BYTES_MAX: u32 = 1200;
+
 /// Bounds the threads that wait for a name server or a file.
 static THREAD_PERMITS: Semaphore = Semaphore::const_new(16);
 
-pub(super) trait Duplex: AsyncRead + AsyncWrite + Unpin {}
+pub(super) trait Duplex: AsyncRead + AsyncWrite + Unpin {
+    fn tcp(&self) -> &TcpStream;
+}
 
-impl<T: AsyncRead + AsyncWrite + Unpin> Duplex for T {}
+impl Duplex for TcpStream {
+    fn tcp(&self) -> &TcpStream {
+        self
+    }
+}
+
+impl Duplex for TlsStream<TcpStream> {
+    fn tcp(&self) -> &TcpStream {
+        self.get_ref().0
+    }
+}
 
 /// TCP, with or without TLS.
 pub(super) type Stream = Box<dyn Duplex>;
@@ -51,12 +69,17 @@ pub(super) struct DialSettings {
     state_path: PathBuf,
     /// Why a secret could not be read.
     missing_secret: Option<String>,
+    /// The connection is given up when the network acknowledges nothing. Mail and webhooks are more patient, since
+    /// they have no identifier that would hide a repeat.
+    pub watches_acks: bool,
 }
 
 impl DialSettings {
     pub fn new(config: &SiteConfig, uplink: &Uplink, missing_secret: Option<String>) -> Self {
         let files = uplink.tls.as_ref().and_then(|name| config.tls.get(name)).cloned();
-        let ehlo_command = match Transport::new(uplink, config.webhooks.of(&uplink.name)) {
+        let transport = Transport::new(uplink, config.webhooks.of(&uplink.name));
+        let watches_acks = transport.has_broker() && !config.uplinks_with_stall.contains(&uplink.name);
+        let ehlo_command = match transport {
             Transport::Smtp(settings) => Some(smtp::ehlo_command(&settings)),
             _ => None,
         };
@@ -68,6 +91,7 @@ impl DialSettings {
             proxy: Proxy::of(uplink),
             state_path: config.storage.path.clone(),
             missing_secret,
+            watches_acks,
         }
     }
 
@@ -82,7 +106,9 @@ impl DialSettings {
         reached(Step::Tcp, found.join(", "));
         let (mut tcp, address) = match &self.proxy {
             Some(proxy) => Box::pin(self.tunnel(proxy, &addresses, url)).await?,
-            None => connect(&addresses).await.map(|(tcp, address)| (tcp, address.to_string()))?,
+            None => connect(&addresses, Some(SEGMENT_BYTES_MAX))
+                .await
+                .map(|(tcp, address)| (tcp, address.to_string()))?,
         };
         let (stream, found) = if url.tls {
             reached(Step::Tls, address);
@@ -107,7 +133,8 @@ impl DialSettings {
         if let Some(why) = &self.missing_secret {
             return Err(why.clone());
         }
-        let (mut tcp, address) = connect(addresses).await.map_err(|why| format!("proxy {why}"))?;
+        let (mut tcp, address) =
+            connect(addresses, Some(SEGMENT_BYTES_MAX)).await.map_err(|why| format!("proxy {why}"))?;
         proxy.open_tunnel(&mut tcp, url).await.map_err(|why| format!("proxy {address}: {why}"))?;
         Ok((tcp, format!("through the proxy {address}")))
     }
@@ -177,18 +204,33 @@ fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     order.into_iter().map(|at| addresses[at]).collect()
 }
 
-pub(crate) async fn connect(addresses: &[SocketAddr]) -> Result<(TcpStream, SocketAddr), String> {
+/// Connects to the first of `addresses` that answers. `segment_bytes_max` does not apply to loopback.
+pub(crate) async fn connect(
+    addresses: &[SocketAddr],
+    segment_bytes_max: Option<u32>,
+) -> Result<(TcpStream, SocketAddr), String> {
     let mut failures = Vec::new();
     for address in addresses {
         let time_limit = if addresses.last() == Some(address) { STEP_TIMEOUT } else { ADDRESS_TIMEOUT };
-        let connected =
-            timeout(time_limit, TcpStream::connect(address)).await.map_err(io::Error::from).flatten();
+        let connected = timeout(time_limit, connect_to(*address, segment_bytes_max))
+            .await
+            .map_err(io::Error::from)
+            .flatten();
         match connected.and_then(|tcp| tcp.set_nodelay(true).map(|()| tcp)) {
             Ok(tcp) => return Ok((tcp, *address)),
             Err(error) => failures.push(format!("{address}: {}", describe(&error))),
         }
     }
     Err(failures.join("; "))
+}
+
+async fn connect_to(address: SocketAddr, segment_bytes_max: Option<u32>) -> io::Result<TcpStream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    if let Some(bytes) = segment_bytes_max.filter(|_| !address.ip().is_loopback()) {
+        // An emulator or a sandbox may lack the option, and most paths work without it.
+        drop(SockRef::from(&socket).set_tcp_mss(bytes));
+    }
+    socket.connect(address).await
 }
 
 /// Runs blocking work on a thread of its own, so that a silent name server does not occupy the runtime's few

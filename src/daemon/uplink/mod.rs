@@ -1,9 +1,11 @@
 //! The sockets of uplinks: starts and closes a task for each connection that the gateway asks for.
 //!
-//! `dial` makes a connection and `connection` carries its bytes. `routes` notices that the network has
+//! `dial` makes a connection and `connection` carries its bytes, while `ack_watch` asks `tcp_info` whether they arrive.
+//! `routes` notices that the network has
 //! changed, `probe` serves `uplink test`, `flush` serves `uplink flush`, and `replay` reads collections for
 //! `gatewayd replay`.
 
+mod ack_watch;
 mod connection;
 pub(super) mod dial;
 pub(super) mod flush;
@@ -12,12 +14,15 @@ mod proxy;
 pub(super) mod replay;
 mod routes;
 mod starttls;
+mod tcp_info;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{env, fs, io};
+
+use tokio::task::JoinHandle;
 
 use super::core::Core;
 use crate::spawn::spawn_local;
@@ -29,7 +34,7 @@ use gatewayd_documents::UplinkTest;
 use gatewayd_gateway::trial::Plan;
 use gatewayd_gateway::{SiteSettings, UplinkMode};
 use gatewayd_host::settings::LoadedSettings;
-use gatewayd_uplink::{Dial, UplinkOutput, Uplinks};
+use gatewayd_uplink::{Dial, DialEvent, UplinkOutput, Uplinks};
 use probe::ProbeTarget;
 
 /// Owns the connections of all uplinks and bridges, and the settings with which they are made.
@@ -37,6 +42,8 @@ pub(super) struct Dialer {
     core: Rc<Core>,
     in_force: RefCell<Rc<PreparedUplinks>>,
     connections: RefCell<BTreeMap<Dial, Connection>>,
+    /// The tasks of closed connections, which may still be sending their last bytes.
+    closing: RefCell<Vec<JoinHandle<()>>>,
     watches_routes: Cell<bool>,
     /// Whether a page of a replay is being read.
     is_replaying: Cell<bool>,
@@ -108,18 +115,49 @@ impl Dialer {
             core: Rc::clone(core),
             in_force: RefCell::default(),
             connections: RefCell::default(),
+            closing: RefCell::default(),
             watches_routes: Cell::new(false),
             is_replaying: Cell::new(false),
         })
     }
 
     /// Takes the ways to connect, at the start and at each reload.
-    pub fn configure(&self, uplinks: Rc<PreparedUplinks>) {
+    pub fn configure(self: &Rc<Self>, uplinks: Rc<PreparedUplinks>) {
         if uplinks.config.all_uplinks().any(|uplink| uplink.enabled) && !self.watches_routes.get() {
             self.watches_routes.set(true);
-            spawn_local(routes::watch(Rc::clone(&self.core)));
+            spawn_local(routes::watch(Rc::clone(self)));
+        }
+        for connection in self.connections.borrow().values() {
+            let transport = uplinks.transports.get(&connection.uplink);
+            connection.set_watches_acks(transport.is_some_and(|transport| transport.watches_acks));
         }
         self.in_force.replace(uplinks);
+    }
+
+    /// An address or a route has changed: fails the connections that cannot go on, and ends the pauses of the others.
+    fn network_changed(&self) {
+        let connections = self.connections.borrow();
+        let stranded: Vec<_> = connections
+            .iter()
+            .filter(|(_, one)| one.source().is_some_and(routes::is_gone))
+            .map(|(dial, _)| *dial)
+            .collect();
+        drop(connections);
+        self.core.with_gateway(|gateway, now| {
+            gateway.with_uplinks(now, |uplinks, context| {
+                for dial in stranded {
+                    uplinks.handle(context, dial, DialEvent::Failed("the gateway's own address has changed"));
+                }
+                uplinks.retry_soon(now);
+            });
+        });
+    }
+
+    /// Waits until the closed connections have ended. The end of the process would abort them.
+    pub async fn finish_closing(&self) {
+        for task in self.closing.take() {
+            drop(task.await);
+        }
     }
 
     pub fn in_force(&self) -> Rc<PreparedUplinks> {
@@ -199,11 +237,13 @@ impl Dialer {
                     let Some(transport) = self.in_force.borrow().transports.get(&uplink).cloned() else {
                         continue;
                     };
-                    connections.insert(dial, Connection::start(&self.core, dial, transport, url));
+                    connections.insert(dial, Connection::start(&self.core, dial, uplink, transport, url));
                 }
                 UplinkOutput::Close { dial, farewell: last_bytes } => {
                     if let Some(connection) = connections.remove(&dial) {
-                        connection.close(last_bytes);
+                        let mut closing = self.closing.borrow_mut();
+                        closing.retain(|task| !task.is_finished());
+                        closing.push(connection.close(last_bytes, gateway.uplinks().ending(dial)));
                     }
                 }
                 UplinkOutput::Notice { troubled: true, line } => tracing::warn!("uplink {line}"),

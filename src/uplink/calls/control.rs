@@ -105,6 +105,7 @@ impl UplinkControl for Uplinks {
             lines,
             random,
             outputs,
+            endings: BTreeMap::new(),
             last_number: 0,
             awaits_report: false,
         };

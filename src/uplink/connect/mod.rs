@@ -22,7 +22,7 @@ use crate::context::{Shared, UplinkContext};
 use crate::link::buffers::Buffers;
 use crate::link::{Failure, FailureKind, Link, Step, Wire};
 use crate::terms::reason::Reason;
-use crate::terms::{Dial, UplinkOutput};
+use crate::terms::{Dial, Ending, UplinkOutput};
 use refused_logins::RefusedLogins;
 
 /// Time for each step of connecting.
@@ -31,6 +31,9 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 const DENIED_PAUSE: Duration = Duration::from_secs(30);
 /// A connection that had nothing to send resets the back-off if it lasted this long.
 const PROVEN_AFTER: Duration = Duration::from_secs(30);
+/// A pause is at most the time since a connection last worked, divided by this. So a line with brief coverage is tried
+/// often, and a long outage seldom.
+const OUTAGE_PER_PAUSE: u32 = 16;
 /// Changes of the network cause at most one attempt in this time.
 const EARLY_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// A later URL is left after this time, to try the first one again.
@@ -77,6 +80,8 @@ pub(crate) struct Connector {
     /// Rounds over all URLs that failed in a row.
     rounds_failed: u32,
     early_retry_not_before: Mono,
+    /// When the last connection that worked has ended. `None` after a refusal, which no coverage cures.
+    worked_until: Option<Mono>,
 }
 
 /// One attempt, and the connection that it becomes.
@@ -248,9 +253,10 @@ impl Connector {
     }
 
     /// Closes in good order until there is work, and until `not_before`. A later URL keeps the rest of its time.
-    pub fn rest(&mut self, shared: &mut Shared, not_before: Mono) {
+    pub fn rest(&mut self, now: Mono, shared: &mut Shared, not_before: Mono) {
         let Self { fallback_until, url_index, .. } = *self;
         self.close(shared);
+        self.worked_until = Some(now);
         self.is_closed_for_idleness = true;
         self.not_before = not_before;
         if fallback_until.is_some() {
@@ -314,6 +320,9 @@ impl Connector {
         let shared = &mut *context.shared;
         let farewell = std::mem::take(&mut connection.wire.output);
         shared.outputs.push_back(UplinkOutput::Close { dial: connection.dial, farewell });
+        if failure.kind != FailureKind::Idle {
+            shared.endings.insert(connection.dial, Ending::Abort);
+        }
         if connection.is_receive_only {
             return;
         }
@@ -322,6 +331,10 @@ impl Connector {
         if made_progress || worked && now.since(connection.step_began) >= PROVEN_AFTER {
             self.rounds_failed = 0;
             self.redirects = 0;
+            self.worked_until = Some(now);
+        }
+        if failure.kind == FailureKind::Denied {
+            self.worked_until = None;
         }
         let diagnosis = connection.link.diagnose(connection.step, &failure.reason);
         match failure.kind {
@@ -357,7 +370,8 @@ impl Connector {
                 if self.url_index == 0 {
                     let is_denied = kind == FailureKind::Denied && !made_progress;
                     let least = if is_denied { DENIED_PAUSE } else { Duration::ZERO };
-                    let pause = least + backoff_pause(config.backoff, self.rounds_failed, &mut shared.random);
+                    let backoff = self.shortened(now, config.backoff);
+                    let pause = least + backoff_pause(backoff, self.rounds_failed, &mut shared.random);
                     let allowed_at = self.refused_logins.allowed_at(config.urls.len());
                     self.not_before = allowed_at.max(now + pause.min(config.backoff.max));
                     self.rounds_failed = self.rounds_failed.saturating_add(1);
@@ -368,6 +382,13 @@ impl Connector {
                 }
             }
         }
+    }
+
+    /// The back-off with the lower ceiling that applies soon after a working connection.
+    fn shortened(&self, now: Mono, backoff: Backoff) -> Backoff {
+        let Some(worked_until) = self.worked_until else { return backoff };
+        let ceiling = (now.since(worked_until) / OUTAGE_PER_PAUSE).max(backoff.first);
+        Backoff { max: ceiling.min(backoff.max), ..backoff }
     }
 
     /// True when a connection that only sends may succeed where this one failed. A failure that gives no reason

@@ -19,7 +19,7 @@ use gatewayd_config::uplink::{Markup, Transport, Uplink, Url};
 
 use crate::link::websocket::WebSocketLink;
 use crate::link::{Link, LinkFactory, LinkSetup};
-use crate::terms::{Protocols, UplinkOutput};
+use crate::terms::{Dial, Ending, Protocols, UplinkOutput};
 use line_protocol::Lines;
 
 /// The parts of the gateway that the uplinks borrow for one call.
@@ -43,6 +43,8 @@ pub(crate) struct Shared {
     pub lines: Lines,
     pub random: Random,
     pub outputs: VecDeque<UplinkOutput>,
+    /// The connections that `outputs` closes in another way than the orderly one.
+    pub endings: BTreeMap<Dial, Ending>,
     pub last_number: u64,
     /// An uplink waits for the body of a status report.
     pub awaits_report: bool,

@@ -92,6 +92,11 @@ impl Machine {
     pub(crate) fn watch_lag(&mut self, context: &UplinkContext<'_>) {
         let now = context.now;
         let ready = ready_messages(context);
+        if self.sender.unconfirmed.is_some() {
+            // A new login puts the backlog in flight, which is no progress yet.
+            self.lag.was_interrupted = true;
+            return;
+        }
         if ready == 0 {
             self.lag = Lag::default();
             return;

@@ -30,7 +30,7 @@ use crate::send::postponed::copy_for;
 use crate::send::sources::Sources;
 use crate::terms::marks::recipient_key;
 use crate::terms::reason::Reason;
-use crate::terms::{Protocols, UplinkOutput};
+use crate::terms::{Ending, Protocols, UplinkOutput};
 use lag::Lag;
 use reporting::Reporter;
 use resend::Resend;
@@ -127,6 +127,7 @@ impl Machine {
             self.poll_url(context);
             if context.broker.spool_account(context.spool).waiting == 0 {
                 self.sender.throttle = None;
+                self.sender.unconfirmed = None;
                 self.sender.objections.emptied();
             }
             if let Err(failure) = self.poll_connection(context) {
@@ -203,7 +204,7 @@ impl Machine {
             // The far end hears at once that the outage is over.
             self.reporter.mark_outdated();
         }
-        let has_found_cause = self.sender.failed(context, &failure, &connection);
+        let has_found_cause = self.sender.failed(context, &failure, &reason, &connection);
         self.connector.fail(context, connection, failure, reason, has_found_cause);
         if !was_ready && self.connector.failure.is_some() {
             self.sender.release(context);
@@ -211,7 +212,16 @@ impl Machine {
         self.receiver.disconnected();
     }
 
+    /// Has the socket that is about to be closed aborted, if the next connection will repeat messages that it holds.
+    fn abort_if_unconfirmed(&self, context: &mut UplinkContext<'_>) {
+        if let Some(connection) = self.connector.connection.as_ref().filter(|_| self.sender.has_in_flight()) {
+            let ending = if self.receiver.tally.is_empty() { Ending::Abort } else { Ending::DrainAndAbort };
+            context.shared.endings.insert(connection.dial, ending);
+        }
+    }
+
     pub fn close(&mut self, context: &mut UplinkContext<'_>) {
+        self.abort_if_unconfirmed(context);
         self.connector.close(context.shared);
         self.sender.disconnected(context);
         self.reporter.disconnected();
@@ -236,7 +246,7 @@ impl Machine {
 
     /// Closes the connection until there is work, and until `not_before`.
     fn rest(&mut self, context: &mut UplinkContext<'_>, not_before: Mono) {
-        self.connector.rest(context.shared, not_before);
+        self.connector.rest(context.now.mono, context.shared, not_before);
         self.sender.disconnected(context);
         self.reporter.disconnected();
         self.receiver.disconnected();
@@ -279,6 +289,7 @@ impl Machine {
     }
 
     fn turn_to_next_url(&mut self, context: &mut UplinkContext<'_>) {
+        self.abort_if_unconfirmed(context);
         self.sender.keep_pause(self.connector.url_index());
         // The connection would end before the next try of a deferred message.
         if context.config.connect_interval.is_some() && self.connector.has_untried_url(context.config) {

@@ -197,6 +197,7 @@ impl Machine {
         let (lag_reason, lag_advice) = self.explain_lag(state, config).unzip();
         let troubled = state.is_troubled()
             || self.connector.inbound_refusal().is_some()
+            || self.stays_unconfirmed(state)
             || reads_stream
             || self.sender.objections.postponed.reason.is_some()
             || self.missed_recipients.is_some();
@@ -288,6 +289,11 @@ impl Machine {
             next.unwrap_or_default(),
             early.unwrap_or_default()
         )
+    }
+
+    /// True when the uplink has logged in again, but has yet to show that messages get through.
+    fn stays_unconfirmed(&self, state: State) -> bool {
+        state == State::Running && self.sender.unconfirmed.is_some()
     }
 
     /// The messages in either direction that had passed this gateway before.
@@ -395,6 +401,10 @@ impl Machine {
                      them",
                     config.parking_queue()
                 ),
+            ),
+            _ if self.stays_unconfirmed(state) => (
+                format!("nothing is confirmed since the last connection failed: {}", self.sender.unconfirmed.as_ref()?),
+                "if this lasts, check the remote server, and whether the network drops large packets".to_owned(),
             ),
             _ if self.looped() > 0 => (
                 format!("{} messages had passed this gateway before", self.looped()),

@@ -209,6 +209,9 @@ impl Sender {
         self.tally.add_round_trip(now.since(parcel.since));
         self.line_window.confirmed(now, context.config, messages, now.since(parcel.since));
         self.cuts.fruitless = 0;
+        self.unconfirmed = None;
+        self.search_doublings =
+            if self.singles_left > 0 { self.search_doublings.saturating_add(1) } else { 0 };
         self.failures = Failures::default();
         self.batch_messages_max = self
             .batch_messages_max
@@ -303,6 +306,7 @@ impl Sender {
         &mut self,
         context: &mut UplinkContext<'_>,
         failure: &Failure,
+        reason: &Reason,
         connection: &Connection,
     ) -> bool {
         let is_cut = matches!(failure.kind, FailureKind::Broken | FailureKind::Denied)
@@ -310,6 +314,7 @@ impl Sender {
             && !self.has_found_cause
             && !self.sent.is_empty();
         if is_cut {
+            self.unconfirmed = Some(reason.clone());
             self.cuts.fruitless = self.cuts.fruitless.saturating_add(u8::from(!connection.has_confirmed));
             self.seek_cause(context, failure);
         }
@@ -365,6 +370,7 @@ impl Sender {
         self.confirmations.disconnected();
         self.pace.disconnected(false);
         self.line_window = LineWindow::default();
+        self.search_doublings = 0;
         self.unwritten_bytes = 0;
         self.resume_at = None;
     }

@@ -156,9 +156,12 @@ pub(crate) struct Sender {
     next_token: u64,
     /// The lowest and the highest serial number that a bridge has sent since the start.
     sent_serials: Option<(u64, u64)>,
-    /// While the cause of an objection is sought, parcels are sent singly, each after the answer to the one
-    /// before, until this many messages have been answered.
+    /// While the cause of an objection is sought, few parcels are in flight, until this many messages have been
+    /// answered. Each connection begins with one parcel, and each confirm doubles their number.
     singles_left: usize,
+    search_doublings: u32,
+    /// Why a connection has ended with unconfirmed messages, until a message is confirmed or none waits.
+    pub unconfirmed: Option<Reason>,
     cuts: Cuts,
     failures: Failures,
     /// The length of batches after a gateway at the far end has had no room for longer ones.
@@ -420,7 +423,9 @@ impl Sender {
     fn awaits_answer(&self) -> bool {
         let Some(oldest) = self.sent.front() else { return false };
         let is_alone = |parcel: &Parcel| parcel.is_alone || self.objections.suspects(parcel);
-        self.singles_left > 0 || is_alone(oldest) || self.staged.front().is_some_and(is_alone)
+        let is_search_full =
+            self.singles_left > 0 && self.sent.len() >= 2usize.saturating_pow(self.search_doublings);
+        is_search_full || is_alone(oldest) || self.staged.front().is_some_and(is_alone)
     }
 
     /// The earliest time at which the pace and the throttle allow a parcel.

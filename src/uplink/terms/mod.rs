@@ -85,3 +85,15 @@ pub(crate) enum SendLimit {
 pub(crate) fn never_expires(config: &Uplink) -> bool {
     config.downlink.as_ref().is_some_and(|downlink| downlink.expire == NEVER_EXPIRES)
 }
+
+/// How the driver ends a socket after it has sent the last bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Ending {
+    /// The kernel goes on delivering what the socket holds.
+    #[default]
+    Orderly,
+    /// The socket is reset. The next connection repeats its messages, and late copies would arrive behind newer ones.
+    Abort,
+    /// As `Abort`, but acknowledgements of commands may wait behind the messages, and get time to arrive.
+    DrainAndAbort,
+}

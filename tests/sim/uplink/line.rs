@@ -3,6 +3,7 @@
 use gatewayd_test_support::driver::World;
 use gatewayd_uplink::Order;
 
+use super::cloud::Answer;
 use super::site::{AMQP, MQTT5, MQTT311, Site};
 use crate::trace::show;
 
@@ -18,6 +19,76 @@ fn a_day_offline_costs_few_attempts_and_a_log_line_an_hour() {
     assert!(site.log[24].starts_with("cloud  DOWN 1d00h  name: not resolved"), "{}", site.log[24]);
     site.go_online();
     assert_eq!(site.cloud.bodies(), ["1"], "the network's return ends the back-off");
+}
+
+#[test]
+fn each_brief_period_of_coverage_is_used() {
+    for table in [AMQP, MQTT5] {
+        let mut site = Site::online(table, "");
+        for period in 0..12 {
+            site.publish([period]);
+            site.pass(10);
+            assert_eq!(site.status().waiting_messages, 0, "period {period}");
+            site.is_online = false;
+            site.cut_line();
+            site.pass(30 + 10 * period);
+            // The kernel reports no change of the network.
+            site.is_online = true;
+        }
+    }
+}
+
+#[test]
+fn a_long_outage_after_a_working_connection_is_tried_seldom() {
+    let mut site = Site::online(AMQP, "");
+    site.publish([1]);
+    site.settle();
+    site.is_online = false;
+    site.cut_line();
+    site.pass(2 * 3600);
+    site.attempts.clear();
+    site.pass(DAY_S);
+    assert!((500..650).contains(&site.attempts.len()), "{}", site.attempts.len());
+}
+
+#[test]
+fn after_two_cuts_the_number_in_flight_grows_with_each_confirm() {
+    let mut site = Site::online(AMQP, "");
+    site.publish(0..200);
+    for _ in 0..2 {
+        while site.carry_up(usize::MAX) {}
+        site.cut_line();
+        site.give_order("cloud", Order::Resume);
+        site.round();
+        while site.status().in_flight == 0 {
+            assert!(site.carry_up(usize::MAX) | site.carry_down(usize::MAX));
+        }
+    }
+    let mut in_flight = Vec::new();
+    while site.status().waiting_messages > 0 {
+        in_flight.push(site.status().in_flight);
+        while site.carry_up(usize::MAX) {}
+        site.carry_down(usize::MAX);
+    }
+    assert!(in_flight[0] == 1 && in_flight.len() <= 5, "{in_flight:?}");
+}
+
+#[test]
+fn the_problem_of_unconfirmed_messages_outlasts_a_login_and_ends_with_a_confirm() {
+    for table in [AMQP, MQTT5] {
+        let mut site = Site::online(table, "");
+        site.cloud.answer = Box::new(|_| Answer::Ignore);
+        site.publish([1]);
+        site.pass(62);
+        for second in 0..600 {
+            assert!(site.problem("uplink_troubled").is_some(), "{second}: {}", site.status().line);
+            site.pass(1);
+        }
+        assert!(site.status().connections > 2);
+        site.cloud.answer = Box::new(|_| Answer::Confirm);
+        site.pass(600);
+        assert_eq!((site.problem("uplink_troubled"), site.status().confirmed), (None, 1));
+    }
 }
 
 #[test]

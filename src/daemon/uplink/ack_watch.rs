@@ -1,0 +1,64 @@
+//! Notices that the network has stopped acknowledging a connection, long before the key `stall` would.
+//!
+//! `TCP_USER_TIMEOUT` cannot do this. Linux also applies it to a closed receive window, which is how a broker blocks
+//! its publishers, and it does not allow for the round trip of a slow line.
+
+use std::future::Future;
+use std::io;
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use super::tcp_info::TcpInfo;
+
+/// A connection is given up after this time without an acknowledgement, unless its round trips are longer.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// How often the kernel is asked while a confirm is overdue.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Watches one connection. Its timer runs only after messages were sent, so an idle connection wakes nobody.
+#[derive(Default)]
+pub(super) struct AckWatch {
+    /// Since when data may have been waiting for an acknowledgement.
+    waiting_since: Option<Instant>,
+    /// A confirm leaves the timer running, since setting it for each message would cost a system call.
+    timer: Option<Pin<Box<Sleep>>>,
+}
+
+impl AckWatch {
+    /// Fails when the network has been silent for too long. `awaits_confirm` says that sent messages are unconfirmed.
+    pub fn check(&mut self, cx: &mut Context<'_>, tcp: &TcpStream, awaits_confirm: bool) -> io::Result<()> {
+        if awaits_confirm {
+            let since = *self.waiting_since.get_or_insert_with(Instant::now);
+            self.timer.get_or_insert_with(|| Box::pin(sleep_until(since + SILENCE_MAX)));
+        } else {
+            self.waiting_since = None;
+        }
+        while self.timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_ready()) {
+            self.timer = self.next_check_at(tcp)?.map(|at| Box::pin(sleep_until(at)));
+        }
+        Ok(())
+    }
+
+    fn next_check_at(&mut self, tcp: &TcpStream) -> io::Result<Option<Instant>> {
+        let Some(since) = self.waiting_since else { return Ok(None) };
+        let now = Instant::now();
+        // On a kernel without sock_diag, only `stall` ends the connection.
+        let info = tcp.local_addr().and_then(|local| TcpInfo::read(local, tcp.peer_addr()?));
+        let Some(info) = info.ok().filter(|info| info.awaits_ack) else {
+            self.waiting_since = Some(now + CHECK_INTERVAL);
+            return Ok(Some(now + CHECK_INTERVAL));
+        };
+
+        let silence = info.since_last_ack.min(now.saturating_duration_since(since));
+        // Twice the round trip allows for one lost packet.
+        let limit = SILENCE_MAX.max(2 * info.round_trip_max);
+        if silence < limit {
+            return Ok(Some(now + limit.saturating_sub(silence).min(CHECK_INTERVAL)));
+        }
+        Err(io::Error::other(format!("the network has acknowledged nothing for {}s", silence.as_secs())))
+    }
+}
