@@ -8,7 +8,7 @@ release_parts=(
     programs board-images board-virt board-x86-64 previous fuzz reproduce opcua opcua-arm fresh-sim fresh-site
     from-clone board-tunnel whole-site mistakes package fleet program efforts sim fresh-uplink stories year pairs core fresh-core
     amqp-suites mqtt-suites trickles week large import kills ubifs schedules conversations storm peers clients wear
-    fresh-store pages activemq rabbitmq-frames crates year-2038 go container advisories workflow
+    fresh-store pages activemq rabbitmq-frames crates year-2038 go container advisories manual workflow
 )
 
 # The simulators at full effort and full size.
@@ -155,6 +155,11 @@ part_board-virt() {
     step board/test --part virt "$shipped_for_arm"
 }
 
+part_manual() {
+    step pytest -m release -k test_manual_site
+    step scripts/manual
+}
+
 part_package() {
     local previous
     step as_root packaging/test-units "$shipped"
@@ -183,7 +188,7 @@ describe_part() {
     # These functions of release-tier.sh complete its commands and set its effort.
     recipe=$(declare -f "part_$1" simulate fresh noting run_parts)
     sources+=(scripts/{test,steps.sh})
-    [[ $1 =~ ^(advisories|opcua-arm|workflow|year-2038)$ ]] || sources+=("${product_sources[@]}")
+    [[ $1 =~ ^(advisories|manual|opcua-arm|workflow|year-2038)$ ]] || sources+=("${product_sources[@]}")
     variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEEDS?|UPDATE_GOLDEN|CRASH_SERVER|SITES|REPORT_POINTS'
     variables+='|(IMPORT|OPCUA|SITE|STORM|TRICKLE|UPLINK|WEAR|CARGO_PROFILE_(SIM|FUZZ))_.*'
 
@@ -225,6 +230,7 @@ describe_part() {
         opcua-arm) sources+=(cross drivers/opcua packaging/third-party src/year_2038.rs) ;;
         crates) sources+=(deny.toml '*Cargo.toml') ;;
         advisories) sources+=({.,drivers/opcua}/{Cargo.lock,deny.toml}) ;;
+        manual) sources+=("${interop[@]}" examples scripts/manual tests/interop/test_manual_site.py) pages=('*.md') ;;
         workflow) sources+=(.github) ;;
         year-2038) sources+=(cross/{check-2038,targets.sh} src/year_2038.rs) ;;
         programs)
@@ -288,6 +294,7 @@ prepare_part() {
                 ls /usr/bin/qemu-system-x86_64 /usr/sbin/ubimkvol /bin/{busybox,cpio} /sbin/depmod
             ;;
         container) needs podman hash podman ;;
+        manual) needs mdbook hash mdbook ;;
         workflow) needs actionlint hash actionlint ;;
         reproduce) needs "the cross compiler" cross/setup x86_64-unknown-linux-musl ;;
         year-2038) needs "the cross compiler" cross/setup armv7-unknown-linux-musleabihf ;;
