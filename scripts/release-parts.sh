@@ -6,7 +6,8 @@
 release_parts=(
     board-update-virt board-update-x86-64
     programs board-images board-virt board-x86-64 previous fuzz reproduce opcua opcua-arm fresh-sim fresh-site
-    from-clone board-tunnel whole-site mistakes package fleet program efforts sim fresh-uplink stories year pairs core fresh-core
+    from-clone board-tunnel whole-site mistakes package fleet mobile-line program efforts sim fresh-uplink stories year
+    pairs core fresh-core
     amqp-suites mqtt-suites trickles week large import kills ubifs schedules conversations storm peers clients wear
     fresh-store pages activemq rabbitmq-frames crates year-2038 go container advisories manual workflow
 )
@@ -93,7 +94,8 @@ part_trickles() { TRICKLE_PERCENT=100 step cargo_test --test program -- absent_s
 part_import() { GATEWAYD_PROGRAM=$shipped IMPORT_ROWS=10000000 step pytest -k long_import; }
 part_peers() { step cargo_test --test peers -- --ignored twenty_gateways rabbitmq_3; }
 part_activemq() { step cargo_test --test peers -- --ignored activemq; }
-part_clients() { step pytest -m release -k 'not go_amqp and not test_fleet'; }
+part_clients() { step pytest -m release -k 'not go_amqp and not test_fleet and not test_mobile_line'; }
+part_mobile-line() { step pytest -m release -k test_mobile_line; }
 part_fleet() { step pytest -m release -k test_fleet; }
 part_go() { step pytest -m release -k go_amqp; }
 part_mistakes() { step tests/mistakes; }
@@ -216,6 +218,10 @@ describe_part() {
             ;;
         conversations) sources+=("${interop[@]}" tests/interop/test_{far_databases,influxdb,redis}.py) ;;
         go) sources+=("${interop[@]}" tests/interop/test_amqp10_outcomes.py) ;;
+        mobile-line)
+            sources+=("${interop[@]}" bench/scripts/{measure-line,mobile_line.py,line_stations.py})
+            sources+=(tests/interop/{test_mobile_line.py,suites/private-rabbitmq})
+            ;;
         import) sources+=("${interop[@]}" tests/interop/test_import_readings.py) ;;
         whole-site) sources+=("${interop[@]}" tests/interop/test_whole_site.py) ;;
         amqp-suites) sources+=(tests/interop/suites/amqp-suites) ;;
@@ -285,6 +291,7 @@ prepare_part() {
         go) needs "Go and its module proxy" env -C tests/interop/programs/go go mod download ;;
         previous) needs "the previous release in git" packaging/build-previous --needs ;;
         amqp-suites) needs "root and namespaces" unshare --net true ;;
+        mobile-line) needs "namespaces and /dev/net/tun" unshare -rn ip tuntap add mode tun ;;
         mqtt-suites)
             needs "MQTT_SUITES, a folder with clones of paho.mqtt.testing, mqtt-lib and rmqtt" \
                 ls -d "${MQTT_SUITES:-/dev/null}"/{paho.mqtt.testing,mqtt-lib,rmqtt}
