@@ -14,9 +14,10 @@ note() { # TEXT
     grep -qxF "$1" "$passes/$check.notes" || echo "$1" >>"$passes/$check.notes"
 }
 
-# Notes what matches in a command's output, as it appears. Without a match the command has run nothing, and fails.
+# Keeps what matches in a command's output, as it appears, for --status in this checkout. It is a log, so the record
+# does not get it. Without a match the command has run nothing, and fails.
 noting() { # PATTERN COMMAND...
-    { "${@:2}" 2>&1 | copy_lines_to 3 | grep --line-buffered -aoE "$1" >>"$passes/$check.notes"; } 3>&1
+    { "${@:2}" 2>&1 | copy_lines_to 3 | grep --line-buffered -aoE "$1" >>"$passes/$check.progress"; } 3>&1
 }
 
 # `tee /dev/fd/N` would open a log file anew, and write at another position than the script does.
@@ -37,6 +38,7 @@ simulate() { # PROGRAM [ARGUMENT...]
 # effort is the quick one. The timeout leaves room for 20 tests.
 fresh() { # MULTIPLE_OF_TEST_SECONDS COMMAND...
     local -x TEST_EFFORT=quick TEST_SECONDS=$(($1 * test_seconds))
+    note "$TEST_SECONDS s of fresh seeds for a test"
     TEST_TIMEOUT=${TEST_TIMEOUT:-$((20 * TEST_SECONDS + 3600))} \
         step noting '[0-9]+ fresh seeds passed.*' "${@:2}" --test-threads 1
 }
@@ -103,12 +105,18 @@ print_row() { # PART STATE DETAIL
     printf '%-20s %-13s %s\n' "$@"
 }
 
+print_indented() { # FILE
+    [[ ! -f $1 ]] || sed 's/^/    /' "$1"
+}
+
 print_notes() { # PART STATE
     describe_check "$1"
     if [[ $2 =~ ^(passed|current)$ ]]; then
         recorded 5 | tr ';' '\n' | sed '/^-$/d; s/^/    /'
-    elif [[ -f $passes/$1.last && -f $passes/$1.notes ]]; then
-        sed 's/^/    /' "$passes/$1.notes"
+        [[ -f $passes/$1.last ]] || print_indented "$passes/$1.progress"
+    elif [[ -f $passes/$1.last ]]; then
+        print_indented "$passes/$1.notes"
+        print_indented "$passes/$1.progress"
     fi
 }
 
@@ -147,6 +155,7 @@ attempt_part() { # PART
     [[ -v lacking[$1] ]] || locked setup prepare "$1"
     describe_part "$1"
     : >"$passes/$1.notes"
+    : >"$passes/$1.progress"
     echo "running or interrupted" >"$passes/$1.last"
 
     if [[ -n ${lacking[$1]} ]]; then

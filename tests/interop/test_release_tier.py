@@ -166,6 +166,8 @@ def test_a_shortened_run_is_recorded_with_its_length(repository):
     assert repository.run("cat .git/log").count("test a ...") == 1
     status = repository.tier("--status fresh-core fuzz")
     assert "profile dev 7 fresh seeds passed in 2 s, 10..17" in status and "units: 99" in status
+    record = repository.run("cat tests/release-passes.tsv")
+    assert "2 s of fresh seeds for a test;profile dev" in record and "10..17" not in record and "units" not in record
     assert "fresh-core current" in repository.tier("fresh-core", TEST_SECONDS="2")
     repository.tier("fresh-core", 2, TEST_SECONDS="1m")
     assert "sim not recorded SEED is set" in repository.tier("sim", 3, SEED="17")
