@@ -84,6 +84,8 @@ pub(crate) struct Alarms {
     restate_at: Option<Mono>,
     /// The alarms to be saved differ from those in the saved state.
     has_changed: bool,
+    /// An urgent alarm has entered the spool since the sender last caught up with it.
+    pub has_urgent: bool,
 }
 
 #[derive(Debug)]
@@ -171,6 +173,9 @@ impl Alarms {
         }
 
         for (lane, message) in broker.take_watched(spool) {
+            self.has_urgent |= lane.is_some_and(|lane| lane != SpoolLane::Replay)
+                && !is_resent(&message)
+                && is_urgent_alarm(&message);
             let is_outdated =
                 self.newest.get(&self.keys.of(&message)).is_some_and(|one| one.rank > rank_of(&message));
             if lane != Some(SpoolLane::Replay)
@@ -397,6 +402,11 @@ fn add_parked_topic(parked_topics: &mut BTreeSet<u32>, topic: &str) -> bool {
 
 fn may_be_parked(parked_topics: &BTreeSet<u32>, topic: &str) -> bool {
     parked_topics.len() >= PARKED_TOPICS_MAX || parked_topics.contains(&crc32fast::hash(topic.as_bytes()))
+}
+
+/// True for an alarm message that is worth extra traffic, which a reminder is not.
+pub(crate) fn is_urgent_alarm(message: &Message) -> bool {
+    AlarmMessage::is_alarm(&message.body) && !is_reminder(message)
 }
 
 /// True for a message that only repeats an open alarm. The report of a past spell is news.

@@ -44,6 +44,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Under `connect_interval`, an uplink that receives stays at least this long for what the far end has kept.
 const COMMANDS_WAIT: Duration = Duration::from_secs(5);
+/// The shortest time between two connections that `connect_for_alarms` opens.
+const ALARM_CONNECT_INTERVAL: Duration = Duration::from_mins(5);
 
 /// The state machine of one uplink or bridge.
 #[derive(Debug, Default)]
@@ -78,6 +80,8 @@ pub(crate) struct Machine {
     /// The spool's count of dropped messages at the last report; `None` before the first.
     reported_drops: Option<u64>,
     report_not_before: Mono,
+    /// No alarm opens a resting connection before this.
+    alarm_connect_not_before: Mono,
     /// How many messages had been confirmed or parked at the last poll.
     pub settled_seen: u64,
     /// When [`Machine::poll`] has something to do without any input.
@@ -453,10 +457,24 @@ impl Machine {
             .or_else(|| self.report_at(context.config))
     }
 
+    /// From when on a waiting alarm may open a resting connection. `None` if no alarm waits for that.
+    fn alarm_connect_at(&mut self, context: &mut UplinkContext<'_>) -> Option<Mono> {
+        if !context.config.options.connect_for_alarms {
+            return None;
+        }
+        self.sender.alarms.note_entered(context.now, context.broker, context.spool);
+        // An alarm that the far end has objected to opens no further connection.
+        if self.sender.has_caught_up(context.broker.spool_account(context.spool).waiting) {
+            self.sender.alarms.has_urgent = false;
+        }
+        self.sender.alarms.has_urgent.then_some(self.alarm_connect_not_before)
+    }
+
     /// Opens a connection when one is wanted, and closes one that is not.
     fn poll_connector(&mut self, context: &mut UplinkContext<'_>) {
         let now = context.now.mono;
         let config = context.config;
+        let alarm_connect_at = self.alarm_connect_at(context);
         let closes_when_idle = !config.idle_close.is_zero() && config.connect_interval.is_none();
         match &self.connector.connection {
             Some(_) if self.saved.paused && !self.sender.has_in_flight() => self.close(context),
@@ -483,8 +501,12 @@ impl Machine {
                     let gets_through = self.sender.objections.deferred() == 0;
                     let is_pressed =
                         config.connect_interval.is_some() && gets_through && is_half_full(context);
-                    let earliest = if is_pressed { Mono::ZERO } else { self.connector.not_before };
+                    let rest_ends_at = if is_pressed { Mono::ZERO } else { self.connector.not_before };
+                    let earliest = alarm_connect_at.map_or(rest_ends_at, |at| at.min(rest_ends_at));
                     connect_at = self.work_at(context).map(|at| at.max(earliest));
+                    if now < rest_ends_at && connect_at.is_some_and(|at| at <= now) {
+                        self.alarm_connect_not_before = now + ALARM_CONNECT_INTERVAL;
+                    }
                 }
                 if self.is_due_or_wake(now, connect_at) {
                     self.connector.connect(now, config, context.shared);

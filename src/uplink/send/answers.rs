@@ -46,7 +46,7 @@ impl Sender {
             self.reset_watchdog(now);
         }
         let Some(parcel) = self.sent.remove(position) else { return };
-        self.line_window.answered(parcel.items.len());
+        self.line_window.answered(&parcel);
         let outcome = line_protocol::review(context, &parcel, outcome);
         self.window.remove(&parcel);
         self.singles_left = self.singles_left.saturating_sub(parcel.items.len());
@@ -207,7 +207,7 @@ impl Sender {
         }
         self.confirmations.confirmed(context, parcel);
         self.tally.add_round_trip(now.since(parcel.since));
-        self.line_window.confirmed(now, context.config, messages, now.since(parcel.since));
+        self.line_window.confirmed(now, context.config, parcel);
         self.cuts.fruitless = 0;
         self.unconfirmed = None;
         self.search_doublings =

@@ -2,7 +2,7 @@
 //!
 //! Messages beyond what the line holds wait in its buffers, where no alarm can pass them. So only as many may be
 //! unanswered as were confirmed within the shortest round trip and half a second. That number grows while the line has
-//! room, and stops at a queue of half a second.
+//! room, and stops at a queue of half a second. `byte_window` does the same for large messages.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,7 +10,10 @@ use std::time::Duration;
 use gatewayd_base::time::Mono;
 use gatewayd_config::uplink::Uplink;
 
-/// So many messages or batches are always allowed. The default of `in_flight` is no more, and so is always used whole.
+use super::byte_window::ByteWindow;
+use crate::context::parcel::Parcel;
+
+/// So many messages or batches are always allowed. The default of `in_flight` is no more.
 const MESSAGES_MIN: usize = 200;
 const BATCHES_MIN: usize = 16;
 /// The time for which a message may queue in front of the line.
@@ -19,12 +22,13 @@ const QUEUE_TIME: Duration = Duration::from_millis(500);
 /// spans several of its answers, and grows too.
 const SILENCE_MAX: Duration = Duration::from_millis(125);
 /// Confirms that come within this time count as one answer.
-const BULK_TIME: Duration = Duration::from_millis(10);
+pub(super) const BULK_TIME: Duration = Duration::from_millis(10);
 
 /// The measurements of one connection.
 #[derive(Debug, Default)]
 pub(super) struct LineWindow {
     unanswered: usize,
+    bytes: ByteWindow,
     /// The mean would include the time in the queue.
     shortest_round_trip: Option<Duration>,
     last_confirm_at: Mono,
@@ -40,7 +44,7 @@ pub(super) struct LineWindow {
 impl LineWindow {
     /// True when the next message must wait for an answer.
     pub fn is_full(&self, config: &Uplink) -> bool {
-        applies(config) && self.unanswered >= self.confirmed.max(floor(config))
+        self.bytes.is_full() || applies(config) && self.unanswered >= self.confirmed.max(floor(config))
     }
 
     /// True when a round trip of this length was spent in a queue for longer than it takes to fill the line.
@@ -48,17 +52,21 @@ impl LineWindow {
         self.shortest_round_trip.is_some_and(|shortest| round_trip > shortest + QUEUE_TIME)
     }
 
-    pub const fn sent(&mut self, messages: usize) {
-        self.unanswered += messages;
+    pub fn sent(&mut self, parcel: &Parcel) {
+        self.unanswered += parcel.items.len();
+        self.bytes.sent(payload_bytes(parcel));
     }
 
-    pub const fn answered(&mut self, messages: usize) {
-        self.unanswered -= messages;
+    pub fn answered(&mut self, parcel: &Parcel) {
+        self.unanswered -= parcel.items.len();
+        self.bytes.answered(payload_bytes(parcel));
     }
 
-    pub fn confirmed(&mut self, now: Mono, config: &Uplink, messages: usize, round_trip: Duration) {
+    pub fn confirmed(&mut self, now: Mono, config: &Uplink, parcel: &Parcel) {
+        let (messages, round_trip) = (parcel.items.len(), now.since(parcel.since));
         let shortest = self.shortest_round_trip.map_or(round_trip, |shortest| shortest.min(round_trip));
         self.shortest_round_trip = Some(shortest);
+        self.bytes.confirmed(now, payload_bytes(parcel), round_trip.saturating_sub(shortest));
         if !applies(config) {
             return;
         }
@@ -98,6 +106,10 @@ impl LineWindow {
         *count += messages;
         *count >= window
     }
+}
+
+fn payload_bytes(parcel: &Parcel) -> usize {
+    parcel.items.iter().map(|item| item.held.message.body.len()).sum()
 }
 
 fn applies(config: &Uplink) -> bool {

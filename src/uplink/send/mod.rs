@@ -10,10 +10,12 @@
 //! more messages than a broken connection does.
 
 mod answers;
+mod byte_window;
 mod clock_wait;
 mod confirmations;
 mod connected_only;
 pub(crate) mod estimates;
+mod gathering;
 pub(crate) mod lanes;
 mod limit;
 mod line_window;
@@ -30,17 +32,16 @@ use std::time::Duration;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::message::Message;
-use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, earliest};
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{FlashFaults, QueueIndex, Settlement, SpoolAlarmQueue};
+use gatewayd_broker::{FlashFaults, QueueIndex, Settlement};
 use gatewayd_config::uplink::{BridgeTopic, Uplink};
 
 use crate::alarms::Alarms;
 use crate::connect::Connection;
 use crate::context::discards::Unrouted;
 use crate::context::filters::{is_outdated_copy, is_too_late};
-use crate::context::parcel::{Item, Load, Parcel, find_key};
+use crate::context::parcel::{Item, Load, Parcel};
 use crate::context::unsynced::UnsyncedSerials;
 use crate::context::{Shared, UplinkContext};
 use crate::link::{Offer, Token};
@@ -49,6 +50,7 @@ use crate::terms::marks::has_no_form;
 use crate::terms::reason::Reason;
 pub(crate) use confirmations::Confirmations;
 use estimates::Estimates;
+use gathering::EarlyBatches;
 use lanes::Lanes;
 use line_window::LineWindow;
 use objections::{Objection, Objections};
@@ -141,7 +143,11 @@ pub(crate) struct Sender {
     is_spools_turn: bool,
     /// Parcels that are still being filled, by queue and key.
     gathering: BTreeMap<(QueueIndex, String), Parcel>,
-    /// When all parcels in `gathering` are staged, full or not.
+    /// Single messages that wait under `linger`, the oldest first, and their size.
+    lingering: Vec<Parcel>,
+    lingering_bytes: u64,
+    early_batches: EarlyBatches,
+    /// When all parcels in `gathering` and `lingering` are staged.
     gather_until: Option<Mono>,
     /// Unfinished parcels went back to the spool, and have had their wait when they are gathered again.
     has_waited: bool,
@@ -149,7 +155,7 @@ pub(crate) struct Sender {
     staged: VecDeque<Parcel>,
     /// Parcels that wait for the far end's answer, the oldest first. A parcel's token is its number less 1.
     sent: VecDeque<Parcel>,
-    /// The messages and bytes in `gathering`, `staged` and `sent`.
+    /// The messages and bytes in `gathering`, `lingering`, `staged` and `sent`.
     window: Load,
     /// Confirmed messages whose settlements may not be on flash yet, the oldest batch first.
     unsynced: VecDeque<Unsynced>,
@@ -306,7 +312,7 @@ impl Sender {
 
     /// Spools the alarms whose present state is due to be sent again.
     pub fn restate_alarms(&mut self, context: &mut UplinkContext<'_>) {
-        let parcels = || self.gathering.values().chain(&self.staged).chain(&self.sent);
+        let parcels = || self.gathering.values().chain(&self.lingering).chain(&self.staged).chain(&self.sent);
         let is_under_way = |topic: &str| {
             parcels().flat_map(|parcel| parcel.items.iter()).any(|item| *item.held.message.address == *topic)
         };
@@ -506,6 +512,10 @@ impl Sender {
                 return;
             }
         }
+        if self.staged.is_empty() {
+            // The window is full, so no further message can join the lingering ones.
+            self.stage_lingering();
+        }
         if self.staged.is_empty() && self.sent.is_empty() && self.unsynced.is_empty() {
             // Unfinished parcels fill the window, and no answer is on its way that would make room.
             self.stage_gathered();
@@ -523,64 +533,6 @@ impl Sender {
         let was_spooled = !item.bypasses_spool;
         context.broker.count_looped(context.now, context.spool, &item.held.message, was_spooled);
         context.settle(item.delivery().into_iter(), Settlement::Withhold);
-    }
-
-    /// Adds a message to the parcel for its queue and key, and stages that parcel when it is full.
-    fn gather(&mut self, context: &UplinkContext<'_>, mut item: Item) {
-        let now = context.now.mono;
-        let batch = context.config.batch;
-        let is_urgent = std::mem::take(&mut self.lanes.has_alarm_passed);
-        item.key = find_key(&item.held.message.address, context.config, &self.former_topics);
-        let mut parcel = Parcel::of(item, now);
-        if context.broker.set_aside_segment(context.spool) == Some(parcel.first().queue) {
-            self.objections.recall(&mut parcel);
-        }
-        self.window.add(&parcel);
-        let travels_alone = batch.messages == 1
-            || parcel.first().bypasses_spool
-            || self.objections.isolates(&parcel)
-            || parcel.first().is_receipt();
-        if travels_alone {
-            self.staged.push_back(parcel);
-            return;
-        }
-
-        parcel.spans_topics = context.config.batches_span_topics();
-        let key = if parcel.spans_topics { String::new() } else { parcel.key().to_owned() };
-        let mut queue = parcel.first().queue;
-        if context.broker.alarm_queue(context.spool) == Some(queue) {
-            // An alarm keeps its place in the batches of the live messages.
-            queue = context.broker.spool_queues(context.spool).live();
-        }
-        let group = (queue, key);
-        match self.gathering.remove(&group) {
-            Some(mut open) if open.bytes + parcel.bytes <= batch.bytes => {
-                open.bytes += parcel.bytes;
-                open.items.append(parcel.items);
-                parcel = open;
-            }
-            Some(full) => self.staged.push_back(full),
-            None => {}
-        }
-        if parcel.items.len() < self.batch_messages_max.unwrap_or_else(|| usize::from(batch.messages)) {
-            self.gathering.insert(group, parcel);
-            // Full batches of readings would pass an overdue alarm again while its own batch waits.
-            let until = if is_urgent { now } else { now + batch.wait };
-            self.gather_until = earliest(&[self.gather_until, Some(until)]);
-            return;
-        }
-        self.staged.push_back(parcel);
-        if self.gathering.is_empty() {
-            self.gather_until = None;
-        }
-    }
-
-    /// Stages all unfinished parcels, in the order in which their first messages were taken.
-    fn stage_gathered(&mut self) {
-        let mut parcels: Vec<_> = std::mem::take(&mut self.gathering).into_values().collect();
-        parcels.compact_sort_by_key(|parcel| parcel.first().tag);
-        self.staged.extend(parcels);
-        self.gather_until = None;
     }
 
     /// Stages a parcel that was deferred.
@@ -640,7 +592,7 @@ impl Sender {
         parcel.packed = None;
         parcel.since = now;
         parcel.number = self.next_token + 1;
-        self.line_window.sent(parcel.items.len());
+        self.line_window.sent(&parcel);
         self.sent.push_back(parcel);
         self.next_token += 1;
     }

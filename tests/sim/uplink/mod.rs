@@ -43,5 +43,6 @@ pub mod site;
 mod slow_line;
 mod spool;
 mod trial;
+mod urgency;
 mod web;
 mod window;

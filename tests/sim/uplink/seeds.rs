@@ -96,7 +96,10 @@ impl Run {
         let metered = ["", &packed, &packed, "connect_interval = '20s'", "messages_max = 30"];
         let extra = pick(&mut random, if is_plain { &extras } else { &metered });
         let extra = if table == MAIL && extra == packed { "retry_delay = '1s'" } else { extra };
-        let config = format!("{table}in_flight = {window}\ndrain = '{drain}'\nbackoff.max = '2s'\n{extra}\n");
+        let linger = if seed.is_multiple_of(3) { "linger = '1s'\n" } else { "" };
+        let for_alarms = if extra.contains("connect_interval") { "connect_for_alarms = true\n" } else { "" };
+        let keys = format!("{extra}\n{linger}{for_alarms}");
+        let config = format!("{table}in_flight = {window}\ndrain = '{drain}'\nbackoff.max = '2s'\n{keys}");
         let mut site = Site::with(&config, Setup { seed, ..Setup::default() });
         let odd = pick(
             &mut random,
