@@ -94,7 +94,7 @@ part_trickles() { TRICKLE_PERCENT=100 step cargo_test --test program -- absent_s
 part_import() { GATEWAYD_PROGRAM=$shipped IMPORT_ROWS=10000000 step pytest -k long_import; }
 part_peers() { step cargo_test --test peers -- --ignored twenty_gateways rabbitmq_3; }
 part_activemq() { step cargo_test --test peers -- --ignored activemq; }
-part_clients() { step pytest -m release -k 'not go_amqp and not test_fleet and not test_mobile_line'; }
+part_clients() { step pytest -m release -k 'not go_amqp and not test_fleet and not test_mobile_line and not test_manual_site'; }
 part_mobile-line() { step pytest -m release -k test_mobile_line; }
 part_fleet() { step pytest -m release -k test_fleet; }
 part_go() { step pytest -m release -k go_amqp; }
