@@ -40,6 +40,7 @@ GOALS = {
     "shared_buffer": delivers_once,
     "lossy": delivers_once,
     "fast_backlog": delivers_once,
+    "fast_backlog_large": delivers_once,
     "suspended": delivers_once,
     "blocked": lambda figures: figures["is_window_closed"] and repeats_nothing(figures),
     "idle": lambda figures: figures["bytes"] < 2000 and not figures["troubled"] and repeats_nothing(figures),
