@@ -36,8 +36,7 @@ macro_rules! later_sections {
         pub struct SiteConfig {
             pub base: Config,
             pub system_zone: captions::SystemZone,
-            /// The uplinks and bridges that set `stall`, even if to its default.
-            pub uplinks_with_stall: std::collections::BTreeSet<String>,
+            pub uplinks_with_stall: uplink::UplinksWithStall,
             $($(#[doc = $doc])+ pub $field: $type,)+
         }
 
@@ -55,7 +54,7 @@ macro_rules! later_sections {
                 Self {
                     base: Config::read(documents, findings),
                     system_zone: captions::SystemZone::read(),
-                    uplinks_with_stall: std::collections::BTreeSet::new(),
+                    uplinks_with_stall: uplink::UplinksWithStall::default(),
                     $($field: LaterShape::read(&mut Reader::new($name, documents, findings)),)+
                 }
             }

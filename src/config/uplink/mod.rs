@@ -18,7 +18,7 @@ mod transport;
 mod url;
 mod webhook;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -560,11 +560,23 @@ impl DerefMut for Bridge {
     }
 }
 
+/// The names of the uplinks and bridges that set `stall`, even if to its default.
+#[derive(Clone, Debug, Default, Eq)]
+pub struct UplinksWithStall(pub BTreeSet<String>);
+
+/// Configurations are compared by their values alone, since `--show-effective` spells out every default and must read
+/// back as the same configuration.
+impl PartialEq for UplinksWithStall {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 /// Fills in [`SiteConfig::uplinks_with_stall`].
 pub(crate) fn note_stall_keys(config: &mut SiteConfig, findings: &mut crate::findings::Findings) {
     for uplink in config.base.all_uplinks() {
         if findings.is_written(&format!("{}.stall", crate::futile_keys::table_of(uplink))) {
-            config.uplinks_with_stall.insert(uplink.name.clone());
+            config.uplinks_with_stall.0.insert(uplink.name.clone());
         }
     }
 }

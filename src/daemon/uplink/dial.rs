@@ -78,7 +78,7 @@ impl DialSettings {
     pub fn new(config: &SiteConfig, uplink: &Uplink, missing_secret: Option<String>) -> Self {
         let files = uplink.tls.as_ref().and_then(|name| config.tls.get(name)).cloned();
         let transport = Transport::new(uplink, config.webhooks.of(&uplink.name));
-        let watches_acks = transport.has_broker() && !config.uplinks_with_stall.contains(&uplink.name);
+        let watches_acks = transport.has_broker() && !config.uplinks_with_stall.0.contains(&uplink.name);
         let ehlo_command = match transport {
             Transport::Smtp(settings) => Some(smtp::ehlo_command(&settings)),
             _ => None,

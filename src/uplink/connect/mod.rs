@@ -333,7 +333,8 @@ impl Connector {
             self.redirects = 0;
             self.worked_until = Some(now);
         }
-        if failure.kind == FailureKind::Denied {
+        // A far end that hangs up at a message refuses it, too.
+        if failure.kind == FailureKind::Denied || has_found_cause {
             self.worked_until = None;
         }
         let diagnosis = connection.link.diagnose(connection.step, &failure.reason);
