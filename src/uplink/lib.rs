@@ -45,6 +45,7 @@ pub use calls::escalation::UplinkEscalation;
 pub use calls::moving::MoveRefused;
 pub use calls::replay::replay_awaits_flush;
 pub use calls::reports::UplinkReports;
+pub use calls::sockets::UplinkSockets;
 pub use calls::{discards, skipped_messages};
 pub use connect::STEP_TIMEOUT;
 pub use context::Context;

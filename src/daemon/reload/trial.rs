@@ -217,7 +217,8 @@ impl Reloader {
         let listeners = self.listeners_at_any_rate(&candidate.settings).await;
         let lost_so_far = || self.core.gateway().broker().counters().lost;
         let lost_before = lost_so_far();
-        let adopted = self.adopt(candidate.settings.clone(), listeners, Rc::clone(&candidate.uplinks)).await;
+        let adopted =
+            Box::pin(self.adopt(candidate.settings.clone(), listeners, Rc::clone(&candidate.uplinks))).await;
         let mut warnings = adopted.warnings;
 
         // Tighter limits of queues and spools apply only now.

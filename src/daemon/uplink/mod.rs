@@ -34,7 +34,7 @@ use gatewayd_documents::UplinkTest;
 use gatewayd_gateway::trial::Plan;
 use gatewayd_gateway::{SiteSettings, UplinkMode};
 use gatewayd_host::settings::LoadedSettings;
-use gatewayd_uplink::{Dial, DialEvent, UplinkOutput, Uplinks};
+use gatewayd_uplink::{Dial, DialEvent, UplinkOutput, UplinkSockets, Uplinks};
 use probe::ProbeTarget;
 
 /// Owns the connections of all uplinks and bridges, and the settings with which they are made.

@@ -1,6 +1,7 @@
 //! Asks the kernel whether the network acknowledges what a TCP socket has sent.
 //!
 //! The answer is `struct tcp_info`. It is read through sock_diag(7), since `getsockopt` would need unsafe code.
+#![expect(clippy::host_endian_bytes, reason = "the kernel's structures have the machine's byte order")]
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -184,7 +184,7 @@ impl DeviceFacts<'_> {
         let has_series = self.series(topic).next().is_some();
 
         // Beside topics whose readings arrive, an unstored topic is a fault only if the device keeps using it.
-        if let Some(topic) = unrouted.or((!is_routed && !is_reporting).then_some(topic.topic)) {
+        if let Some(topic) = unrouted.or_else(|| (!is_routed && !is_reporting).then_some(topic.topic)) {
             return Cause::Unrouted(topic);
         }
         if let Some(why) = self.evidence.storing_failure().filter(|_| topic.heard.is_some()) {

@@ -7,7 +7,7 @@ pub(crate) mod escalation;
 pub(crate) mod moving;
 pub mod replay;
 pub(crate) mod reports;
-mod sockets;
+pub(crate) mod sockets;
 
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;

@@ -168,10 +168,9 @@ impl Receiver {
     /// A collection does not refuse readings: it drops them unless their source is held back.
     fn can_publish(&self, context: &UplinkContext<'_>) -> bool {
         let broker = &*context.broker;
-        !self.waiting.is_empty()
-            && self.retry_at.is_none()
-            && !broker.is_congested()
-            && !(broker.is_outage_buffer_filling() && self.awaits_flash(broker))
+        let is_held_back =
+            || broker.is_congested() || broker.is_outage_buffer_filling() && self.awaits_flash(broker);
+        !self.waiting.is_empty() && self.retry_at.is_none() && !is_held_back()
     }
 
     /// True while the answer to the last published message waits for a write. A route with an interval needs none, so its
