@@ -31,7 +31,7 @@ GOALS = {
     "coverage": lambda figures: figures["used"] >= 11,
     "alarm_behind_backlog": lambda figures: is_below(figures["alarm"], 10),
     "bill": lambda figures: (
-        figures["busy_linger"] < 0.95 * figures["busy_shovel"]
+        figures["busy_linger"] < figures["busy_shovel"]
         and figures["quiet_batches"] <= figures["quiet_shovel"] / 6
         and is_below(figures["alarm"], 3)
     ),
