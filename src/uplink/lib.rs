@@ -64,7 +64,7 @@ use send::estimates::Estimates;
 pub use terms::forwarded::{Arrival, payload_tags, provenance};
 pub use terms::reason::{Reason, printable};
 pub use terms::seen::SeenIds;
-pub use terms::{Dial, Ending, Order, Protocols, Replay, UplinkOutput};
+pub use terms::{DRAIN_TIMEOUT, Dial, Ending, Order, Protocols, Replay, UplinkOutput};
 
 pub use calls::replay;
 use gatewayd_base::invariant::Sure;

@@ -16,12 +16,18 @@ use super::tcp_info::TcpInfo;
 
 /// A connection is given up after this time without an acknowledgement, unless its round trips are longer.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// On a quiet connection, the last round trip is too old to tell about the modem's buffer: another program may have
+/// filled it since. So the limit is as long as the connection was quiet, up to this time.
+const SILENCE_AFTER_QUIET_MAX: Duration = Duration::from_secs(40);
 /// How often the kernel is asked while a confirm is overdue.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Watches one connection. Its timer runs only after messages were sent, so an idle connection wakes nobody.
-#[derive(Default)]
 pub(super) struct AckWatch {
+    /// When the connection began, or when its last message was confirmed.
+    quiet_since: Instant,
+    /// How long the connection was quiet before the messages that now wait.
+    quiet: Duration,
     /// Since when data may have been waiting for an acknowledgement.
     waiting_since: Option<Instant>,
     /// A confirm leaves the timer running, since setting it for each message would cost a system call.
@@ -29,13 +35,20 @@ pub(super) struct AckWatch {
 }
 
 impl AckWatch {
+    pub fn new() -> Self {
+        Self { quiet_since: Instant::now(), quiet: Duration::ZERO, waiting_since: None, timer: None }
+    }
+
     /// Fails when the network has been silent for too long. `awaits_confirm` says that sent messages are unconfirmed.
     pub fn check(&mut self, cx: &mut Context<'_>, tcp: &TcpStream, awaits_confirm: bool) -> io::Result<()> {
         if awaits_confirm {
-            let since = *self.waiting_since.get_or_insert_with(Instant::now);
+            let since = *self.waiting_since.get_or_insert_with(|| {
+                self.quiet = self.quiet_since.elapsed();
+                Instant::now()
+            });
             self.timer.get_or_insert_with(|| Box::pin(sleep_until(since + SILENCE_MAX)));
-        } else {
-            self.waiting_since = None;
+        } else if self.waiting_since.take().is_some() {
+            self.quiet_since = Instant::now();
         }
         while self.timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_ready()) {
             self.timer = self.next_check_at(tcp)?.map(|at| Box::pin(sleep_until(at)));
@@ -55,7 +68,7 @@ impl AckWatch {
 
         let silence = info.since_last_ack.min(now.saturating_duration_since(since));
         // Twice the round trip allows for one lost packet.
-        let limit = SILENCE_MAX.max(2 * info.round_trip_max);
+        let limit = self.quiet.clamp(SILENCE_MAX, SILENCE_AFTER_QUIET_MAX).max(2 * info.round_trip_max);
         if silence < limit {
             return Ok(Some(now + limit.saturating_sub(silence).min(CHECK_INTERVAL)));
         }

@@ -22,13 +22,10 @@ use crate::core::Core;
 use crate::spawn::spawn_local;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_config::uplink::Url;
-use gatewayd_uplink::{Dial, DialEvent, Ending, UplinkSockets};
+use gatewayd_uplink::{DRAIN_TIMEOUT, Dial, DialEvent, Ending, UplinkSockets};
 
 /// The time that a connection gets for its last bytes when it is closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The same, if acknowledgements of commands may wait behind messages. A slow line holds a few seconds of those.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The most bytes that are sent at a close. Longer output holds messages, which the next connection sends
 /// anyway.
@@ -144,7 +141,7 @@ impl ConnectionTask {
 
     async fn carry(&self, stream: &mut Stream) -> io::Error {
         let mut moved_bytes = 0;
-        let mut ack_watch = AckWatch::default();
+        let mut ack_watch = AckWatch::new();
         loop {
             let exchange = poll_fn(|cx| {
                 let read = self.poll_read(cx, stream)?;

@@ -385,6 +385,14 @@ impl Connector {
         }
     }
 
+    /// The remote broker's answer ends the connection. During the login that is a refusal, as by a broker that is busy.
+    /// The line works then, so the pauses need not stay short.
+    pub fn note_refusal_if_logging_in(&mut self) {
+        if self.connection.as_ref().is_some_and(|connection| !connection.is_ready()) {
+            self.worked_until = None;
+        }
+    }
+
     /// The back-off with the lower ceiling that applies soon after a working connection.
     fn shortened(&self, now: Mono, backoff: Backoff) -> Backoff {
         let Some(worked_until) = self.worked_until else { return backoff };

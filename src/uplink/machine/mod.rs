@@ -30,7 +30,7 @@ use crate::send::postponed::copy_for;
 use crate::send::sources::Sources;
 use crate::terms::marks::recipient_key;
 use crate::terms::reason::Reason;
-use crate::terms::{Ending, Protocols, UplinkOutput};
+use crate::terms::{DRAIN_TIMEOUT, Ending, Protocols, UplinkOutput};
 use lag::Lag;
 use reporting::Reporter;
 use resend::Resend;
@@ -82,6 +82,8 @@ pub(crate) struct Machine {
     report_not_before: Mono,
     /// No alarm opens a resting connection before this.
     alarm_connect_not_before: Mono,
+    /// No connection is opened while the last one may still deliver messages, which would arrive behind newer ones.
+    drain_ends_at: Mono,
     /// How many messages had been confirmed or parked at the last poll.
     pub settled_seen: u64,
     /// When [`Machine::poll`] has something to do without any input.
@@ -179,6 +181,7 @@ impl Machine {
         let failure = taken.err().map(|failure| self.without_repeats(context, failure));
         self.take_events(context, is_failing);
         if let Some(failure) = failure {
+            self.connector.note_refusal_if_logging_in();
             self.fail(context, failure);
         }
     }
@@ -217,10 +220,19 @@ impl Machine {
     }
 
     /// Has the socket that is about to be closed aborted, if the next connection will repeat messages that it holds.
-    fn abort_if_unconfirmed(&self, context: &mut UplinkContext<'_>) {
-        if let Some(connection) = self.connector.connection.as_ref().filter(|_| self.sender.has_in_flight()) {
-            let ending = if self.receiver.tally.is_empty() { Ending::Abort } else { Ending::DrainAndAbort };
-            context.shared.endings.insert(connection.dial, ending);
+    fn abort_if_unconfirmed(&mut self, context: &mut UplinkContext<'_>) {
+        let Some(connection) = self.connector.connection.as_ref().filter(|_| self.sender.has_in_flight())
+        else {
+            return;
+        };
+        // A confirm proves that the remote broker has all that was written before its message.
+        let must_drain = self.receiver.answered_at.is_some_and(|at| at >= self.sender.confirmed_sent_at);
+        context
+            .shared
+            .endings
+            .insert(connection.dial, if must_drain { Ending::DrainAndAbort } else { Ending::Abort });
+        if must_drain {
+            self.drain_ends_at = context.now.mono + DRAIN_TIMEOUT;
         }
     }
 
@@ -508,7 +520,7 @@ impl Machine {
                         self.alarm_connect_not_before = now + ALARM_CONNECT_INTERVAL;
                     }
                 }
-                if self.is_due_or_wake(now, connect_at) {
+                if self.is_due_or_wake(now, connect_at.map(|at| at.max(self.drain_ends_at))) {
                     self.connector.connect(now, config, context.shared);
                     self.wake(Some(now + STEP_TIMEOUT.min(config.stall)));
                 }

@@ -42,6 +42,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Publishes the far end's messages in the local broker, and answers them in order.
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
+    /// When a message was last answered on this connection.
+    pub answered_at: Option<Mono>,
     /// The number of received messages, by the name of their result.
     pub tally: BTreeMap<&'static str, u64>,
     pub rejected: Rejected,
@@ -255,11 +257,13 @@ impl Receiver {
             self.owed.pop_front_if(|(_, handled)| handled.gate.is_due(acknowledged))
         {
             connection.link.settle(context.now, token, handled.verdict, &mut connection.wire);
+            self.answered_at = Some(context.now.mono);
         }
     }
 
     /// Forgets the answers that were not sent: the far end delivers those messages again.
     pub fn disconnected(&mut self) {
+        self.answered_at = None;
         self.owed.clear();
         self.released.clear();
         self.waiting.clear();

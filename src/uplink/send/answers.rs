@@ -9,7 +9,7 @@ use super::line_window::LineWindow;
 use super::meaning::{Meaning, meaning};
 use super::objections::Objection;
 use super::{CUTS_MAX, Failures, Sender, Throttle, Unsynced};
-use crate::alarms;
+use crate::alarms::{self, is_urgent_alarm};
 use crate::connect::{Connection, backoff_pause};
 use crate::context::parcel::Parcel;
 use crate::context::{UplinkContext, line_protocol};
@@ -210,6 +210,7 @@ impl Sender {
         self.line_window.confirmed(now, context.config, parcel);
         self.cuts.fruitless = 0;
         self.unconfirmed = None;
+        self.confirmed_sent_at = parcel.since;
         self.search_doublings =
             if self.singles_left > 0 { self.search_doublings.saturating_add(1) } else { 0 };
         self.failures = Failures::default();
@@ -236,6 +237,7 @@ impl Sender {
         reason: &str,
         delay: Option<Duration>,
     ) {
+        self.note_returned(parcel);
         context.settle(parcel.tags(), Settlement::Requeue);
         self.release_unsent(context);
         self.pause(context, parcel, reason, delay);
@@ -285,6 +287,12 @@ impl Sender {
         self.give_back(context, staged.into(), Settlement::Release);
     }
 
+    /// An alarm that goes back to the spool may open a resting connection again.
+    fn note_returned(&mut self, parcel: &Parcel) {
+        self.alarms.has_urgent |=
+            parcel.items.iter().any(|item| item.is_alarm && is_urgent_alarm(&item.held.message));
+    }
+
     /// Takes parcels out of the window. Those that were deferred are deferred again, so that their objections
     /// still count; the others return to the spool.
     fn give_back(&mut self, context: &mut UplinkContext<'_>, parcels: Vec<Parcel>, settlement: Settlement) {
@@ -294,6 +302,7 @@ impl Sender {
             if parcel.number > 0 && parcel.objections > 0 {
                 self.objections.put_back(parcel);
             } else {
+                self.note_returned(&parcel);
                 deliveries.extend(parcel.tags());
             }
         }
@@ -356,7 +365,7 @@ impl Sender {
 
     /// Gives back the unconfirmed messages, because the connection is gone. Halves of batches stay staged.
     pub fn disconnected(&mut self, context: &mut UplinkContext<'_>) {
-        self.has_waited |= !self.gathering.is_empty();
+        self.has_waited |= !self.is_empty();
         let (mut halves, sent): (Vec<_>, _) =
             std::mem::take(&mut self.sent).into_iter().partition(|parcel| parcel.is_half);
         let (staged_halves, staged): (Vec<_>, Vec<_>) =

@@ -31,6 +31,9 @@ pub(super) struct LineWindow {
     bytes: ByteWindow,
     /// The mean would include the time in the queue.
     shortest_round_trip: Option<Duration>,
+    /// The shortest round trip since the window was last empty. Unlike the shortest of all, it follows a line that gets
+    /// slower.
+    unqueued_round_trip: Option<Duration>,
     last_confirm_at: Mono,
     /// The time of that confirm on a clock that skips long silences.
     clock: Duration,
@@ -53,6 +56,9 @@ impl LineWindow {
     }
 
     pub fn sent(&mut self, parcel: &Parcel) {
+        if self.unanswered == 0 {
+            self.unqueued_round_trip = None;
+        }
         self.unanswered += parcel.items.len();
         self.bytes.sent(payload_bytes(parcel));
     }
@@ -66,7 +72,9 @@ impl LineWindow {
         let (messages, round_trip) = (parcel.items.len(), now.since(parcel.since));
         let shortest = self.shortest_round_trip.map_or(round_trip, |shortest| shortest.min(round_trip));
         self.shortest_round_trip = Some(shortest);
-        self.bytes.confirmed(now, payload_bytes(parcel), round_trip.saturating_sub(shortest));
+        let unqueued = self.unqueued_round_trip.map_or(round_trip, |unqueued| unqueued.min(round_trip));
+        self.unqueued_round_trip = Some(unqueued);
+        self.bytes.confirmed(now, payload_bytes(parcel), round_trip.saturating_sub(unqueued));
         if !applies(config) {
             return;
         }

@@ -117,6 +117,8 @@ struct Unsynced {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Sender {
     pub tally: Tally,
+    /// When the parcel was sent that was confirmed last.
+    pub confirmed_sent_at: Mono,
     pub confirmations: Confirmations,
     pub throttle: Option<Throttle>,
     pub objections: Objections,

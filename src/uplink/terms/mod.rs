@@ -97,3 +97,6 @@ pub enum Ending {
     /// As `Abort`, but acknowledgements of commands may wait behind the messages, and get time to arrive.
     DrainAndAbort,
 }
+
+/// The time that [`Ending::DrainAndAbort`] gives a connection. A slow line holds a few seconds of messages.
+pub const DRAIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(8);

@@ -54,6 +54,8 @@ pub struct Cloud {
     pub stored: Vec<Arrival>,
     pub offered: usize,
     pub refuses_login: bool,
+    /// The code with which it refuses a login over MQTT 5.
+    pub login_refusal: ReasonCode,
     /// The mailboxes that the mail server refuses, each with its reply.
     pub refused_mailboxes: Vec<(&'static str, &'static str)>,
     /// The commands that the mail server has got.
@@ -118,6 +120,7 @@ impl Default for Cloud {
             stored,
             offered: 0,
             refuses_login: false,
+            login_refusal: ReasonCode::NotAuthorized,
             refused_mailboxes: Vec::new(),
             mail_commands: Vec::new(),
             content_refusal: "554-this looks\r\n554 like spam\r\n",
@@ -429,8 +432,7 @@ impl Session {
                 let mut list = mqtt::PropertyList::new();
                 let properties =
                     list.number(mqtt::PropertyId::ReceiveMaximum, cloud.receive_maximum).as_properties();
-                let reason =
-                    if cloud.refuses_login { ReasonCode::NotAuthorized } else { ReasonCode::Success };
+                let reason = if cloud.refuses_login { cloud.login_refusal } else { ReasonCode::Success };
                 mqtt::encode_connack5(
                     &mut self.output,
                     &mqtt::ConnAck5 { session_present: cloud.open_session(), reason, properties },

@@ -1,5 +1,6 @@
 //! Connecting, backing off, pausing, reloading, and what a slow or metered line costs.
 
+use gatewayd_codec::mqtt::ReasonCode;
 use gatewayd_test_support::driver::World;
 use gatewayd_uplink::Order;
 
@@ -49,6 +50,19 @@ fn a_long_outage_after_a_working_connection_is_tried_seldom() {
     site.attempts.clear();
     site.pass(DAY_S);
     assert!((500..650).contains(&site.attempts.len()), "{}", site.attempts.len());
+}
+
+#[test]
+fn a_busy_broker_gets_the_long_pauses_also_after_a_working_connection() {
+    let mut site = Site::online(MQTT5, "");
+    site.publish([1]);
+    site.settle();
+    site.cloud.refuses_login = true;
+    site.cloud.login_refusal = ReasonCode::ConnectionRateExceeded;
+    site.attempts.clear();
+    site.cut_line();
+    site.pass(60);
+    assert!((3..12).contains(&site.attempts.len()), "{}", site.attempts.len());
 }
 
 #[test]

@@ -12,7 +12,7 @@ const TICK_MS: u64 = 50;
 
 #[derive(Default)]
 pub struct SlowLine {
-    round_trip_ms: u64,
+    pub round_trip_ms: u64,
     bytes_per_s: u64,
     /// The remote broker holds its answers back, and sends them together at this interval.
     pub answer_interval_ms: u64,

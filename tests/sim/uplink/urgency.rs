@@ -6,7 +6,8 @@ use gatewayd_test_support::driver::World;
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::Seeds;
 
-use super::site::{AMQP, AMQP10, MQTT5, Site};
+use super::cloud::Answer;
+use super::site::{AMQP, AMQP10, HTTP, MQTT5, Site};
 use super::slow_line::SlowLine;
 use crate::trace::show;
 
@@ -194,4 +195,44 @@ fn large_messages_get_the_whole_window_on_a_fast_line() {
         show(format_args!("{bytes_per_s} B/s, answers each {answer_interval_ms} ms: {} ms", line.now_ms));
         assert_eq!(in_flight_max, 200);
     }
+}
+
+#[test]
+fn an_alarm_that_meets_a_busy_server_gets_the_next_connection_for_alarms() {
+    let mut site = Site::online(HTTP, "connect_interval = '1h'\nconnect_for_alarms = true");
+    site.publish([0]);
+    site.pass(100);
+    let mut answers = [Answer::Busy].into_iter();
+    site.cloud.answer = Box::new(move |_| answers.next().unwrap_or(Answer::Confirm));
+    site.publish([1]);
+    publish_alarm(&mut site, 0);
+    site.pass(310);
+    assert!(has_alarm(&site, 0));
+}
+
+#[test]
+fn a_batch_that_was_in_flight_at_a_cut_does_not_wait_again() {
+    let mut site = Site::online(AMQP, BATCHES);
+    site.cloud.answer = Box::new(|_| Answer::Ignore);
+    site.publish(0..3);
+    site.pass(61);
+    site.cloud.answer = Box::new(|_| Answer::Confirm);
+    site.cut_line();
+    site.pass(5);
+    assert_eq!(site.status().waiting_messages, 0);
+}
+
+#[test]
+fn a_line_whose_round_trip_has_risen_gets_the_whole_window() {
+    let mut site = large_backlog(AMQP, 1, 1000);
+    let mut line = SlowLine::new(100, 10_000_000);
+    line.pass(&mut site, 5000);
+    line.round_trip_ms = 1400;
+    site.publish((0..1000).map(|_| "x".repeat(1000)));
+    let mut in_flight_max = 0;
+    while site.cloud.stored.len() < 700 {
+        line.pass(&mut site, 50);
+        in_flight_max = in_flight_max.max(site.status().in_flight);
+    }
+    assert_eq!(in_flight_max, 200);
 }
