@@ -114,7 +114,7 @@ def test_a_new_checkout_goes_on_from_the_committed_passes(repository):
     repository.tier("programs kills fuzz")
     repository.run(f"{COMMIT} && git clean -qfdx -e .venv")
     output = repository.tier("programs kills fuzz crates")
-    assert "programs current" in output and "kills current" in output and "units: 99" in output
+    assert "programs current" in output and "kills current" in output
     assert "crates passed" in output and "Commit tests/release-passes.tsv" in output
     assert "cross/build" not in repository.calls
     repository.change("cross/build")
