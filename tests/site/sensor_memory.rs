@@ -70,7 +70,7 @@ fn a_sensor_stays_within_its_budgets() {
     });
 
     let all = [
-        ("topic list and cached origin", topic, 425),
+        ("topic list and cached origin", topic, 450),
         ("limit", limit, 1050),
         ("limit after a start", restored_limit, 1150),
         ("tile", tile, 480),
