@@ -130,6 +130,10 @@ impl ConnectionTask {
             }
             Ending::Abort => close_gracefully(&mut stream, last_bytes).await,
             Ending::DrainAndAbort => drop(timeout(DRAIN_TIMEOUT, leave(&mut stream, last_bytes)).await),
+            Ending::DrainAndClose => {
+                _ = set_socket_linger(stream.tcp(), None);
+                drop(timeout(DRAIN_TIMEOUT, leave(&mut stream, last_bytes)).await);
+            }
         }
     }
 

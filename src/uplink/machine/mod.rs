@@ -227,10 +227,12 @@ impl Machine {
         };
         // A confirm proves that the remote broker has all that was written before its message.
         let must_drain = self.receiver.answered_at.is_some_and(|at| at >= self.sender.confirmed_sent_at);
-        context
-            .shared
-            .endings
-            .insert(connection.dial, if must_drain { Ending::DrainAndAbort } else { Ending::Abort });
+        let ending = match (must_drain, self.sender.has_alarm_in_flight()) {
+            (false, _) => Ending::Abort,
+            (true, true) => Ending::DrainAndAbort,
+            (true, false) => Ending::DrainAndClose,
+        };
+        context.shared.endings.insert(connection.dial, ending);
         if must_drain {
             self.drain_ends_at = context.now.mono + DRAIN_TIMEOUT;
         }

@@ -202,6 +202,11 @@ impl Sender {
         !self.sent.is_empty()
     }
 
+    /// True while an alarm waits for its answer.
+    pub fn has_alarm_in_flight(&self) -> bool {
+        self.sent.iter().any(|parcel| parcel.items.iter().any(|item| item.is_alarm))
+    }
+
     /// True when no message is gathered, staged or in flight.
     pub const fn is_empty(&self) -> bool {
         self.window.messages == 0

@@ -96,7 +96,10 @@ pub enum Ending {
     Abort,
     /// As `Abort`, but acknowledgements of commands may wait behind the messages, and get time to arrive.
     DrainAndAbort,
+    /// As `DrainAndAbort`, but the kernel then goes on delivering. No alarm is among the messages, so a late copy does
+    /// less harm than a command that comes twice.
+    DrainAndClose,
 }
 
-/// The time that [`Ending::DrainAndAbort`] gives a connection. A slow line holds a few seconds of messages.
+/// The time for which a connection drains before it ends. A slow line holds a few seconds of messages.
 pub const DRAIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(8);
