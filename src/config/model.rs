@@ -99,7 +99,7 @@ table! {
         labels: BTreeMap<String, String> = BTreeMap::from([("site".to_owned(), String::new())]), Labels;
         /// Adds the arrival time as `timestamp_in_ms` to AMQP 0-9-1 and MQTT 5 deliveries.
         timestamp_header: bool = false, Flag;
-        /// Further names by which AMQP clients may open the only virtual host, `/`.
+        /// Further names of the only virtual host, `/`. AMQP clients may open them, and MQTT clients may log in as `VHOST:USER`.
         virtual_hosts: Vec<String> = Vec::new(), List(TEXT);
     }
 }

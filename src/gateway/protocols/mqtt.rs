@@ -50,7 +50,7 @@ impl Gateway {
             let packet_bytes_max =
                 if version.is_none() { limits::CONNECT_BYTES_MAX } else { self.policy.mqtt.packet_bytes_max };
             match codec::decode(rest, version, packet_bytes_max) {
-                Ok(Decoded::Packet { packet, consumed }) => {
+                Ok(Decoded::Packet { mut packet, consumed }) => {
                     if self.is_stopping && !completes_exchange(&packet) {
                         // It gets no answer, so the client sends it again after the restart.
                         taken += consumed;
@@ -66,6 +66,11 @@ impl Gateway {
                     }
                     taken += consumed;
                     self.insight.counters.packets_received += 1;
+                    if let ControlPacket::Connect(connect) = &mut packet {
+                        // Bans, lockouts, rights, sessions and the audit log all get the name from this packet.
+                        let hosts = &self.policy.virtual_hosts;
+                        connect.user_name = connect.user_name.map(|login| without_virtual_host(login, hosts));
+                    }
                     let subscribes = matches!(packet, ControlPacket::Subscribe(_));
                     let handled = self.with_mqtt(now, id, |connection, context| {
                         (connection.handle_in_turns(context, packet), connection.peer.take_batch())
@@ -243,6 +248,17 @@ impl Gateway {
         let result = act(connection, &mut context);
         self.insight.list_denials_of(now, endpoint);
         Some(result)
+    }
+}
+
+/// The user of a login in RabbitMQ's form `VHOST:USER`, which is split at the last colon.
+///
+/// Any other login is returned whole. So an unknown virtual host fails like a wrong password, because no name in a
+/// password file has a colon. A name from a certificate may have a colon, and does not pass through here.
+fn without_virtual_host<'a>(login: &'a str, virtual_hosts: &[String]) -> &'a str {
+    match login.rsplit_once(':') {
+        Some((host, user)) if host == "/" || virtual_hosts.iter().any(|known| known == host) => user,
+        _ => login,
     }
 }
 

@@ -351,6 +351,9 @@ impl Connection {
             self.peer.explain("the client gave no user name that can be checked, and allow_anonymous of the listener is false");
         } else if refusal.text != NAME_OR_PASSWORD.text {
             self.peer.explain(refusal.text);
+        } else if self.peer.user.as_deref().is_some_and(|name| name.contains(':')) {
+            // The gateway has already removed a known virtual host from the name.
+            self.peer.explain("the user name has the form VHOST:USER, but gateway.virtual_hosts does not list that virtual host");
         }
         let version = self.version;
         let Some(version5) = &self.version5 else {
