@@ -1,4 +1,4 @@
-"""The memory and the CPU time of an import. IMPORT_ROWS sets the length of its file."""
+"""The memory and the CPU time of an import, and its note on `--topic`. IMPORT_ROWS sets the length of its file."""
 
 import os
 import re
@@ -39,6 +39,20 @@ def test_a_long_import_stays_within_64_mib(gateway):
     )
     assert f"now holds {rows}\n" in said
     assert max(verb_kib, gateway_kib) < LIMIT_KIB
+
+
+def test_a_topic_that_the_rows_override_gets_a_note(gateway):
+    now_s = int(time.time())
+    Path("plain.csv").write_text(f"time,value\n{now_s - 60},1\n")
+    Path("points.txt").write_text(f"power value=1 {now_s - 60}\n")
+    gateway.start().verb("import readings plain.csv --topic sensors/old")
+    Path("export.jsonl").write_text(gateway.verb("query readings --json"))
+
+    def is_noted(arguments):
+        return "--topic has no effect" in gateway.verb(f"import readings {arguments} --dry-run")
+
+    assert is_noted("export.jsonl --topic sensors/new")
+    assert not any(map(is_noted, ["export.jsonl", "export.jsonl --topic sensors/old", "plain.csv --topic a", "points.txt --topic a"]))
 
 
 def cpu_s(process):

@@ -160,6 +160,10 @@ impl<'p> Pass<'p> {
         if self.rows.ignores_tags() && self.tally.readings > 0 {
             remarks.push("the rows bring their own tags, so --tags has no effect".to_owned());
         }
+        if self.rows.overrides_topic {
+            remarks
+                .push("rows that name their own topic keep it, so --topic has no effect on them".to_owned());
+        }
         remarks.extend(self.rows.dates.remarks(self.options));
         remarks.extend(self.bookmark.iter().flat_map(|bookmark| bookmark.remarks(&self.route)));
         remarks.extend(self.audit.iter().flat_map(|audit| audit.remarks(self.options)));

@@ -65,6 +65,8 @@ pub(super) struct Rows<'o> {
     pub has_exported_times: bool,
     /// A row has named its own topic, or is a point.
     pub has_own_topics: bool,
+    /// A row has named another topic than `--topic`, and keeps its own.
+    pub overrides_topic: bool,
     /// Which field holds the time, or in which zone.
     question: Option<String>,
     /// All times are days, while a field that is not read seems to have the time of day.
@@ -88,6 +90,7 @@ impl<'o> Rows<'o> {
             time_fields: options.time.clone(),
             has_exported_times: false,
             has_own_topics: false,
+            overrides_topic: false,
             first_ms: None,
             question: None,
             time_apart: Doubt::default(),
@@ -321,6 +324,8 @@ impl<'o> Rows<'o> {
 
     fn origin(&mut self, topic: Option<String>, mut tags: Vec<Tag>) -> Origin {
         self.has_own_topics |= topic.is_some();
+        self.overrides_topic |=
+            topic.is_some() && self.options.topic.is_some() && topic != self.options.topic;
         let topic = topic.or_else(|| self.options.topic.clone());
         tags.sort_by(|one, other| one.0.cmp(&other.0));
         tags.dedup_by(|one, other| one.0 == other.0);
