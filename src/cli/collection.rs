@@ -1,17 +1,22 @@
 //! Reads the arguments of the verbs about collections, and renders `storage usage`.
 
+use std::io;
+
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::command::Command;
+use crate::fit::keep;
 use crate::local_time;
 use crate::printer::{Layout, plain};
 use crate::request::ApiRequest;
 use crate::table::Table;
+use crate::target::Target;
 use crate::verb::Given;
 use gatewayd_host::admin::ingest_test::IngestTest;
-use gatewayd_host::display::about_time;
-use gatewayd_http::routes::Operation;
+use gatewayd_host::display::{about_time, printable};
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_http::routes::{Operation, Route};
 
 pub(super) fn query(given: Given<'_>) -> Command {
     let mut parameters = given.parameters();
@@ -31,7 +36,26 @@ pub(super) fn query(given: Given<'_>) -> Command {
         }
         (Some(_), false) => Layout::Raw,
     };
-    given.ask(parameters, layout)
+    // The path needs some name until the collection has been looked up.
+    let mut command = Given { default_name: Some("-"), ..given }.ask(parameters, layout);
+    if let Command::Ask { request, .. } = &mut command {
+        request.lacks_collection = given.text("COLLECTION").is_none();
+    }
+    command
+}
+
+/// Sends a request that names no collection to the gateway's only one.
+pub(super) fn ask_the_only_one(target: &Target, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
+    let answer = target.client.get(Route::of(Operation::Collections).path);
+    let Ok((200, body)) = &answer else { return target.failed(answer, io) };
+    let Ok(collections) = serde_json::from_str::<Vec<Value>>(body) else { return target.failed(answer, io) };
+    let names: Vec<&str> = collections.iter().filter_map(|collection| collection["name"].as_str()).collect();
+    let why = match names[..] {
+        [name] => return target.ask(&request.for_name(name), io),
+        [] => "the gateway has no collection; an [ingest.NAME] table makes one".to_owned(),
+        _ => format!("name one of the collections: {}", names.join(", ")),
+    };
+    writeln!(io.err, "error: {}", printable(&why)).map(|()| Exit::Usage)
 }
 
 pub(super) fn export(given: Given<'_>) -> Command {
@@ -73,10 +97,10 @@ pub(super) fn usage_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::
         Value::Array(rows) => rows,
         one => serde_json::from_value(one["series"].clone())?,
     };
-    let mut table = Table::default();
+    let mut table = Table::new(keep(&[], &["readings", "last", "series", "bytes", "holds"]));
     let mut text = Vec::new();
     for row in &rows {
-        table.add(usage_row(row, zone), &mut text).map_err(serde_json::Error::io)?;
+        table.add(usage_row(row, zone), 1, &mut text).map_err(serde_json::Error::io)?;
     }
     table.finish(&mut text).map_err(serde_json::Error::io)?;
     Ok(String::from_utf8_lossy(&text).into_owned())

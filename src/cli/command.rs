@@ -21,6 +21,8 @@ use gatewayd_host::admin::user::UserCommand;
 pub(crate) enum AnyCommand {
     Released(Box<Command>),
     Trial(TrialCommand),
+    Publish(crate::publish::Publish),
+    ShowQueue(crate::queue::ShowQueue),
     /// This machine takes back the state that it has handed over.
     CancelTransfer {
         config: Option<PathBuf>,
@@ -70,6 +72,8 @@ impl AnyCommand {
     pub fn prints_json(&self) -> bool {
         matches!(self, Self::Released(command) if command.prints_json())
             || matches!(self, Self::Trial(trial) if trial.json)
+            || matches!(self, Self::Publish(publish) if publish.json)
+            || matches!(self, Self::ShowQueue(show) if show.json)
             || matches!(self, Self::ListProfiles { json: true, .. })
     }
 

@@ -235,6 +235,7 @@ impl Request {
         ApiRequest {
             is_export: false,
             point_topic: None,
+            lacks_collection: false,
             method,
             target,
             layout: show.layout(),
@@ -254,7 +255,7 @@ impl Show {
             Layout::TableOnTerminal => Self::TableOnTerminal,
             Layout::Table => Self::Table,
             Layout::Plot => Self::Plot,
-            Layout::Columns(names) => Self::Columns(names),
+            Layout::Columns(names, _) => Self::Columns(names),
             Layout::Document(shape) => Self::Document(shape),
             Layout::Count(member, words) => Self::Count(member, words),
             Layout::Text(_)
@@ -284,7 +285,7 @@ impl Show {
             Self::TableOnTerminal => Layout::TableOnTerminal,
             Self::Table => Layout::Table,
             Self::Plot => Layout::Plot,
-            Self::Columns(names) => Layout::Columns(names),
+            Self::Columns(names) => Layout::Columns(names, crate::fit::keep(&[], &[])),
             Self::Document(shape) => Layout::Document(shape),
             Self::Count(member, words) => Layout::Count(member, words),
             Self::Usage => Layout::TextInZone(collection::usage_text),

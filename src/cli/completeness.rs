@@ -23,7 +23,8 @@ pub(crate) fn summary(completeness: &Completeness, zone: Option<&TimeZone>) -> S
     let counts = [("missing spans", completeness.missing.len() as u64), ("owed", completeness.owed_messages)];
     parts
         .extend(counts.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what} {count}")));
-    parts.join(" | ")
+    let explanation = if completeness.owed_messages > 0 { " (messages still to send)" } else { "" };
+    parts.join(" | ") + explanation
 }
 
 /// The summary, and the newest missing spans.
@@ -45,7 +46,10 @@ mod tests {
         let missing = vec![MissingSpan { from_ms: 2000, to_ms: 3000 }; 9];
         let mut known =
             Completeness { since_ms: Some(1000), missing, owed_messages: 7, ..Completeness::default() };
-        assert_eq!(summary(&known, None), "completeness unknown | missing spans 9 | owed 7");
+        assert_eq!(
+            summary(&known, None),
+            "completeness unknown | missing spans 9 | owed 7 (messages still to send)"
+        );
 
         known.until_ms = Some(60_000);
         let lines = lines(&known, None);

@@ -2,12 +2,13 @@
 
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
-use unicode_width::UnicodeWidthStr;
 
 use crate::argument::word;
+use crate::fit::keep;
 use crate::local_time;
 use crate::plant::{table, value_text};
 use crate::printer::Layout::{Text, TextInZone};
+use crate::screen;
 use crate::verb::{Verb, ask, group};
 use gatewayd_base::text::shortened;
 use gatewayd_documents::{Device, DeviceDetails, Devices, Tile};
@@ -47,16 +48,24 @@ fn age(now_ms: i64, at_ms: i64) -> String {
 
 fn device_table(devices: &[Device], now_ms: i64) -> String {
     let row = |device: &Device| {
+        let at_ms = device.value.as_ref().map(|value| value.time_ms).or(device.last_at_ms);
         json!({
             "device": device.name,
             "verdict": words(&device.verdict),
             "value": device.value.as_ref().map(|value| shortened(&value_text(value), VALUE_CHARS_MAX).to_owned()),
-            "age": device.value.as_ref().map(|value| value.time_ms).or(device.last_at_ms).map(|at_ms| age(now_ms, at_ms)),
+            "age": at_ms.map(|at_ms| age(now_ms, at_ms)),
+            "last_seen": at_ms.map(|at_ms| screen::ago(now_ms.saturating_sub(at_ms))),
             "point": device.point.as_deref().unwrap_or_default(),
         })
     };
     let rows: Vec<Value> = devices.iter().map(row).collect();
-    table(&rows, &["device", "verdict", "value", "age", "point"], "no devices")
+    let age = if screen::is_terminal() { "last_seen" } else { "age" };
+    table(
+        &rows,
+        &["device", "verdict", "value", age, "point"],
+        keep(&["device", "verdict"], &["last seen"]),
+        "no devices",
+    )
 }
 
 fn list_text(answer: &[u8]) -> serde_json::Result<String> {
@@ -90,30 +99,12 @@ fn list_text(answer: &[u8]) -> serde_json::Result<String> {
     Ok(text)
 }
 
-/// `text` in lines of 80 columns, after a label. A command begins a new line rather than being split, so that it can be
-/// copied.
+/// `text` after a label, in lines as wide as the terminal, or of 80 columns.
 fn wrapped(label: &str, text: &str) -> String {
     let indent = if label.is_empty() { 0 } else { LABEL_COLUMNS };
-    let text = printable(text);
-    let words: Vec<&str> = text.split(' ').collect();
-    let (mut out, mut column) = (format!("{label:indent$}"), indent);
-    let mut rest = &words[..];
-    while let [first, ..] = rest {
-        let is_command = *first == "gatewayd" || first.starts_with('`');
-        let is_last_word = |word: &&str| word.ends_with([';', ',', '`']) || *word == "and";
-        let count =
-            if is_command { rest.iter().position(is_last_word).map_or(rest.len(), |at| at + 1) } else { 1 };
-        let piece = rest[..count].join(" ");
-        if column > indent {
-            let fits = column + 1 + piece.width() <= LINE_COLUMNS;
-            out += &if fits { " ".to_owned() } else { format!("\n{:indent$}", "") };
-            column = if fits { column + 1 } else { indent };
-        }
-        out += &piece;
-        column += piece.width();
-        rest = &rest[count..];
-    }
-    out + "\n"
+    let lines =
+        screen::wrap(&printable(text), screen::columns().unwrap_or(LINE_COLUMNS).saturating_sub(indent));
+    format!("{label:indent$}{}\n", lines.join(&format!("\n{:indent$}", "")))
 }
 
 fn point_text(tile: &Tile, now_ms: i64) -> String {
@@ -129,8 +120,9 @@ fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<St
     let details: DeviceDetails = serde_json::from_slice(answer)?;
     let DeviceDetails { now_ms, device, .. } = &details;
     let ago = |at_ms: i64| {
-        if now_ms.saturating_sub(at_ms) < 1000 {
-            "just now".to_owned()
+        let age_ms = now_ms.saturating_sub(at_ms);
+        if age_ms < 1000 || screen::is_terminal() {
+            screen::ago(age_ms)
         } else {
             format!("{} ago", age(*now_ms, at_ms))
         }

@@ -16,7 +16,7 @@ use crate::setup::{self, CertificateCommand};
 use crate::storage::{self, StorageCommand};
 use crate::target::{StatusCheck, Target};
 use crate::transfer::{self, Pack, Unpack};
-use crate::{demo, manual, point, profile};
+use crate::{collection, demo, manual, point, profile};
 use gatewayd_config::Config;
 use gatewayd_host::admin::{AdminTask, acl_test, check_config, ingest_test, user};
 use gatewayd_host::client::Client;
@@ -33,6 +33,8 @@ pub(crate) fn any_job(command: &AnyCommand) -> Job<'_> {
     match command {
         AnyCommand::Released(command) => job(command),
         AnyCommand::Trial(trial) => trial.job(),
+        AnyCommand::Publish(publish) => publish.job(),
+        AnyCommand::ShowQueue(show) => show.job(),
         AnyCommand::ListProfiles { config, json } => {
             Job::local(|io| profile::list(config.as_deref(), *json, io))
         }
@@ -64,6 +66,7 @@ pub(crate) fn job(command: &Command) -> Job<'_> {
                 Job::gateway(config.as_deref(), AskIfRunning, |target, io| match &request.point_topic {
                     Some(topic) => point::ask_by_topic(target, request, topic, io),
                     None if point::is_removal(request) => point::remove(target, request, io),
+                    None if request.lacks_collection => collection::ask_the_only_one(target, request, io),
                     None => target.ask(request, io),
                 });
             if request.is_endless() { job.one_url("tail does not end: name one gateway") } else { job }

@@ -4,6 +4,8 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::cell::{cell, label};
+use crate::fit::keep;
+use crate::screen;
 use crate::table::render_table;
 use gatewayd_documents::{Member, Shape};
 
@@ -14,11 +16,8 @@ pub(super) fn render_document(shape: &Shape, value: &Value, zone: Option<&TimeZo
         members.iter().partition(|member| !members_of(member.shape).is_empty());
     let width = lines.iter().map(|member| label(member.name).len()).max().unwrap_or(0);
     for member in lines {
-        out.push_str(&format!(
-            "{:width$}  {}\n",
-            label(member.name),
-            cell(member.name, &value[member.name], zone)
-        ));
+        let text = cell(member.name, &value[member.name], zone);
+        out.push_str(&screen::fold(&format!("{:width$}  {text}\n", label(member.name))));
     }
     for member in sections.into_iter().filter(|member| !value[member.name].is_null()) {
         if !out.is_empty() {
@@ -28,7 +27,7 @@ pub(super) fn render_document(shape: &Shape, value: &Value, zone: Option<&TimeZo
         match &value[member.name] {
             Value::Array(rows) => {
                 let columns: Vec<_> = members_of(member.shape).iter().map(|column| column.name).collect();
-                render_table(rows, &columns, usize::MAX, zone, out);
+                render_table(rows, &columns, keep(&["client", "filter"], &[]), zone, out);
             }
             object => render_document(member.shape, object, zone, out),
         }

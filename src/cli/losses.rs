@@ -3,6 +3,7 @@
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
+use crate::fit::{Fit, keep};
 use crate::printer::Layout;
 use crate::table::render_table;
 use gatewayd_base::sort::CompactSort;
@@ -19,13 +20,16 @@ pub(super) const LOSS_COLUMNS: &[&str] = &[
     "first_received_at_ms",
     "last_received_at_ms",
 ];
+const LOSS_FIT: Fit =
+    keep(&["queue", "messages"], &["grade", "last received at", "reason", "unacknowledged"]);
+const SPAN_FIT: Fit = keep(&["spool", "messages"], &["first received at", "last received at"]);
 const SPAN_COLUMNS: &[&str] =
     &["spool", "messages", "first_received_at_ms", "last_received_at_ms", "backfill"];
 
 fn receipts(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let rows: Vec<Value> = serde_json::from_slice(answer)?;
     let mut text = String::new();
-    render_table(&rows, LOSS_COLUMNS, usize::MAX, zone, &mut text);
+    render_table(&rows, LOSS_COLUMNS, LOSS_FIT, zone, &mut text);
     Ok(text)
 }
 
@@ -54,10 +58,10 @@ fn receipts_and_spans(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Res
     });
     let columns = [&LOSS_COLUMNS[..2], &["grade"], &LOSS_COLUMNS[2..]].concat();
     let mut text = String::new();
-    render_table(&graded, &columns, usize::MAX, zone, &mut text);
+    render_table(&graded, &columns, LOSS_FIT, zone, &mut text);
     if !rows.is_empty() {
         text.push_str("\nSTILL MISSING AT THE REMOTE SERVER\n");
-        render_table(&rows, SPAN_COLUMNS, usize::MAX, zone, &mut text);
+        render_table(&rows, SPAN_COLUMNS, SPAN_FIT, zone, &mut text);
     }
     Ok(text)
 }

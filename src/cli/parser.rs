@@ -10,8 +10,9 @@ use clap::{Arg, ArgAction, ArgMatches, value_parser};
 use crate::argument::{Argument, Kind};
 use crate::command::{AnyCommand, Command};
 use crate::remote::Remote;
+use crate::screen;
 use crate::verb::{Action, Given, Verb};
-use crate::verbs::{JOBS, VERBS};
+use crate::verbs::{ALSO_DIAGNOSE, EVERY_DAY, JOBS, VERBS};
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::zone;
 
@@ -31,11 +32,18 @@ pub(crate) fn read_any_command(args: impl IntoIterator<Item = OsString>) -> (Any
     let named = args.get(1).and_then(|word| VERBS.iter().find(|verb| *word == verb.name));
     let parser = named.map_or_else(command, |verb| without_verbs().subcommand(subcommand(verb)));
     match parser.try_get_matches_from(&args) {
-        Ok(matches) => (read_verb(VERBS, &matches, &args), Remote::of(&matches)),
+        Ok(matches) => {
+            if matches.get_flag("wide") {
+                screen::widen();
+            }
+            (read_verb(VERBS, &matches, &args), Remote::of(&matches))
+        }
         Err(error) => {
             let text = error.render().to_string();
             match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => (Command::Help(text).into(), None),
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
+                    (Command::Help(screen::fold(&text)).into(), None)
+                }
                 _ => (Command::Usage(text).into(), None),
             }
         }
@@ -108,11 +116,13 @@ fn help_template() -> String {
     }
     lines.push(format!("  {:25}  Print this message, or the options and examples of a subcommand", "help"));
 
+    let every_day = EVERY_DAY.map(|(words, purpose)| format!("  {words:12}  {purpose}")).join("\n");
     let options = without_verbs().help_template("{all-args}").render_help().to_string();
     format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n\
+         Every day:\n{every_day}\n\n\
          New here? Try `gatewayd demo`. For options and examples, run `gatewayd help COMMAND`.\n\n\
-         Commands:\n{}\n\n{}{{after-help}}",
+         Commands:\n{}\n\nDIAGNOSE also with:\n  {ALSO_DIAGNOSE}\n\n{}{{after-help}}",
         lines.join("\n"),
         options.trim_end()
     )
@@ -125,6 +135,11 @@ fn without_verbs() -> clap::Command {
         .value_parser(value_parser!(PathBuf))
         .global(true)
         .help("Configuration file [default: /etc/gateway.toml, which need not exist]");
+    let wide = Arg::new("wide")
+        .long("wide")
+        .action(ArgAction::SetTrue)
+        .global(true)
+        .help("On a terminal, show all columns, all rows and exact times");
     let url = Arg::new("url")
         .long("url")
         .value_name("URL")
@@ -136,7 +151,7 @@ fn without_verbs() -> clap::Command {
         .version(env!("CARGO_PKG_VERSION"))
         .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")
         .after_help(EXIT_CODES)
-        .arg(config)
+        .args([config, wide])
         .args(
             [url]
                 .into_iter()
@@ -150,6 +165,7 @@ fn subcommand(verb: &Verb) -> clap::Command {
         (!verb.examples.is_empty()).then(|| format!("Examples:\n  {}", verb.examples.join("\n  ")));
     clap::Command::new(verb.name)
         .about(verb.about())
+        .aliases((verb.name == "ls").then_some("list"))
         .after_help(Resettable::from(examples.map(StyledStr::from)))
         .subcommand_required(!verb.verbs().is_empty())
         .arg_required_else_help(!verb.verbs().is_empty())

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
+use crate::fit::Fit;
 use crate::local_time;
 use crate::printer::{Layout, plain};
+use crate::screen;
 use crate::table::render_table;
 use gatewayd_documents::{Death, QueuedMessage};
 use gatewayd_host::display::printable;
@@ -20,7 +22,7 @@ pub(super) const MESSAGE_COLUMNS: &[&str] =
 fn table(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let rows: Vec<Value> = serde_json::from_slice(answer)?;
     let mut text = String::new();
-    render_table(&rows, MESSAGE_COLUMNS, usize::MAX, zone, &mut text);
+    render_table(&rows, MESSAGE_COLUMNS, Fit::default(), zone, &mut text);
     Ok(text)
 }
 
@@ -55,7 +57,7 @@ fn paragraph(message: &QueuedMessage, zone: Option<&TimeZone>) -> String {
         ("payload", encoding + &message.payload),
     ];
     let shown = lines.iter().filter(|(_, text)| !text.is_empty());
-    shown.map(|(label, text)| format!("{label:14}  {}", printable(text)) + "\n").collect()
+    shown.map(|(label, text)| screen::fold(&format!("{label:14}  {}\n", printable(text)))).collect()
 }
 
 fn death(Death { queue, reason, count }: &Death) -> String {

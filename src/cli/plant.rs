@@ -7,8 +7,10 @@ use serde_json::{Value, json};
 
 use crate::argument::{Argument, parameter, renamed, word};
 use crate::command::Command;
+use crate::fit::{Fit, keep};
 use crate::local_time;
 use crate::printer::Layout::{self, Count, Text, TextInZone, WiderOnTerminal};
+use crate::screen;
 use crate::table::render_table;
 use crate::verb::{Given, Verb, ask, group, routed};
 use gatewayd_documents::{
@@ -134,14 +136,14 @@ pub(super) fn ask_to_replace(given: Given<'_>, layout: Layout) -> Command {
 }
 
 /// A table without the columns that are empty in every row.
-pub(super) fn table(rows: &[Value], columns: &[&str], if_empty: &str) -> String {
+pub(super) fn table(rows: &[Value], columns: &[&str], fit: Fit, if_empty: &str) -> String {
     if rows.is_empty() {
         return format!("{if_empty}\n");
     }
     let has_content = |column: &&str| rows.iter().any(|row| !row[*column].is_null() && row[*column] != "");
     let columns: Vec<&str> = columns.iter().copied().filter(has_content).collect();
     let mut text = String::new();
-    render_table(rows, &columns, usize::MAX, None, &mut text);
+    render_table(rows, &columns, fit, None, &mut text);
     text
 }
 
@@ -211,6 +213,7 @@ pub(super) fn tiles_text(answer: &[u8], is_for_terminal: bool, if_empty: &str) -
     let text = table(
         &rows,
         &["group", "name", "field", "value", "age_ms", "state", "topic", "id", "watched"],
+        keep(&["name", "value", "state"], &["age", "field", "group", "watched"]),
         if_empty,
     );
     let is_whole = total <= tiles.len();
@@ -259,6 +262,7 @@ fn caption_table(captions: &[Caption], if_empty: &str) -> String {
             "meter_changes",
             "from",
         ],
+        keep(&["topic", "in group"], &["name", "fields", "tags", "group"]),
         if_empty,
     )
 }
@@ -297,11 +301,16 @@ fn display_table(displays: &[Display], zone: Option<&TimeZone>) -> String {
             "groups": display.groups.join(", "),
             "by": display.by,
             "made": local_time::show(display.created_ms, zone),
-            "seen": display.seen_ms.map(|ms| local_time::show(ms, zone)),
+            "seen": display.seen_ms.map(|ms| screen::age(ms, zone)),
         })
     };
     let rows: Vec<Value> = displays.iter().map(row).collect();
-    table(&rows, &["name", "tiles", "groups", "by", "made", "seen"], "no displays")
+    table(
+        &rows,
+        &["name", "tiles", "groups", "by", "made", "seen"],
+        keep(&["name"], &["seen"]),
+        "no displays",
+    )
 }
 
 fn displays_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {

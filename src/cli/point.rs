@@ -161,7 +161,7 @@ pub(super) fn ask_by_topic(
         return writeln!(io.err, "{count} this topic; name one that gatewayd point ls lists")
             .map(|()| Exit::Failed);
     };
-    target.ask(&request.for_point(&point.id), io)
+    target.ask(&request.for_name(&point.id), io)
 }
 
 pub(super) fn is_removal(request: &ApiRequest) -> bool {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::argument::word;
 use crate::printer::Layout;
+use crate::screen;
 use crate::verb::{Verb, ask, group};
 use gatewayd_base::units::show_duration;
 use gatewayd_documents::{PollStatus, PollTest, PollTestField, PollTestRequest};
@@ -120,5 +121,5 @@ pub(super) fn listing(label: &str, items: impl Iterator<Item = String>) -> Optio
 
 /// A line, and the others indented below it.
 pub(super) fn block(lines: &[String]) -> String {
-    lines.iter().map(|line| printable(line)).collect::<Vec<_>>().join("\n    ") + "\n"
+    screen::fold(&(lines.iter().map(|line| printable(line)).collect::<Vec<_>>().join("\n    ") + "\n"))
 }

@@ -7,8 +7,10 @@ use serde_json::{Map, Value};
 
 use crate::cell::{cell, is_time};
 use crate::document::render_document;
+use crate::fit::{Fit, keep};
 use crate::local_time;
 use crate::plot::Plot;
+use crate::screen;
 use crate::table::{Table, render_table};
 use gatewayd_base::text::replace_controls;
 use gatewayd_documents::Shape;
@@ -17,6 +19,10 @@ use gatewayd_host::terminal::Exit;
 // The size of a plot, in characters.
 const PLOT_WIDTH: usize = 100;
 const PLOT_HEIGHT: usize = 20;
+/// The two times below a plot need this width.
+const PLOT_WIDTH_MIN: usize = 60;
+/// The room for the numbers on the left of a plot.
+const PLOT_MARGIN: usize = 16;
 
 /// How an answer is printed.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +36,7 @@ pub(crate) enum Layout {
     Table,
     Plot,
     /// A list of objects, as a table with these members as columns.
-    Columns(&'static [&'static str]),
+    Columns(&'static [&'static str], Fit),
     /// An object of this shape, a line for each member.
     Document(&'static Shape),
     /// One number: the member that holds it, and a sentence in which `#` stands for it.
@@ -58,7 +64,7 @@ impl Layout {
     /// Whether it writes times for people.
     pub(super) fn shows_times(self) -> bool {
         match self {
-            Self::Columns(names) => names.iter().any(|name| is_time(name)),
+            Self::Columns(names, _) => names.iter().any(|name| is_time(name)),
             Self::TableOnTerminal
             | Self::Table
             | Self::Plot
@@ -76,9 +82,9 @@ impl Layout {
         let object = || serde_json::from_slice(answer).map(Value::Object);
         let mut text = String::new();
         match self {
-            Self::Columns(names) => {
+            Self::Columns(names, fit) => {
                 let rows: Vec<Value> = serde_json::from_slice(answer)?;
-                render_table(&rows, names, usize::MAX, zone, &mut text);
+                render_table(&rows, names, fit, zone, &mut text);
             }
             Self::Document(shape) => render_document(shape, &object()?, zone, &mut text),
             Self::Count(member, words) => {
@@ -141,7 +147,7 @@ impl<'o> Printer<'o> {
             out,
             err,
             rest: Vec::new(),
-            table: Table::default(),
+            table: Table::new(keep(&["value"], &[])),
             plot: Plot::default(),
             zone: None,
             lines: 0,
@@ -200,7 +206,8 @@ impl<'o> Printer<'o> {
                 self.unread += u64::from(has_huge);
                 self.plot.add(&row);
             } else {
-                self.table.add(readable(row, self.zone.as_ref()), self.out)?;
+                let (cells, essential) = readable(row, self.zone.as_ref());
+                self.table.add(cells, essential, self.out)?;
             }
         }
         Ok(())
@@ -215,7 +222,10 @@ impl<'o> Printer<'o> {
             Layout::Export if self.progress => writeln!(self.err)?,
             Layout::Table => self.table.finish(self.out)?,
             Layout::Plot => {
-                self.out.write_all(self.plot.draw(PLOT_WIDTH, PLOT_HEIGHT, self.zone.as_ref()).as_bytes())?
+                let room =
+                    screen::columns().map_or(PLOT_WIDTH, |columns| columns.saturating_sub(PLOT_MARGIN));
+                let width = room.clamp(PLOT_WIDTH_MIN, PLOT_WIDTH);
+                self.out.write_all(self.plot.draw(width, PLOT_HEIGHT, self.zone.as_ref()).as_bytes())?
             }
             layout => match layout.render(&self.rest, self.zone.as_ref()) {
                 Ok(text) => self.out.write_all(text.as_bytes())?,
@@ -305,8 +315,9 @@ fn quote_huge_numbers(json: &[u8]) -> Vec<u8> {
 }
 
 /// The cells of a row: its time in readable form, its topic, its tags, and the members of its payload. A
-/// member whose name is already taken gets `payload.` before it.
-fn readable(row: Map<String, Value>, zone: Option<&TimeZone>) -> Vec<(String, String)> {
+/// member whose name is already taken gets `payload.` before it. The number counts the cells that a terminal must
+/// show: those that name the reading, and its first member if it has no `value`.
+fn readable(row: Map<String, Value>, zone: Option<&TimeZone>) -> (Vec<(String, String)>, usize) {
     let mut shown = Vec::new();
     for key in ["_start", "_received_at", "_measured_at"] {
         if let Some(time) = row.get(key).and_then(Value::as_i64) {
@@ -319,6 +330,7 @@ fn readable(row: Map<String, Value>, zone: Option<&TimeZone>) -> Vec<(String, St
     if let Some(Value::Object(tags)) = row.get("_tags") {
         shown.extend(tags.iter().map(|(name, value)| (name.clone(), plain(value))));
     }
+    let essential = shown.len() + usize::from(!row.contains_key("value"));
     for (key, value) in row {
         let is_shown = matches!(key.as_str(), "_start" | "_received_at" | "_measured_at" | "_topic")
             || key == "_tags" && value.is_object();
@@ -328,7 +340,7 @@ fn readable(row: Map<String, Value>, zone: Option<&TimeZone>) -> Vec<(String, St
         let is_taken = shown.iter().any(|(known, _)| *known == key);
         shown.push((if is_taken { format!("payload.{key}") } else { key }, plain(&value)));
     }
-    shown
+    (shown, essential)
 }
 
 pub(super) fn plain(value: &Value) -> String {
@@ -374,7 +386,7 @@ mod tests {
         use crate::{collection, rule, trace, uplink};
         let texts = [rule::alarms_text, rule::run_text, trace::trace_text];
         let others = [
-            Layout::Columns(&["name"]),
+            Layout::Columns(&["name"], Fit::default()),
             Layout::Document(&Shape::Any),
             Layout::Count("a", "#"),
             Layout::TextInZone(collection::usage_text),

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::argument::{JSON, word};
 use crate::command::AnyCommand;
+use crate::fit::keep;
 use crate::table::render_table;
 use crate::verb::{Given, Verb, group, local_any};
 
@@ -61,7 +62,13 @@ pub(super) fn list(named: Option<&Path>, as_json: bool, io: &mut Io<'_>) -> io::
         writeln!(io.out, "{}", json!({ "profiles": rows }))?;
     } else {
         let mut table = String::new();
-        render_table(&rows, &["name", "for", "origin", "description"], usize::MAX, None, &mut table);
+        render_table(
+            &rows,
+            &["name", "for", "origin", "description"],
+            keep(&["name"], &["description"]),
+            None,
+            &mut table,
+        );
         io.out.write_all(table.as_bytes())?;
     }
     Ok(Exit::Ok)

@@ -13,7 +13,7 @@ use crate::job::{Job, Work};
 use crate::parser::read_any_command;
 use crate::remote::Remote;
 use crate::target::Target;
-use crate::{demo, dispatch};
+use crate::{demo, dispatch, screen};
 use gatewayd_config::{Files, default_state_path};
 use gatewayd_daemon::{log, run_daemon};
 use gatewayd_host::admin::AdminTask;
@@ -28,6 +28,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// Does what the arguments of this process ask for.
 #[must_use]
 pub fn main() -> ExitCode {
+    measure_screen();
     let (command, remote) = read_any_command(env::args_os());
     let is_root = rustix::process::geteuid().is_root();
     let files = Files { state_path: default_state_path(is_root, &|name| env::var_os(name)) };
@@ -59,6 +60,10 @@ pub fn main() -> ExitCode {
         drop(writeln!(io.err, "gatewayd: {error}"));
     }
     exit.unwrap_or(Exit::Failed).into()
+}
+
+fn measure_screen() {
+    screen::measure(env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()));
 }
 
 fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
@@ -143,6 +148,8 @@ fn repeated(
     let clears = io::stdout().is_terminal() && !json;
     loop {
         if clears {
+            // The window may have been resized.
+            measure_screen();
             io.out.write_all(b"\x1b[H\x1b[2J")?;
         }
         show(io)?;

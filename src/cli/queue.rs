@@ -1,14 +1,32 @@
-//! How the list of queues is shown.
+//! `queue ls` and `queue show`.
+
+use std::io;
+use std::path::PathBuf;
 
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
+use crate::command::{AnyCommand, Command};
+use crate::discovery::OnInvalidConfig::AskIfRunning;
+use crate::document::render_document;
+use crate::fit::{Fit, keep};
+use crate::job::Job;
 use crate::printer::Layout;
+use crate::screen;
 use crate::table::render_table;
+use crate::target::{Target, zone_of_output};
+use crate::verb::Given;
 use gatewayd_documents::{Document, Queue};
+use gatewayd_host::display::printable;
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_http::routes::{InventoryOperation, Operation, Route};
 
-pub(super) const QUEUE_LIST: Layout =
-    Layout::MoreOnTerminal { piped: queues, terminal: queues_and_consumers };
+const QUEUE_FIT: Fit = keep(
+    &["name", "state"],
+    &["ready", "in flight", "consumers", "dropped", "kind", "oldest", "fill percent"],
+);
+const CONSUMER_FIT: Fit = keep(&["queue", "client"], &["in flight", "held", "last acknowledged at"])
+    .with_ages(&["last acknowledged at"]);
 
 pub(super) const QUEUE_COLUMNS: &[&str] = &[
     "name",
@@ -29,17 +47,35 @@ pub(super) const QUEUE_COLUMNS: &[&str] = &[
 const CONSUMER_COLUMNS: &[&str] =
     &["queue", "client_identifier", "user_name", "peer", "in_flight", "held_ms", "last_acknowledged_at_ms"];
 
+pub(super) fn list(given: Given<'_>) -> Command {
+    // Somebody who searches for a session wants to see it, even if it is idle.
+    let terminal = if given.text("search").is_some() {
+        |answer: &[u8], zone: Option<&TimeZone>| queues_and_consumers(answer, false, zone)
+    } else {
+        |answer: &[u8], zone: Option<&TimeZone>| queues_and_consumers(answer, screen::is_brief(), zone)
+    };
+    given.ask(given.parameters(), Layout::MoreOnTerminal { piped: queues, terminal })
+}
+
 fn queues(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let rows: Vec<Value> = serde_json::from_slice(answer)?;
     let mut text = String::new();
-    render_table(&rows, QUEUE_COLUMNS, usize::MAX, zone, &mut text);
+    render_table(&rows, QUEUE_COLUMNS, QUEUE_FIT, zone, &mut text);
     Ok(text)
 }
 
 /// Names the consumers of the queues that have messages.
-fn queues_and_consumers(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+fn queues_and_consumers(
+    answer: &[u8],
+    hides_idle: bool,
+    zone: Option<&TimeZone>,
+) -> serde_json::Result<String> {
+    let is_idle =
+        |queue: &Queue| queue.kind == "session" && queue.ready + queue.in_flight == 0 && queue.dropped == 0;
+    let all: Vec<Queue> = serde_json::from_slice(answer)?;
+    let (idle, listed): (Vec<_>, Vec<_>) = all.iter().partition(|queue| hides_idle && is_idle(queue));
     let mut rows = Vec::new();
-    for queue in serde_json::from_slice::<Vec<Queue>>(answer)? {
+    for queue in &listed {
         for consumer in queue.consumer_clients.iter().filter(|_| queue.ready + queue.in_flight > 0) {
             let mut row = consumer.to_value();
             row["queue"] = queue.name.as_str().into();
@@ -48,10 +84,85 @@ fn queues_and_consumers(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::R
         }
     }
 
-    let mut text = queues(answer, zone)?;
+    let mut text = String::new();
+    let listed: Vec<Value> = listed.into_iter().map(Document::to_value).collect();
+    render_table(&listed, QUEUE_COLUMNS, QUEUE_FIT, zone, &mut text);
+    if !idle.is_empty() {
+        let plural = if idle.len() == 1 { "" } else { "s" };
+        text += &screen::fold(&format!(
+            "(and {} idle session{plural} without messages; --wide shows all)\n",
+            idle.len()
+        ));
+    }
     if !rows.is_empty() {
         text.push_str("\nCONSUMERS OF QUEUES WITH MESSAGES\n");
-        render_table(&rows, CONSUMER_COLUMNS, usize::MAX, zone, &mut text);
+        render_table(&rows, CONSUMER_COLUMNS, CONSUMER_FIT, zone, &mut text);
     }
     Ok(text)
+}
+
+/// The arguments of `queue show`.
+#[derive(Debug)]
+pub(crate) struct ShowQueue {
+    config: Option<PathBuf>,
+    name: String,
+    kind: Option<String>,
+    zone: Option<TimeZone>,
+    pub json: bool,
+}
+
+pub(super) fn read_show(given: Given<'_>) -> AnyCommand {
+    AnyCommand::ShowQueue(ShowQueue {
+        config: given.config(),
+        name: given.word("QUEUE"),
+        kind: given.value("kind"),
+        zone: given.value("zone"),
+        json: given.flag("json"),
+    })
+}
+
+impl ShowQueue {
+    pub fn job(&self) -> Job<'_> {
+        Job::gateway(self.config.as_deref(), AskIfRunning, |target, io| self.run(target, io))
+    }
+
+    fn run(&self, target: &Target, io: &mut Io<'_>) -> io::Result<Exit> {
+        let get = |operation, key| {
+            target.client.get(&Route::of(operation).target(&[], &[(key, self.name.clone())]))
+        };
+        let answer = get(Operation::Queues, "search");
+        let Ok((200, body)) = &answer else { return target.failed(answer, io) };
+        let Ok(found) = serde_json::from_str::<Vec<Queue>>(body) else { return target.failed(answer, io) };
+        let is_session = |queue: &&Queue| queue.kind == "session";
+        let is_of_kind =
+            |queue: &&Queue| self.kind.as_ref().is_none_or(|kind| (kind == "session") == is_session(queue));
+        let named = found.iter().filter(|queue| queue.name == self.name).filter(is_of_kind);
+        let Some(queue) = named.min_by_key(is_session) else {
+            let name = printable(&self.name);
+            return writeln!(io.err, "no queue is called {name}; gatewayd queue ls lists them")
+                .map(|()| Exit::Failed);
+        };
+        if self.json {
+            return writeln!(io.out, "{}", queue.to_value()).map(|()| Exit::Ok);
+        }
+
+        let mut text = String::new();
+        let zone = self.zone.clone().unwrap_or_else(zone_of_output);
+        render_document(Queue::SHAPE, &queue.to_value(), Some(&zone), &mut text);
+        // A viewer may see a queue without having the role for its bindings.
+        if !is_session(&queue)
+            && let Ok((200, body)) = get(Operation::Inventory(InventoryOperation::Bindings), "queue")
+            && let Ok(bindings) = serde_json::from_str::<Vec<Value>>(&body)
+        {
+            text += "\nBINDINGS\n";
+            render_table(
+                &bindings,
+                &["exchange", "key", "headers"],
+                keep(&["exchange", "key"], &[]),
+                None,
+                &mut text,
+            );
+        }
+        io.out.write_all(text.as_bytes()).map(|()| Exit::Ok)
+    }
 }

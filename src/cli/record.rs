@@ -6,8 +6,10 @@ use serde_json::{Value, json};
 use crate::argument::{Kind, option, word};
 use crate::cell::{cell, label};
 use crate::command::Command;
+use crate::fit::keep;
 use crate::local_time;
 use crate::printer::Layout;
+use crate::screen;
 use crate::table::text_table;
 use crate::verb::{Given, Verb, routed};
 use gatewayd_base::time::zone;
@@ -57,11 +59,16 @@ fn record_text(answer: &[u8], is_terminal: bool) -> serde_json::Result<String> {
     let record: MonthlyRecord = serde_json::from_slice(answer)?;
     let MonthlyRecord { name, field, month, zone, .. } = &record;
     let unit = record.unit.as_ref().map(|unit| format!(" in {unit}")).unwrap_or_default();
-    let mut text = format!("{}\n\n", printable(&format!("{name}: {field}{unit}, {month} ({zone} time)")));
+    let mut text =
+        screen::fold(&format!("{}\n\n", printable(&format!("{name}: {field}{unit}, {month} ({zone} time)"))));
 
     // Scripts expect the table of a gauge to end with its last day.
     let total = Some(&record.total).filter(|_| PointKind::of_name(&record.kind) != PointKind::Gauge);
-    text += &text_table(record.days.iter().chain(total).map(|day| day_row(&record, day)));
+    text += &text_table(
+        record.days.iter().chain(total).map(|day| day_row(&record, day)),
+        keep(&["day"], &["consumption", "sum", "min", "mean", "max", "gaps"]),
+    );
+    let table_end = text.len();
     text.extend(record.notes.iter().map(|note| format!("\nnote: {}\n", printable(note))));
     if record.days.iter().chain([&record.total]).any(|period| means_differ(period, record.decimals)) {
         text.extend(["\nnote: ", TWO_MEANS, "\n"]);
@@ -80,7 +87,8 @@ fn record_text(answer: &[u8], is_terminal: bool) -> serde_json::Result<String> {
         text.extend(["\n", title, if lines.is_empty() { ": none\n" } else { ":\n" }]);
         text.extend(lines.iter().map(|line| format!("  {}\n", printable(line))));
     }
-    Ok(text)
+    let notes = text.split_off(table_end);
+    Ok(text + &screen::fold(&notes))
 }
 
 fn day_row(record: &MonthlyRecord, day: &RecordDay) -> Vec<(String, String)> {

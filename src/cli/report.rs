@@ -4,11 +4,13 @@ use serde_json::json;
 
 use crate::argument::{Kind, option};
 use crate::command::Command;
+use crate::fit::keep;
 use crate::printer::Layout;
 use crate::record::{
     GAP_ADVICE, TWO_MEANS, ask_in_format, cells, covered_ms, fixed, hours, mean_omits_gaps, means_differ,
     time_and_starts, time_avg, time_mean,
 };
+use crate::screen;
 use crate::table::text_table;
 use crate::verb::{Given, Verb, routed};
 use gatewayd_documents::{MonthlyRecord, MonthlyReport, ReportPoint, ReportTotal};
@@ -42,10 +44,16 @@ pub(super) fn report_text(answer: &[u8], is_terminal: bool) -> serde_json::Resul
 
     let is_grouped = report.group.is_none() && report.points.iter().any(|point| point.group.is_some());
     let has_guess = report.points.iter().any(|point| point.guessed);
-    text += &text_table(report.points.iter().map(|point| point_row(point, is_grouped, has_guess)));
+    text += &text_table(
+        report.points.iter().map(|point| point_row(point, is_grouped, has_guess)),
+        keep(&["name", "value", "month"], &["alarms", "gaps"]),
+    );
     if !report.totals.is_empty() {
         text += "\n";
-        text += &text_table(report.totals.iter().map(|total| total_row(total, has_guess)));
+        text += &text_table(
+            report.totals.iter().map(|total| total_row(total, has_guess)),
+            keep(&["total of", "sum"], &[]),
+        );
     }
 
     let mut notes = Vec::new();
@@ -69,7 +77,7 @@ pub(super) fn report_text(answer: &[u8], is_terminal: bool) -> serde_json::Resul
     );
     notes.extend((report.hidden_tiles > 0).then(|| MonthlyReport::HIDDEN.to_owned()));
     text.extend((!notes.is_empty()).then_some("\nnotes:\n"));
-    text.extend(notes.iter().map(|note| format!("  {}\n", printable(note))));
+    text.extend(notes.iter().map(|note| screen::fold(&format!("  {}\n", printable(note)))));
     Ok(text)
 }
 

@@ -29,6 +29,8 @@ pub struct ApiRequest {
     pub(crate) zone: Option<TimeZone>,
     /// The path is to name the main point of this topic, which must be looked up first.
     pub(crate) point_topic: Option<String>,
+    /// The path is to name the gateway's only collection, which must be looked up first.
+    pub(crate) lacks_collection: bool,
 }
 
 impl ApiRequest {
@@ -50,6 +52,7 @@ impl ApiRequest {
             is_export: false,
             zone: None,
             point_topic: None,
+            lacks_collection: false,
         }
     }
 
@@ -87,11 +90,11 @@ impl ApiRequest {
         Ok(Self { target: call.route.target(&names, &parameters), ..self.clone() })
     }
 
-    /// The same request with the id of a point in its path.
-    pub(crate) fn for_point(&self, id: &str) -> Self {
+    /// The same request with the id of a point or the name of a collection in its path.
+    pub(crate) fn for_name(&self, name: &str) -> Self {
         let (path, parameters) = self.target.split_once('?').unwrap_or((&self.target, ""));
         let path = routes::find(self.method, path)
-            .map_or_else(|_| path.to_owned(), |(route, _)| route.target(&[id], &[]));
+            .map_or_else(|_| path.to_owned(), |(route, _)| route.target(&[name], &[]));
         Self { target: format!("{path}?{parameters}"), point_topic: None, ..self.clone() }
     }
 

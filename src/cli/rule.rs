@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::argument::{Argument, Kind, POINT, ZONE, option, parameter, word};
 use crate::command::Command;
+use crate::fit::keep;
 use crate::local_time;
 use crate::printer::Layout::{self, Columns, Count, MoreOnTerminal, TextInZone};
 use crate::table::render_table;
@@ -41,7 +42,15 @@ pub(super) const RULE: Verb = group(
     "rule",
     "List, test and replay rules for alarms, changed values and summaries (rollups)",
     &[
-        ask("ls", Rule(List), Columns(RULE_COLUMNS)).examples(&["gatewayd rule ls"]),
+        ask(
+            "ls",
+            Rule(List),
+            Columns(
+                RULE_COLUMNS,
+                keep(&["name", "state"], &["kind", "raised", "silent", "readings", "unreadable"]),
+            ),
+        )
+        .examples(&["gatewayd rule ls"]),
         ask("test", Rule(Test), TextInZone(run_text))
             .with(&[NAME])
             .examples(&["gatewayd rule test warm --since 7d"]),
@@ -147,7 +156,16 @@ fn table_with(alarms: &[Alarm], is_for_terminal: bool, zone: Option<&TimeZone>) 
         _ => true,
     });
     let mut text = String::new();
-    render_table(&alarms.iter().map(row).collect::<Vec<Value>>(), &columns, usize::MAX, zone, &mut text);
+    render_table(
+        &alarms.iter().map(row).collect::<Vec<Value>>(),
+        &columns,
+        keep(
+            &["time", "topic", "state"],
+            &["name", "rule", "tags", "acknowledged", "muted until", "note", "reading"],
+        ),
+        zone,
+        &mut text,
+    );
     text
 }
 
@@ -176,7 +194,7 @@ fn mutes_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<Stri
     render_table(
         &rows,
         &["rule", "topic", "tags", "exact", "series", "until", "by"],
-        usize::MAX,
+        keep(&["rule", "topic", "until"], &[]),
         zone,
         &mut text,
     );

@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use crate::argument::{Argument, word};
 use crate::cell::{cell, label};
+use crate::fit::keep;
 use crate::printer::Layout::{self, Count, MoreOnTerminal};
+use crate::screen;
 use crate::table::render_table;
 use crate::verb::{Verb, ask, group};
 use gatewayd_base::text::replace_controls;
@@ -51,7 +53,7 @@ fn row(site: &Site, zone: Option<&TimeZone>) -> Value {
     let mut row = json!({
         "site": site.id,
         "state": site.state,
-        "last_contact": time(&site.last_contact_ms.into(), zone),
+        "last_contact": screen::age(site.last_contact_ms.cast_signed(), zone),
         "lost": site.lost_messages,
     });
     // A loss receipt tells nothing of the rest.
@@ -75,30 +77,40 @@ fn list_text(answer: &[u8], columns: &[&str], zone: Option<&TimeZone>) -> serde_
     let mut text = String::new();
     if !sites.is_empty() {
         let rows: Vec<_> = sites.iter().map(|site| row(site, zone)).collect();
-        render_table(&rows, columns, usize::MAX, zone, &mut text);
+        render_table(
+            &rows,
+            columns,
+            keep(
+                &["site", "state"],
+                &["last contact", "problems", "alarms", "lost", "spool", "complete until"],
+            ),
+            zone,
+            &mut text,
+        );
     }
 
+    let mut notes = String::new();
     if !enabled {
-        text += "status reports are not collected: set enabled = true under [sites]\n";
+        notes += "status reports are not collected: set enabled = true under [sites]\n";
     } else if sites.is_empty() {
-        text +=
+        notes +=
             "no site matches; a site reports when its uplink or bridge has a key such as report = \"5m\"\n";
     }
     if let Some(last) = last_ignored {
         let counts = ignored.iter().filter(|(_, count)| **count > 0);
         let counts: Vec<_> = counts.map(|(reason, count)| format!("{count} {}", label(reason))).collect();
-        text +=
+        notes +=
             &replace_controls(&format!("ignored reports: {}; the last on {last}", counts.join(", ")), ' ');
-        text.push('\n');
+        notes.push('\n');
     }
-    Ok(text)
+    Ok(text + &screen::fold(&notes))
 }
 
 fn details_and_completeness(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let mut text = details_text(answer, zone)?;
     let SiteDetails { report, .. } = serde_json::from_slice(answer)?;
     if let Some(completeness) = report.and_then(|report| report.completeness) {
-        text += &format!("\n{}\n", crate::completeness::lines(&completeness, zone).join("\n"));
+        text += &screen::fold(&format!("\n{}\n", crate::completeness::lines(&completeness, zone).join("\n")));
     }
     Ok(text)
 }
@@ -106,8 +118,9 @@ fn details_and_completeness(answer: &[u8], zone: Option<&TimeZone>) -> serde_jso
 fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let SiteDetails { site, report } = serde_json::from_slice(answer)?;
     let mut text = String::new();
-    let mut line =
-        |name: &str, value: Value| text += &format!("{:14}{}\n", label(name), cell(name, &value, zone));
+    let mut line = |name: &str, value: Value| {
+        text += &screen::fold(&format!("{:14}{}\n", label(name), cell(name, &value, zone)))
+    };
 
     let mut row = row(&site, zone);
     row["lost"] = format!("{}, {} not acknowledged", site.lost_messages, site.lost_unacknowledged).into();
@@ -133,7 +146,7 @@ fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<St
             row["since"] = time(&row["since_ms"], zone).into();
         }
         text += &format!("\n{title}\n");
-        render_table(rows, columns, usize::MAX, zone, &mut text);
+        render_table(rows, columns, keep(&["name", "topic", "state", "what"], &["since"]), zone, &mut text);
         if let more @ 1.. = total.saturating_sub(rows.len() as u64) {
             text += &format!("and {more} more\n");
         }

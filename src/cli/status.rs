@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use jiff::tz::TimeZone;
 
+use crate::fit::keep;
 use crate::local_time;
+use crate::screen;
 use crate::table::render_table;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{
@@ -76,16 +78,13 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
         ("trial", status.configuration.trial.as_ref().map(trial_summary).unwrap_or_default()),
     ] {
         if !text.is_empty() {
-            push_line(&mut out, &format!("{name:<12} {text}"));
+            push_labelled(&mut out, name, &text);
         }
     }
     for uplink in &status.uplinks {
-        push_line(&mut out, &format!("{:<12} {}", "uplink", uplink.line));
+        push_labelled(&mut out, "uplink", &uplink.line);
         if grouping == Grouping::Incidents {
-            push_line(
-                &mut out,
-                &format!("{:<12} {}", "", crate::completeness::summary(&uplink.completeness, zone)),
-            );
+            push_labelled(&mut out, "", &crate::completeness::summary(&uplink.completeness, zone));
         }
     }
     if !status.alarms.newest.is_empty() {
@@ -216,7 +215,8 @@ fn connections(Status { connections, connected_by_protocol, .. }: &Status) -> St
     let Connections { mqtt, amqp, max, accepted, refused, held_back, protocol_errors, .. } = connections;
     format!(
         "{mqtt} mqtt, {amqp} amqp{further} of at most {max}; {accepted} accepted, {refused} refused, \
-         {held_back} held back, {protocol_errors} protocol errors"
+         {held_back} held back{}, {protocol_errors} protocol errors",
+        explained("slowed until the flash or the client catches up")
     )
 }
 
@@ -253,13 +253,14 @@ fn flash(Status { flash, traffic, .. }: &Status) -> String {
         format!(" of {} ({percent} %)", about_bytes(budget))
     });
     format!(
-        "{}; {} today{}; {} a message; {} commits, {} elided; log {} of {}",
+        "{}; {} today{}; {} a message; {} commits, {} elided{}; log {} of {}",
         flash.store,
         about_bytes(flash.bytes_today),
         of_budget.unwrap_or_default(),
         about_bytes(flash.bytes_written / traffic.published.max(1)),
         flash.batches,
         flash.elided,
+        explained("messages delivered before they needed a write"),
         about_bytes(flash.bytes_live),
         about_bytes(flash.quota_bytes),
     )
@@ -289,13 +290,33 @@ fn push_table(
     if !rows.is_empty() {
         out.push('\n');
         push_line(out, title);
-        render_table(&rows.iter().map(Document::to_value).collect::<Vec<_>>(), columns, ROWS_MAX, zone, out);
+        let shown: Vec<_> = rows.iter().take(ROWS_MAX).map(Document::to_value).collect();
+        render_table(
+            &shown,
+            columns,
+            keep(&["name"], &["fill percent", "messages", "readings", "last"]),
+            zone,
+            out,
+        );
+        if rows.len() > ROWS_MAX {
+            push_line(out, &format!("and {} more", rows.len() - ROWS_MAX));
+        }
     }
 }
 
 fn push_line(out: &mut String, line: &str) {
-    out.push_str(&printable(line.trim_end()));
-    out.push('\n');
+    out.push_str(&screen::fold(&(printable(line.trim_end()) + "\n")));
+}
+
+/// A line that begins with a label. On a terminal, the text continues below itself.
+fn push_labelled(out: &mut String, label: &str, text: &str) {
+    let width = if screen::is_terminal() { 13 } else { 12 };
+    push_line(out, &format!("{label:width$} {text}"));
+}
+
+/// The explanation of a term, which only a terminal gets.
+fn explained(explanation: &str) -> String {
+    if screen::is_terminal() { format!(" ({explanation})") } else { String::new() }
 }
 
 #[cfg(test)]

@@ -1,26 +1,38 @@
-//! A table on a terminal. The first rows decide the width of the columns, and later rows are printed as they
-//! come. A row that does not fit begins a new table.
+//! A table as text. The first rows decide the width of the columns, and later rows are printed as they come. A row
+//! that does not fit begins a new table. On a terminal, `fit` chooses the columns, and notes follow the rows.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
 
 use jiff::tz::TimeZone;
 use serde_json::Value;
-use unicode_width::UnicodeWidthStr;
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use crate::cell::{cell, label};
+use crate::fit::{Column, Fit, GAP};
+use crate::screen;
 use gatewayd_host::display::printable;
 
 /// How many rows decide which columns there are and how wide they are.
 const SAMPLE: usize = 500;
-/// A cell with more characters is cut.
+/// A cell of a table that takes rows one by one is cut if it has more characters.
 const CELL_CHARS_MAX: usize = 60;
 
-/// Renders a list of documents, with `members` as columns. No cell is cut.
+/// What a terminal explains below a table: the beginning of a heading or a name, and its explanation.
+const TERMS: [(&str, &str); 3] = [
+    ("_limits", "_limits: the built-in rule that checks the limits of points"),
+    ("amq.uplink.", "amq.uplink.NAME/N: a part of the spool, where messages wait for the uplink NAME"),
+    ("unflushed", "unflushed: readings that are not compressed yet; queries include them"),
+];
+
+/// A row as column names with cell texts.
+type Row = Vec<(String, String)>;
+
+/// Renders a list of documents, with `members` as columns. A pipe gets every cell whole.
 pub(super) fn render_table(
     rows: &[Value],
     members: &[&str],
-    rows_max: usize,
+    fit: Fit,
     zone: Option<&TimeZone>,
     out: &mut String,
 ) {
@@ -29,45 +41,65 @@ pub(super) fn render_table(
         Some(measured) if members.contains(&measured) => "size".to_owned(),
         _ => label(name),
     };
-    let cells =
-        |row: &Value| members.iter().map(|name| (label(name), cell(name, &row[name], zone))).collect();
-    let columns = members.iter().map(|name| (label(name), label(name).len())).collect();
-    let mut table = Table { sample: rows.iter().take(rows_max).map(cells).collect(), columns, begun: false };
-    out.push_str(&table.begin(usize::MAX));
-    if rows.len() > rows_max {
-        out.push_str(&format!("and {} more\n", rows.len() - rows_max));
+    let named_cell = |name: &str, value: &Value| {
+        let time_ms = value.as_i64().filter(|_| fit.ages.contains(&label(name).as_str()));
+        (label(name), time_ms.map_or_else(|| cell(name, value, zone), |time_ms| screen::age(time_ms, zone)))
+    };
+    let mut table = Table::new(fit);
+    for name in members {
+        table.column(&label(name)).needed = label(name).len();
     }
+    for row in rows {
+        table.push(members.iter().map(|name| named_cell(name, &row[name])).collect());
+    }
+    out.push_str(&table.end(usize::MAX));
 }
 
 /// A table of texts that are not cut. Its names and texts may come from users.
-pub(super) fn text_table(rows: impl Iterator<Item = Vec<(String, String)>>) -> String {
-    let safe = |row: Vec<(String, String)>| {
-        row.iter().map(|(name, text)| (printable(name), printable(text))).collect()
-    };
-    Table { sample: rows.map(safe).collect(), ..Table::default() }.begin(usize::MAX)
+pub(super) fn text_table(rows: impl Iterator<Item = Row>, fit: Fit) -> String {
+    let mut table = Table::new(fit);
+    rows.for_each(|row| {
+        table.push(row.iter().map(|(name, text)| (printable(name), printable(text))).collect())
+    });
+    table.end(usize::MAX)
 }
 
-/// A table that takes rows one by one. Each row is a list of column names and cell texts.
+/// A table that takes rows one by one.
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    sample: Vec<Vec<(String, String)>>,
-    /// Each name with its width in columns of a terminal, of which a character takes none, one or two.
-    columns: Vec<(String, usize)>,
+    fit: Fit,
+    sample: Vec<Row>,
+    columns: Vec<Column>,
     begun: bool,
+    /// Which of [`TERMS`] have been printed.
+    has_terms: [bool; TERMS.len()],
 }
 
 impl Table {
-    /// Adds a row, whose names and texts may come from clients.
-    pub fn add(&mut self, row: Vec<(String, String)>, out: &mut dyn Write) -> io::Result<()> {
-        let row: Vec<_> = row.into_iter().map(|(name, text)| (printable(&name), printable(&text))).collect();
+    pub fn new(fit: Fit) -> Self {
+        Self { fit, ..Self::default() }
+    }
+
+    /// Adds a row, whose names and texts may come from clients. A terminal always shows the first `essential` cells, and
+    /// does not cut them.
+    pub fn add(&mut self, row: Row, essential: usize, out: &mut dyn Write) -> io::Result<()> {
+        let safe = |(at, (name, text)): (usize, (String, String))| {
+            let is_whole = screen::is_terminal() && (at < essential || !screen::is_brief());
+            let chars_max = if is_whole { usize::MAX } else { CELL_CHARS_MAX };
+            (printable(&name), cut(&printable(&text), chars_max).into_owned())
+        };
+        let row: Row = row.into_iter().enumerate().map(safe).collect();
         if self.begun {
-            if self.fits(&row) {
-                return out.write_all(self.line(&row, CELL_CHARS_MAX).as_bytes());
+            if self.fits(&row, essential) {
+                return out.write_all(self.line(&row).as_bytes());
             }
-            *self = Self::default();
-            writeln!(out)?;
+            writeln!(out, "{}", self.notes())?;
+            *self = Self::new(self.fit);
         }
-        self.sample.push(row);
+        for (name, _) in row.iter().take(essential) {
+            self.column(name).is_essential = true;
+        }
+        self.push(row);
         if self.sample.len() >= SAMPLE {
             out.write_all(self.begin(CELL_CHARS_MAX).as_bytes())
         } else {
@@ -75,49 +107,113 @@ impl Table {
         }
     }
 
-    pub fn finish(mut self, out: &mut dyn Write) -> io::Result<()> {
-        if self.begun { Ok(()) } else { out.write_all(self.begin(CELL_CHARS_MAX).as_bytes()) }
+    pub fn finish(self, out: &mut dyn Write) -> io::Result<()> {
+        out.write_all(self.end(CELL_CHARS_MAX).as_bytes())
     }
 
-    /// Whether each cell has a column that cuts it no more than any would.
-    fn fits(&self, row: &[(String, String)]) -> bool {
-        row.iter().all(|(name, text)| {
-            let needed = cut(text, CELL_CHARS_MAX).width();
-            self.columns.iter().any(|(known, width)| known == name && *width >= needed)
+    /// The column of this name, which is added if it is new.
+    fn column(&mut self, name: &str) -> &mut Column {
+        let at = self.columns.iter().position(|column| column.name == name).unwrap_or_else(|| {
+            self.columns.push(Column { name: name.to_owned(), ..Column::default() });
+            self.columns.len() - 1
+        });
+        &mut self.columns[at]
+    }
+
+    fn push(&mut self, row: Row) {
+        for (name, text) in &row {
+            let column = self.column(name);
+            column.needed = column.needed.max(text.width());
+            column.has_content |= !["", "-", "none"].contains(&text.as_str());
+        }
+        self.sample.push(row);
+    }
+
+    /// Whether each cell has a column that is wide enough, and the essential cells would be shown.
+    fn fits(&self, row: &Row, essential: usize) -> bool {
+        row.iter().enumerate().all(|(at, (name, text))| {
+            let column = self.columns.iter().find(|column| column.name == *name);
+            column
+                .is_some_and(|column| column.width.map_or(at >= essential, |_| column.needed >= text.width()))
         })
     }
 
-    /// Fixes the columns. Returns the heading and the rows so far.
+    /// Fixes the columns. Returns the headings, of which none has more than `chars_max` characters, and the rows so far.
     fn begin(&mut self, chars_max: usize) -> String {
         self.begun = true;
-        for (name, value) in self.sample.iter().flatten() {
-            let width = cut(value, chars_max).width().max(cut(name, chars_max).width());
-            match self.columns.iter_mut().find(|(known, _)| known == name) {
-                Some((_, widest)) => *widest = width.max(*widest),
-                None => self.columns.push((name.clone(), width)),
-            }
-        }
         if self.columns.is_empty() {
             return "nothing\n".to_owned();
         }
-        let names: Vec<_> = self.columns.iter().map(|(name, _)| (name.clone(), name.clone())).collect();
+        let mut headings = Row::new();
+        for column in &mut self.columns {
+            let heading = cut(&column.name, if screen::is_terminal() { usize::MAX } else { chars_max });
+            column.needed = column.needed.max(heading.width());
+            headings.push((column.name.clone(), heading.into_owned()));
+        }
+        self.fit.apply(&mut self.columns);
         let sample = std::mem::take(&mut self.sample);
-        std::iter::once(names).chain(sample).map(|row| self.line(&row, chars_max)).collect()
+        std::iter::once(headings).chain(sample).map(|row| self.line(&row)).collect()
     }
 
-    fn line(&self, row: &[(String, String)], chars_max: usize) -> String {
-        let mut line = String::new();
-        for (name, width) in &self.columns {
-            let value = row.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value);
-            let cell = cut(value, chars_max);
-            if !line.is_empty() {
-                line.push_str("  ");
+    /// All that has not been printed yet.
+    fn end(mut self, chars_max: usize) -> String {
+        let rows = if self.begun { String::new() } else { self.begin(chars_max) };
+        rows + &self.notes()
+    }
+
+    /// One row. It takes several lines if a sentence or a name is wider than its column.
+    fn line(&mut self, row: &Row) -> String {
+        let (mut line, mut further_lines, mut indent) = (String::new(), String::new(), 0);
+        for column in &self.columns {
+            let Some(width) = column.width else { continue };
+            let text = row.iter().find(|(name, _)| *name == column.name).map_or("", |(_, text)| text);
+            for (has_term, (term, _)) in self.has_terms.iter_mut().zip(TERMS) {
+                *has_term |= text.starts_with(term);
+            }
+
+            let mut cell = Cow::from(text);
+            if text.width() > width && column.has_samples() {
+                cell = ellipsized(text, width).into();
+            } else if text.width() > width && column.has_sentences() {
+                let mut lines = screen::wrap(text, width).into_iter();
+                cell = lines.next().unwrap_or_default().into();
+                further_lines.extend(lines.map(|line| format!("{}{line}\n", " ".repeat(indent))));
             }
             line.push_str(&cell);
-            line.extend(std::iter::repeat_n(' ', width.saturating_sub(cell.width())));
+            indent += width + GAP;
+            let padding = (width + GAP).checked_sub(cell.width()).filter(|padding| *padding >= GAP);
+            line.extend(padding.is_none().then_some('\n'));
+            line.extend(std::iter::repeat_n(' ', padding.unwrap_or(indent)));
         }
-        format!("{}\n", line.trim_end())
+        format!("{}\n{further_lines}", line.trim_end())
     }
+
+    /// What a terminal gets below the rows: the terms that need explaining, and how to see what is left out.
+    fn notes(&self) -> String {
+        let terms = TERMS.iter().zip(self.has_terms).filter(|(_, is_used)| *is_used && screen::is_terminal());
+        let mut notes: String = terms.map(|((_, explanation), _)| format!("({explanation})\n")).collect();
+        let omission = |column: &Column| match column.width {
+            None => Some(column.name.clone()),
+            Some(width) => {
+                (width < column.needed && column.has_samples()).then(|| format!("the whole {}", column.name))
+            }
+        };
+        let omitted: Vec<String> = self.columns.iter().filter_map(omission).collect();
+        if !omitted.is_empty() {
+            notes += &format!("(not shown: {}; --wide shows all)\n", omitted.join(", "));
+        }
+        screen::fold(&notes)
+    }
+}
+
+/// The beginning of `text` and an ellipsis, in at most `width` cells of a terminal.
+fn ellipsized(text: &str, width: usize) -> String {
+    let mut used = 0;
+    let fits = |character: &char| {
+        used += character.width().unwrap_or(0);
+        used < width
+    };
+    text.chars().take_while(fits).chain(['…']).collect()
 }
 
 /// Cuts by characters and not by width, so that a script gets as much of a name in any alphabet.
@@ -138,8 +234,8 @@ mod tests {
         let mut table = Table::default();
         let row =
             |pairs: &[(&str, &str)]| pairs.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect();
-        table.add(row(&[("a", "1"), ("long", "x")]), &mut out).unwrap();
-        table.add(row(&[("a", "22222"), ("more", "y")]), &mut out).unwrap();
+        table.add(row(&[("a", "1"), ("long", "x")]), 0, &mut out).unwrap();
+        table.add(row(&[("a", "22222"), ("more", "y")]), 0, &mut out).unwrap();
         table.finish(&mut out).unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "a      long  more\n1      x\n22222        y\n");
     }
@@ -149,7 +245,7 @@ mod tests {
         let rows = ["温度センサー一号", "ku\u{308}hl", "plc"]
             .map(|name| serde_json::json!({"name": name, "qos": 1}));
         let mut text = String::new();
-        render_table(&rows, &["name", "qos"], usize::MAX, None, &mut text);
+        render_table(&rows, &["name", "qos"], Fit::default(), None, &mut text);
         let expected = [
             "name              qos",
             "温度センサー一号  1",
@@ -166,9 +262,9 @@ mod tests {
             let mut out = Vec::new();
             let mut table = Table::default();
             for _ in 0..=SAMPLE {
-                table.add(vec![("v".to_owned(), "1".to_owned())], &mut out).unwrap();
+                table.add(vec![("v".to_owned(), "1".to_owned())], 0, &mut out).unwrap();
             }
-            table.add(vec![(name.to_owned(), text.to_owned())], &mut out).unwrap();
+            table.add(vec![(name.to_owned(), text.to_owned())], 0, &mut out).unwrap();
             table.finish(&mut out).unwrap();
             assert_eq!(
                 String::from_utf8(out).unwrap(),

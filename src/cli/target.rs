@@ -16,7 +16,7 @@ use crate::reload::render_reload;
 use crate::request::ApiRequest;
 use crate::status::status_screen;
 use crate::support::{Subject, support};
-use crate::{local_time, remote, selection, storage};
+use crate::{local_time, remote, screen, selection, storage};
 use gatewayd_base::time::zone;
 use gatewayd_config::Config;
 use gatewayd_documents::{Finding, Incomplete, Problem, ReloadRefused, Report, Status};
@@ -101,6 +101,14 @@ impl Target {
         serde_json::from_str::<Status>(&body).is_ok_and(|status| status.clock.trusted)
     }
 
+    /// The time on the gateway's clock, which on another machine may differ from ours.
+    fn now_ms(&self) -> Option<i64> {
+        if self.client.socket().is_some() {
+            return Some(Clock::start().now().wall.0.cast_signed());
+        }
+        self.client.document(path(Operation::Status)).ok()?["clock"]["now_ms"].as_i64()
+    }
+
     pub fn status(
         &self,
         json: bool,
@@ -125,7 +133,7 @@ impl Target {
         examples: Examples,
         io: &mut Io<'_>,
     ) -> io::Result<Exit> {
-        let show = if json { doctor::show_findings_as_json } else { doctor::show_findings };
+        let show = if json { doctor::show_findings_as_json } else { show_findings };
         let grouping = if json { Grouping::Problems } else { grouping_of_output() };
         let examine = |grouping| {
             let mut parameters = Vec::new();
@@ -203,6 +211,8 @@ impl Target {
         if !selection::print_notes(request, now, &zone, &get, io)? {
             return Ok(Exit::Failed);
         }
+        let shows_ages = screen::is_brief() && request.layout.shows_times() && request.asked_zone().is_none();
+        screen::count_ages_from(shows_ages.then(|| self.now_ms()).flatten());
         let terminals = (io::stdout().is_terminal(), io::stderr().is_terminal());
         let mut printer = Printer::of(request.layout, io.out, io.err, terminals)
             .with_colour(self.has_colour)
@@ -306,6 +316,15 @@ impl Target {
     }
 }
 
+/// Prints the findings of `doctor`, folded to the width of a terminal.
+fn show_findings(findings: &[Finding], io: &mut Io<'_>) -> io::Result<Exit> {
+    let mut text = Vec::new();
+    let mut captured =
+        Io { out: &mut text, err: &mut *io.err, input: &mut *io.input, ask: None, files: io.files };
+    let exit = doctor::show_findings(findings, &mut captured)?;
+    io.out.write_all(screen::fold(&String::from_utf8_lossy(&text)).as_bytes()).map(|()| exit)
+}
+
 fn warn_of_gaps(incomplete: &Incomplete, zone: &TimeZone, err: &mut dyn Write) -> io::Result<()> {
     for gap in &incomplete.gaps {
         let text = gap.describe(&|time_ms| local_time::show(time_ms, Some(zone)));
@@ -315,7 +334,7 @@ fn warn_of_gaps(incomplete: &Incomplete, zone: &TimeZone, err: &mut dyn Write) -
 }
 
 /// Local time for a terminal. Scripts that read a table rely on UTC.
-fn zone_of_output() -> TimeZone {
+pub(crate) fn zone_of_output() -> TimeZone {
     if io::stdout().is_terminal() { zone::local() } else { TimeZone::UTC }
 }
 

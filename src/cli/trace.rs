@@ -4,7 +4,9 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::cell::cell;
+use crate::fit::keep;
 use crate::local_time;
+use crate::screen;
 use crate::table::render_table;
 
 fn since(trace: &Value, zone: Option<&TimeZone>) -> String {
@@ -59,31 +61,49 @@ pub(super) fn trace_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::
         Some(0) => format!("counted from now on: ask again, within {}\n", text("/watched_on_s")),
         _ => format!("counted for {}, since {}\n", text("/watched_ms"), since(&trace, zone)),
     });
+    out = screen::fold(&out);
     let steps: Vec<Value> = rows("steps").iter().map(|step| step_row(step, &trace["topic"])).collect();
-    render_table(&steps, STEPS, usize::MAX, zone, &mut out);
+    render_table(
+        &steps,
+        STEPS,
+        keep(&["step", "count"], &["failed", "last at", "example"]).with_ages(&["last at"]),
+        zone,
+        &mut out,
+    );
     out.push('\n');
-    for (name, title, columns) in [
-        ("near_misses", "ALMOST THIS TOPIC", NEAR_MISSES),
-        ("publishers", "WHO PUBLISHED IT", PUBLISHERS),
-        ("series", "READINGS ON FLASH", SERIES),
-        ("malformed", "LOOKED LIKE JSON AND WAS NONE", MALFORMED),
-        ("takers", "WHO GETS IT", TAKERS),
-        ("denials", "DENIED", DENIALS),
-        ("refused_logins", "LOGINS REFUSED", DENIALS),
-        ("losses", "LOST FROM THESE QUEUES", LOSSES),
+    let denials = keep(&["denied", "user name", "what"], &["last at", "client"]).with_ages(&["last at"]);
+    for (name, title, columns, fit) in [
+        (
+            "near_misses",
+            "ALMOST THIS TOPIC",
+            NEAR_MISSES,
+            keep(&["topic"], &["difference"]).with_ages(&["last at"]),
+        ),
+        (
+            "publishers",
+            "WHO PUBLISHED IT",
+            PUBLISHERS,
+            keep(&["client"], &["count", "last at"]).with_ages(&["last at"]),
+        ),
+        ("series", "READINGS ON FLASH", SERIES, keep(&["collection", "topic"], &["readings", "last at"])),
+        ("malformed", "LOOKED LIKE JSON AND WAS NONE", MALFORMED, keep(&["collection", "why"], &["payload"])),
+        ("takers", "WHO GETS IT", TAKERS, keep(&["name"], &[])),
+        ("denials", "DENIED", DENIALS, denials),
+        ("refused_logins", "LOGINS REFUSED", DENIALS, denials),
+        ("losses", "LOST FROM THESE QUEUES", LOSSES, keep(&["queue"], &["messages"])),
     ] {
         if !rows(name).is_empty() {
             out.push_str(title);
             out.push('\n');
-            render_table(rows(name), columns, usize::MAX, zone, &mut out);
+            render_table(rows(name), columns, fit, zone, &mut out);
             out.push('\n');
         }
     }
     if let Some(value) = trace.pointer("/retained/payload") {
-        out.push_str(&format!("last known value: {}\n", cell("", value, zone)));
+        out.push_str(&screen::fold(&format!("last known value: {}\n", cell("", value, zone))));
     }
     for advice in rows("advice") {
-        out.push_str(&format!("! {}\n", cell("", advice, zone)));
+        out.push_str(&screen::fold(&format!("! {}\n", cell("", advice, zone))));
     }
     Ok(out)
 }

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::argument::{Argument, COLLECTION, word};
 use crate::printer::Layout;
+use crate::screen;
 use crate::verb::{Verb, ask, group};
 use gatewayd_documents::{Document, UplinkStatus};
 use gatewayd_host::display::printable;
@@ -43,21 +44,21 @@ pub(super) const REPLAY: Verb = ask("replay", Uplink(Replay), UPLINKS)
 /// Renders an answer that is a list of uplinks, one uplink, or the steps of a test.
 fn text(answer: &[u8]) -> serde_json::Result<String> {
     let answer: Value = serde_json::from_slice(answer)?;
-    Ok(match (answer.as_array(), answer["steps"].as_array()) {
+    Ok(screen::fold(&match (answer.as_array(), answer["steps"].as_array()) {
         (Some(uplinks), _) if uplinks.is_empty() => {
             "no [uplink.NAME] or [bridge.NAME] is configured\n".to_owned()
         }
         (Some(uplinks), _) => uplinks.iter().map(uplink_text).collect(),
         (None, Some(steps)) => steps.iter().map(step_text).collect(),
         (None, None) => uplink_text(&answer),
-    })
+    }))
 }
 
 fn text_with_completeness(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let uplinks: Vec<UplinkStatus> = serde_json::from_slice(answer)?;
     let text_of = |uplink: &UplinkStatus| {
         let lines = crate::completeness::lines(&uplink.completeness, zone);
-        format!("{}    {}\n", uplink_text(&uplink.to_value()), lines.join("\n    "))
+        screen::fold(&format!("{}    {}\n", uplink_text(&uplink.to_value()), lines.join("\n    ")))
     };
     if uplinks.is_empty() { text(answer) } else { Ok(uplinks.iter().map(text_of).collect()) }
 }

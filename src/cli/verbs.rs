@@ -13,18 +13,39 @@ mod state;
 
 use crate::verb::Verb;
 
+/// The commands with which the help begins, each with its purpose.
+pub(super) const EVERY_DAY: [(&str, &str); 10] = [
+    ("setup", "Open the gateway to the network, with TLS and an administrator"),
+    ("device add", "Let a device in"),
+    ("point set", "Name a reading, and set its alarm limits"),
+    ("worker add", "Give a program a login and a queue"),
+    ("uplink add", "Forward messages to a remote broker"),
+    ("status", "See whether all is well"),
+    ("doctor", "Find out what is wrong, and how to fix it"),
+    ("device ls", "See which devices report"),
+    ("alarm ls", "See the open alarms"),
+    ("query", "Look at stored readings"),
+];
+
+/// The subcommands that diagnose, but whose first word [`JOBS`] lists under another job.
+pub(super) const ALSO_DIAGNOSE: &str = "client errors, client disconnects, topic unstored, queue peek, uplink test, \
+                                        poll test, driver test, rule test, storage verify";
+
 /// The subcommands grouped by job, in the order of the help.
 pub(super) const JOBS: &[(&str, &[&str])] = &[
     ("Get started", &["run", "demo", "setup", "import"]),
     ("Configure", &["check-config", "reload", "trial"]),
-    ("Diagnose", &["status", "doctor", "device", "trace", "losses", "support"]),
+    (
+        "Diagnose",
+        &["status", "doctor", "device", "trace", "log", "losses", "denial", "acl", "ingest", "support"],
+    ),
     ("Readings", &["query", "tail", "export", "delete", "collection"]),
-    ("Devices", &["ingest", "poll", "profile", "driver", "setpoint"]),
+    ("Devices", &["poll", "profile", "driver", "setpoint"]),
     ("Monitor", &["point", "alarm", "rule", "display"]),
-    ("Broker", &["client", "session", "subscription", "topic", "retained"]),
+    ("Broker", &["client", "session", "subscription", "topic", "retained", "publish"]),
     ("Queues", &["queue", "exchange", "binding"]),
     ("Forward", &["uplink", "replay", "site"]),
-    ("Access", &["user", "cert", "acl", "denial", "ban"]),
+    ("Access", &["user", "cert", "ban"]),
     ("Maintain", &["backup", "restore", "transfer", "storage"]),
     ("About", &["version", "manual", "openapi", "completions"]),
 ];
@@ -39,7 +60,9 @@ pub(super) static VERBS: &[Verb] = &[
     gateway::STATUS,
     gateway::DOCTOR,
     crate::device::DEVICE,
+    gateway::LOG,
     gateway::SUPPORT,
+    crate::publish::PUBLISH,
     messaging::QUEUES,
     crate::rule::ALARM,
     crate::rule::RULE,

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::{Failure, missing_rights, print};
+use crate::fit::keep;
 use crate::table::render_table;
 use gatewayd_auth::check_user_name;
 use gatewayd_base::text::excerpt;
@@ -192,7 +193,13 @@ fn list(folder: &Folder, json: bool, now: Wall, files: &dyn ConfigSource) -> Res
         return Ok(serde_json::Value::from(rows).to_string());
     }
     let mut table = String::new();
-    render_table(&rows, &["kind", "name", "state", "until", "issuer"], usize::MAX, None, &mut table);
+    render_table(
+        &rows,
+        &["kind", "name", "state", "until", "issuer"],
+        keep(&["name", "state"], &["until"]),
+        None,
+        &mut table,
+    );
     Ok(table.trim_end().to_owned())
 }
 

@@ -2,6 +2,7 @@
 
 use crate::argument::{Argument, Kind, option, parameter, word};
 use crate::command::Command;
+use crate::fit::keep;
 use crate::printer::Layout::{Columns, Count};
 use crate::verb::{Given, Verb, ask, group, routed};
 use gatewayd_host::admin::acl_test::AclTest;
@@ -33,15 +34,27 @@ pub(super) const ACL: Verb = group(
 pub(super) const DENIAL: Verb = group(
     "denial",
     "List refused logins and actions",
-    &[ask("ls", Operation::Denials, Columns(DENIAL_COLUMNS)).examples(&["gatewayd denial ls"])],
+    &[ask(
+        "ls",
+        Operation::Denials,
+        Columns(
+            DENIAL_COLUMNS,
+            keep(&["denied", "user name", "what"], &["last at", "client"]).with_ages(&["last at"]),
+        ),
+    )
+    .examples(&["gatewayd denial ls"])],
 );
 
 pub(super) const BAN: Verb = group(
     "ban",
     "Block users or addresses temporarily",
     &[
-        ask("ls", Operation::Bans, Columns(&["address", "name", "remaining_s"]))
-            .examples(&["gatewayd ban ls"]),
+        ask(
+            "ls",
+            Operation::Bans,
+            Columns(&["address", "name", "remaining_s"], keep(&["address", "name"], &[])),
+        )
+        .examples(&["gatewayd ban ls"]),
         ask("add", Operation::AddBan, Count("ended", "banned; ended # connections"))
             .examples(&["gatewayd ban add --address 192.0.2.0/24 --for 2h", "gatewayd ban add --name meter"]),
         ask("rm", Operation::LiftBan, Count("lifted", "lifted # ban"))
@@ -53,8 +66,12 @@ pub(super) const USER: Verb = group(
     "user",
     "Manage users and passwords",
     &[
-        ask("ls", Operation::Inventory(InventoryOperation::Users), Columns(USER_COLUMNS))
-            .examples(&["gatewayd user ls"]),
+        ask(
+            "ls",
+            Operation::Inventory(InventoryOperation::Users),
+            Columns(USER_COLUMNS, keep(&["name"], &[])),
+        )
+        .examples(&["gatewayd user ls"]),
         routed("add", Operation::AddUser, |given| user(given, UserAction::Add)).only(NEW_PASSWORD).examples(
             &["gatewayd user add meter", "gatewayd user add meter --password-stdin < password.txt"],
         ),

@@ -2,10 +2,12 @@
 
 use crate::argument::{Kind, SHELLS, WATCH, ZONE, option, parameter, word};
 use crate::command::Command;
-use crate::verb::{Given, Verb, local, routed};
+use crate::printer::Layout;
+use crate::verb::{Given, Verb, ask, local, routed};
 use gatewayd_base::units::{DAY, SECOND, parse_duration};
+use gatewayd_host::display::printable;
 use gatewayd_http::openapi;
-use gatewayd_http::routes::Operation;
+use gatewayd_http::routes::{InventoryOperation, Operation};
 
 pub(super) const RUN: Verb =
     local("run", "Run the gateway (the default)", |given| Command::Run { config: given.config() })
@@ -35,6 +37,10 @@ pub(super) const STATUS: Verb = routed("status", Operation::Status, status)
 pub(super) const DOCTOR: Verb = routed("doctor", Operation::Doctor, doctor)
     .only(&[parameter("no-payloads")])
     .examples(&["gatewayd doctor", "gatewayd doctor --json"]);
+
+pub(super) const LOG: Verb =
+    ask("log", Operation::Inventory(InventoryOperation::Log), Layout::Text(log_text))
+        .examples(&["gatewayd log", "gatewayd log | grep WARN"]);
 
 pub(super) const SUPPORT: Verb = local(
     "support",
@@ -69,6 +75,11 @@ pub(super) const VERSION: Verb = local("version", "Print the version", |_| {
     Command::Help(format!("gatewayd {}\n", env!("CARGO_PKG_VERSION")))
 })
 .examples(&["gatewayd version"]);
+
+fn log_text(answer: &[u8]) -> serde_json::Result<String> {
+    let lines: Vec<String> = serde_json::from_slice(answer)?;
+    Ok(lines.iter().map(|line| printable(line.trim_end()) + "\n").collect())
+}
 
 fn demo(given: Given<'_>) -> Command {
     if given.config().is_some() {

@@ -1,6 +1,7 @@
 //! The verbs that list what the gateway holds and knows, and those that remove a session or retained messages.
 
 use crate::argument::{Argument, Kind, parameter, word};
+use crate::fit::keep;
 use crate::printer::Layout::{Columns, Count, Document, Text};
 use crate::verb::{Verb, ask, group};
 use gatewayd_base::text::replace_controls;
@@ -37,8 +38,18 @@ pub(super) const SESSION: Verb = group(
     "session",
     "List, inspect and remove MQTT sessions",
     &[
-        ask("ls", Inventory(Sessions), Columns(SESSION_COLUMNS))
-            .examples(&["gatewayd session ls", "gatewayd session ls --state offline --order offline"]),
+        ask(
+            "ls",
+            Inventory(Sessions),
+            Columns(
+                SESSION_COLUMNS,
+                keep(
+                    &["client"],
+                    &["connected", "ready", "dropped", "offline", "user name", "subscriptions"],
+                ),
+            ),
+        )
+        .examples(&["gatewayd session ls", "gatewayd session ls --state offline --order offline"]),
         ask("show", Inventory(Session), Document(SessionDetails::SHAPE))
             .with(&[CLIENT_ID])
             .examples(&["gatewayd session show plc-7"]),
@@ -51,19 +62,28 @@ pub(super) const SESSION: Verb = group(
 pub(super) const SUBSCRIPTION: Verb = group(
     "subscription",
     "List subscriptions",
-    &[ask("ls", Inventory(Subscriptions), Columns(&["client_identifier", "filter", "qos"])).examples(&[
-        "gatewayd subscription ls --client plc-7",
-        "gatewayd subscription ls --topic valves/3/set",
-    ])],
+    &[ask(
+        "ls",
+        Inventory(Subscriptions),
+        Columns(&["client_identifier", "filter", "qos"], keep(&["client", "filter"], &[])),
+    )
+    .examples(&["gatewayd subscription ls --client plc-7", "gatewayd subscription ls --topic valves/3/set"])],
 );
 
 pub(super) const TOPIC: Verb = group(
     "topic",
     "List topics",
     &[
-        ask("ls", Inventory(Topics), Columns(TOPIC_COLUMNS))
-            .with(&[TOPICS])
-            .examples(&["gatewayd topic ls", "gatewayd topic ls 'sensors/+/temp'"]),
+        ask(
+            "ls",
+            Inventory(Topics),
+            Columns(
+                TOPIC_COLUMNS,
+                keep(&["topic"], &["received at", "payload", "messages"]).with_ages(&["received at"]),
+            ),
+        )
+        .with(&[TOPICS])
+        .examples(&["gatewayd topic ls", "gatewayd topic ls 'sensors/+/temp'"]),
         ask("unstored", Inventory(UnstoredTopics), Text(unstored_text))
             .examples(&["gatewayd topic unstored"]),
     ],
@@ -100,9 +120,16 @@ pub(super) const RETAINED: Verb = group(
     "retained",
     "List and delete retained messages",
     &[
-        ask("ls", Inventory(Retained), Columns(RETAINED_COLUMNS))
-            .with(&[TOPICS])
-            .examples(&["gatewayd retained ls", "gatewayd retained ls 'status/#'"]),
+        ask(
+            "ls",
+            Inventory(Retained),
+            Columns(
+                RETAINED_COLUMNS,
+                keep(&["topic"], &["payload", "received at"]).with_ages(&["received at"]),
+            ),
+        )
+        .with(&[TOPICS])
+        .examples(&["gatewayd retained ls", "gatewayd retained ls 'status/#'"]),
         ask("rm", Inventory(ClearRetained), Count("cleared", "deleted # retained messages"))
             .with(&[parameter("TOPIC").of(Kind::Word)])
             .examples(&["gatewayd retained rm status/plc-7", "gatewayd retained rm 'old-line/#'"]),
@@ -112,12 +139,17 @@ pub(super) const RETAINED: Verb = group(
 pub(super) const EXCHANGE: Verb = group(
     "exchange",
     "List exchanges",
-    &[ask("ls", Inventory(Exchanges), Columns(EXCHANGE_COLUMNS)).examples(&["gatewayd exchange ls"])],
+    &[ask("ls", Inventory(Exchanges), Columns(EXCHANGE_COLUMNS, keep(&["name"], &["kind", "bindings"])))
+        .examples(&["gatewayd exchange ls"])],
 );
 
 pub(super) const BINDING: Verb = group(
     "binding",
     "List bindings",
-    &[ask("ls", Inventory(Bindings), Columns(BINDING_COLUMNS))
-        .examples(&["gatewayd binding ls", "gatewayd binding ls --queue jobs"])],
+    &[ask(
+        "ls",
+        Inventory(Bindings),
+        Columns(BINDING_COLUMNS, keep(&["exchange", "key", "destination"], &[])),
+    )
+    .examples(&["gatewayd binding ls", "gatewayd binding ls --queue jobs"])],
 );

@@ -1,12 +1,13 @@
 //! The verbs about queues, clients, losses and the path of a message.
 
-use crate::argument::{Argument, Kind, WATCH, parameter, word};
+use crate::argument::{Argument, Kind, WATCH, ZONE, option, parameter, word};
+use crate::fit::keep;
 use crate::losses::RECEIPTS;
 use crate::peek::MESSAGES;
 use crate::printer::Layout::{Columns, Count, TextInZone};
-use crate::queue::QUEUE_LIST;
+use crate::queue;
 use crate::trace::trace_text;
-use crate::verb::{Verb, ask, group};
+use crate::verb::{Verb, ask, group, routed, routed_any};
 use gatewayd_http::routes::{InventoryOperation, Operation};
 
 const QUEUE: Argument = word("QUEUE", "Name of the queue or session");
@@ -46,9 +47,21 @@ pub(super) const QUEUES: Verb = group(
     "queue",
     "Inspect, purge and delete queues, and move their messages",
     &[
-        ask("ls", Operation::Queues, QUEUE_LIST)
-            .only(&[parameter("search")])
+        routed("ls", Operation::Queues, queue::list)
+            .only(&[parameter("search"), ZONE])
             .examples(&["gatewayd queue ls", "gatewayd queue ls --search line-3 --json"]),
+        routed_any("show", Operation::Queues, queue::read_show)
+            .summary("Show a queue with its limits, consumers and bindings")
+            .only(&[
+                QUEUE,
+                option(
+                    "kind",
+                    Kind::Choice(&["queue", "session"]),
+                    "Which one, if a queue and a session have this name",
+                ),
+                ZONE,
+            ])
+            .examples(&["gatewayd queue show jobs"]),
         ask("peek", Operation::PeekQueue, MESSAGES)
             .with(&[QUEUE, QUEUE_KIND])
             .examples(&["gatewayd queue peek jobs --limit 3", "gatewayd queue peek plc-7 --kind session"]),
@@ -76,17 +89,36 @@ pub(super) const CLIENT: Verb = group(
     "client",
     "List and disconnect clients",
     &[
-        ask("ls", Operation::Clients, Columns(CLIENT_COLUMNS))
-            .only(&[parameter("search")])
-            .examples(&["gatewayd client ls", "gatewayd client ls --search 192.168.1."]),
+        ask(
+            "ls",
+            Operation::Clients,
+            Columns(
+                CLIENT_COLUMNS,
+                keep(&["client"], &["connection", "user name", "protocol", "connected at", "peer"])
+                    .with_ages(&["connected at"]),
+            ),
+        )
+        .only(&[parameter("search")])
+        .examples(&["gatewayd client ls", "gatewayd client ls --search 192.168.1."]),
         ask(
             "disconnects",
             Operation::Inventory(InventoryOperation::Disconnects),
-            Columns(DISCONNECT_COLUMNS),
+            Columns(
+                DISCONNECT_COLUMNS,
+                keep(&["client", "why"], &["ended at", "lasted"]).with_ages(&["ended at"]),
+            ),
         )
         .examples(&["gatewayd client disconnects", "gatewayd client disconnects --client plc-7"]),
-        ask("errors", Operation::Inventory(InventoryOperation::ClientErrors), Columns(ERROR_COLUMNS))
-            .examples(&["gatewayd client errors", "gatewayd client errors --since 1h --search jobs"]),
+        ask(
+            "errors",
+            Operation::Inventory(InventoryOperation::ClientErrors),
+            Columns(
+                ERROR_COLUMNS,
+                keep(&["client", "reason"], &["last at", "address", "count", "user name"])
+                    .with_ages(&["last at"]),
+            ),
+        )
+        .examples(&["gatewayd client errors", "gatewayd client errors --since 1h --search jobs"]),
         ask("release", Operation::ReleaseSession, Count("lifted", "released # session"))
             .with(&[word("CLIENT_ID", "Client identifier")])
             .examples(&["gatewayd client release plc-7"]),

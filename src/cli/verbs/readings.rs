@@ -15,7 +15,7 @@ pub(super) const COLLECTIONS: Verb = group(
 
 pub(super) const QUERY: Verb = routed("query", Operation::QueryCollection, collection::query)
     .with(&[
-        COLLECTION,
+        option("COLLECTION", Kind::OptionalWord, "Name of the collection; not needed if there is only one"),
         POINT,
         parameter("limit").of(Kind::Number { min: 1, max: u32::MAX as i64 }),
         option(
@@ -26,7 +26,7 @@ pub(super) const QUERY: Verb = routed("query", Operation::QueryCollection, colle
         option("plot", Kind::Flag, "Draw a line chart"),
     ])
     .examples(&[
-        "gatewayd query readings --since 1h --topic 'sensors/+/temp'",
+        "gatewayd query --since 1h --topic 'sensors/+/temp'",
         "gatewayd query readings --since 1d --every 15m --agg avg,max --by topic",
         "gatewayd query readings --where 'value >= 25' --newest 10",
     ]);

@@ -1,0 +1,119 @@
+//! Which columns of a table a terminal shows, and how wide they are.
+
+use crate::screen;
+
+/// The space between two columns.
+pub(super) const GAP: usize = 2;
+/// A column of free text is not made narrower than this.
+const TEXT_COLUMNS_MIN: usize = 24;
+
+/// The headings of columns with sentences, which continue on further lines.
+const SENTENCES: [&str; 5] = ["why", "reason", "what", "description", "text"];
+/// The headings of columns with samples of data, which lose their end.
+const SAMPLES: [&str; 2] = ["payload", "reading"];
+
+/// How a table gives way to a narrow terminal. Each list has headings.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Fit {
+    /// The columns that are always shown.
+    essential: &'static [&'static str],
+    /// The columns that get the remaining room first, in this order. The others follow from left to right.
+    preferred: &'static [&'static str],
+    /// The columns whose times a terminal shows as `3 min ago`.
+    pub ages: &'static [&'static str],
+}
+
+/// A table that always shows the columns `essential`, and drops those in `preferred` last.
+pub(crate) const fn keep(essential: &'static [&'static str], preferred: &'static [&'static str]) -> Fit {
+    Fit { essential, preferred, ages: &[] }
+}
+
+/// A column of a table. Widths count the cells of a terminal, of which a character takes none, one or two.
+#[derive(Debug, Default)]
+pub(super) struct Column {
+    pub name: String,
+    /// The width of its heading or its widest cell.
+    pub needed: usize,
+    /// The width that it is printed in. `None` for a column that is dropped.
+    pub width: Option<usize>,
+    /// It is shown even if the table's [`Fit`] does not name it.
+    pub is_essential: bool,
+    /// A cell has more than a placeholder.
+    pub has_content: bool,
+}
+
+impl Column {
+    pub fn has_sentences(&self) -> bool {
+        SENTENCES.contains(&self.name.as_str())
+    }
+
+    pub fn has_samples(&self) -> bool {
+        SAMPLES.contains(&self.name.as_str())
+    }
+
+    fn width_min(&self) -> usize {
+        if self.has_sentences() || self.has_samples() {
+            self.needed.min(TEXT_COLUMNS_MIN)
+        } else {
+            self.needed
+        }
+    }
+}
+
+impl Fit {
+    pub const fn with_ages(self, ages: &'static [&'static str]) -> Self {
+        Self { ages, ..self }
+    }
+
+    /// Gives each column its width, or drops it.
+    pub(super) fn apply(self, columns: &mut [Column]) {
+        // The last column needs no gap.
+        let mut room = screen::columns().map_or(usize::MAX, |width| width.saturating_add(GAP));
+        let has_no_rows = columns.iter().all(|column| !column.has_content);
+        for column in &mut *columns {
+            let is_named = self.essential.contains(&column.name.as_str());
+            column.is_essential |= is_named && (column.has_content || has_no_rows);
+            column.width = column.is_essential.then(|| column.width_min());
+        }
+
+        let taken: usize = columns.iter().filter_map(|column| Some(column.width? + GAP)).sum();
+        if let Some(excess @ 1..) = taken.checked_sub(room) {
+            return make_room(columns, excess);
+        }
+        room -= taken;
+
+        let rank = |column: &Column| {
+            let place = self.preferred.iter().position(|name| *name == column.name);
+            (!column.has_content, place.unwrap_or(usize::MAX))
+        };
+        while let Some(column) = (columns.iter_mut())
+            .filter(|column| column.width.is_none() && column.width_min() + GAP <= room)
+            .min_by_key(|column| rank(column))
+        {
+            column.width = Some(column.width_min());
+            room -= column.width_min() + GAP;
+        }
+        for column in columns {
+            if let Some(width) = &mut column.width {
+                let more = (column.needed - *width).min(room);
+                *width += more;
+                room -= more;
+            }
+        }
+    }
+}
+
+/// Narrows the widest essential column by `excess`, so that its longest names get lines of their own. If that cannot
+/// make the table fit, the terminal has to break the lines.
+fn make_room(columns: &mut [Column], excess: usize) {
+    let widest = columns.iter_mut().max_by_key(|column| column.width);
+    if let Some(Column { name, width: Some(width), .. }) = widest
+        && *width >= excess + name.len()
+    {
+        *width -= excess;
+        return;
+    }
+    for column in columns {
+        column.width = column.width.map(|_| column.needed);
+    }
+}
