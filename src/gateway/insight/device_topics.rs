@@ -41,6 +41,16 @@ const SHELLY_HOUSEKEEPING: [&str; 13] = [
     "devicepower",
 ];
 
+/// The end of the topic on which a Shelly sends notifications. They repeat the readings of its status topics, which
+/// are switched off by default.
+pub(super) const SHELLY_EVENTS: &str = "/events/rpc";
+
+/// The topic of the notifications that repeat the readings of `topic`, if that is a status topic of a Shelly.
+pub(super) fn shelly_events_beside(topic: &str) -> Option<String> {
+    let (device, component) = topic.rsplit_once("/status/")?;
+    (component.contains(':') && !is_housekeeping(topic)).then(|| format!("{device}{SHELLY_EVENTS}"))
+}
+
 /// Filters that take `topic` and the same topic of similar devices, the widest first.
 /// `has_unwanted_peers` says that some topic without readings has the same first level and depth.
 pub(super) fn filters_for(topic: &str, has_unwanted_peers: bool) -> Vec<String> {
@@ -58,6 +68,8 @@ pub(super) fn filters_for(topic: &str, has_unwanted_peers: bool) -> Vec<String> 
         [.., "tele", "SENSOR"] => vec![with_wildcards(1..levels.len() - 2)],
         ["shellies", _, _, ..] => vec![with_wildcards(1..2)],
         [.., "status", component] if component.contains(':') => vec![with_wildcards(1..levels.len() - 2)],
+        // A wildcard would take the notifications of a Shelly whose status topics are stored.
+        [.., "events", "rpc"] => Vec::new(),
         // This name has a slash, and a wildcard would take the commands to other devices.
         ["zigbee2mqtt", _, _, ..] => Vec::new(),
         _ if has_unwanted_peers => vec![with_wildcards(1..levels.len() - 1)],

@@ -9,12 +9,13 @@ use gatewayd_config::SiteConfig;
 use gatewayd_documents::{UnstoredGroup, UnstoredTopics};
 use gatewayd_ingest::DATABASE_TOPICS;
 
-use super::device_topics::{SPARKPLUG, filters_for, is_housekeeping};
+use super::device_topics::{SHELLY_EVENTS, SPARKPLUG, filters_for, is_housekeeping, shelly_events_beside};
 use super::listing::Listing;
 use super::topics::{Inspector, Walk};
 
 const GROUPS_MAX: usize = 50;
-/// These two bound the memory of a survey.
+/// These three bound the memory of a survey.
+const EVENT_TOPICS_MAX: usize = 1024;
 const SHAPES_MAX: usize = 1024;
 const SHAPE_CHARS_MAX: usize = 64;
 /// The topics with binary payloads that suggestions are checked against, and those that the answer names.
@@ -58,6 +59,8 @@ struct Survey {
     /// The shapes of the topics that carry no readings.
     unwanted_shapes: BTreeSet<(String, usize)>,
     binary_topics: Vec<String>,
+    /// The unstored notification topics of Shellys that send their readings on no status topic.
+    event_topics: BTreeSet<String>,
     found: UnstoredTopics,
 }
 
@@ -69,6 +72,7 @@ impl Survey {
             taken: taken_filters(config),
             unwanted_shapes: BTreeSet::new(),
             binary_topics: Vec::new(),
+            event_topics: BTreeSet::new(),
             found: UnstoredTopics::default(),
         }
     }
@@ -86,10 +90,20 @@ impl Survey {
         if self.unwanted_shapes.len() < SHAPES_MAX && (is_binary || is_housekeeping(view.topic)) {
             self.unwanted_shapes.insert(shape_of(view.topic));
         }
+
+        // The walk is in alphabetical order, so a device's `events` come before its `status`.
+        if let Some(repeating) = shelly_events_beside(view.topic) {
+            self.event_topics.remove(&repeating);
+        } else if view.topic.ends_with(SHELLY_EVENTS)
+            && self.event_topics.len() < EVENT_TOPICS_MAX
+            && !is_taken(&self.taken, view.topic)
+        {
+            self.event_topics.insert(view.topic.to_owned());
+        }
     }
 
     fn count(&mut self, topic: &str, last: &LastMessage) {
-        if !is_unclaimed(&self.taken, topic) {
+        if !is_unclaimed(&self.taken, topic) && !self.event_topics.contains(topic) {
             return;
         }
         if is_binary(topic, &last.payload, last.payload_bytes) {
@@ -185,9 +199,12 @@ pub(super) fn taken_filters(config: &SiteConfig) -> Vec<String> {
 
 /// Whether a topic may carry readings, and matches none of the `taken` filters.
 fn is_unclaimed(taken: &[String], topic: &str) -> bool {
-    !topic.starts_with('$')
-        && !taken.iter().any(|filter| matches_text(filter, topic))
-        && !is_housekeeping(topic)
+    !is_taken(taken, topic) && !is_housekeeping(topic)
+}
+
+/// Whether a topic is the gateway's own, or matches one of the `taken` filters.
+fn is_taken(taken: &[String], topic: &str) -> bool {
+    topic.starts_with('$') || taken.iter().any(|filter| matches_text(filter, topic))
 }
 
 /// Whether the survey would count a topic.

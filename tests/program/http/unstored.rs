@@ -85,6 +85,31 @@ fn the_suggested_routes_store_each_reading_once_and_nothing_else() {
 }
 
 #[test]
+fn notifications_are_suggested_only_for_a_shelly_without_status_readings() {
+    let readings = ["shelly/fan/events/rpc", "shelly/pump/status/switch:0", "shellyplus1pm-a1/events/rpc"];
+    let others = ["shelly/fan/online", "shelly/fan/rpc", "shelly/fan/status/sys", "shelly/pump/events/rpc"];
+    let daemon = Daemon::started("unstored-shelly", "");
+    let publish_all = || {
+        let notification = r#"{"method":"NotifyStatus","params":{"switch:0":{"id":0,"apower":312.5}}}"#;
+        let mut client = Client::new(&daemon);
+        readings.iter().chain(&others).for_each(|topic| client.publish(topic, notification));
+    };
+    publish_all();
+
+    let drop_ins = daemon.config().with_extension("d");
+    fs::create_dir_all(&drop_ins).unwrap();
+    fs::write(drop_ins.join("devices.toml"), printed(&daemon, &["topic", "unstored"])).unwrap();
+    done(&daemon, &["reload"]);
+    publish_all();
+
+    let stored = rows(&daemon, &["query", "readings"]);
+    let mut topics: Vec<_> = stored.iter().map(|row| row["_topic"].as_str().unwrap()).collect();
+    topics.sort_unstable();
+    assert_eq!(topics, readings);
+    assert_eq!(get(&daemon, "/api/v1/unstored-topics").json()["topics"], 0);
+}
+
+#[test]
 fn the_suggested_routes_leave_out_pictures_and_say_so() {
     let jpeg = [&b"\xff\xd8\xff\xe0\0\x10JFIF\0"[..], &[0x9c; 30_000]].concat();
     let pictures = ["cam/door/image", "cam/gate/state", "frigate/yard/person/snapshot"];
