@@ -123,13 +123,24 @@ def allowed(name, address=None):
     return done
 
 
+def beside(address, service):
+    return address[0], address[1] + {"mqtt": 3, "management": 4}[service]
+
+
 @contextlib.contextmanager
-def rabbitmq(definitions):
+def rabbitmq(definitions, mqtt_exchange=None):
+    """Yields the address for AMQP. With `mqtt_exchange`, MQTT and the management API listen on the ports of `beside`."""
     Path("loaded.json").write_text(json.dumps(definitions))
-    # The server also takes the two ports above its own.
-    address = ("127.0.0.1", 10_000 + os.getpid() % 3000 * 3)
+    # The server also takes the four ports above its own.
+    address = ("127.0.0.1", 10_000 + os.getpid() % 1800 * 5)
     settings = os.environ | {"RABBITMQ_CONF": f"load_definitions = {Path('loaded.json').absolute()}"}
-    server = subprocess.Popen([ROOT / "tests/interop/suites/private-rabbitmq", "--4", "rabbitmq", str(address[1])], env=settings)
+    command = [ROOT / "tests/interop/suites/private-rabbitmq", "--4", "rabbitmq", str(address[1])]
+    if mqtt_exchange:
+        command.append(str(beside(address, "mqtt")[1]))
+        host, port = beside(address, "management")
+        settings["RABBITMQ_CONF"] += f"\nmqtt.exchange = {mqtt_exchange}\nmanagement.tcp.ip = {host}\nmanagement.tcp.port = {port}"
+        settings["RABBITMQ_PLUGINS"] = "rabbitmq_management"
+    server = subprocess.Popen(command, env=settings)
 
     def is_up():
         same(server.poll(), None, "RabbitMQ's exit status")

@@ -7,11 +7,16 @@ use std::path::PathBuf;
 
 use super::conf::{Conf, Line, Options, is_among, words};
 use crate::import::draft::Draft;
-use gatewayd_config::Bind;
+use gatewayd_base::text::normalize;
+use gatewayd_base::topic::{TopicFilter, filters_overlap};
+use gatewayd_config::{Bind, ConfigSource};
 
 /// Options that keep clients out or apart. While one is not mapped, its listener stays off.
 const RESTRICTIONS: &str = "auth_plugin plugin global_plugin plugin_use clientid_prefixes mount_point bind_interface \
     psk_hint tls_engine protocol require_certificate use_identity_as_username listener_allow_anonymous acl_file password_file";
+
+/// The topics on which the bridges of other brokers say by default whether they are connected.
+const BRIDGE_STATES: &str = "$SYS/broker/connection/+/state";
 
 /// The gateway has one password file and one ACL file: those of the first listener that has one.
 struct Files {
@@ -35,7 +40,7 @@ struct Listener<'a> {
 }
 
 /// Writes listeners, their TLS tables and `[auth]`.
-pub(super) fn convert(conf: &Conf, draft: &mut Draft) {
+pub(super) fn convert(conf: &Conf, source: &dyn ConfigSource, draft: &mut Draft) {
     let has_default = conf.listeners[0].0.iter().any(makes_default_listener);
     let is_local_only = !has_default && conf.listeners.len() == 1;
     let served = conf.listeners.iter().skip(usize::from(!has_default && !is_local_only));
@@ -59,6 +64,26 @@ pub(super) fn convert(conf: &Conf, draft: &mut Draft) {
     draft.path("password_file", files.passwords.as_deref());
     draft.path("acl_file", files.acl.as_deref());
     draft.plain("check_retain_source", conf.global.flag("check_retain_source"));
+
+    // The check of the result reports an ACL file that cannot be read.
+    let rules = files.acl.and_then(|path| source.read(&path).ok()).unwrap_or_default();
+    if String::from_utf8_lossy(&normalize(&rules)).lines().any(lets_bridges_write_their_state) {
+        draft.note(format!(
+            "the ACL file lets bridges write {BRIDGE_STATES}, but no client can publish to $SYS here; [presence] \
+             publishes whether they are connected. A bridge with MQTT 5 is refused until it sets \
+             notifications_local_only true, or a notification_topic outside $SYS"
+        ));
+    }
+}
+
+/// Whether a line of an ACL file allows publishing to any of [`BRIDGE_STATES`].
+fn lets_bridges_write_their_state(line: &str) -> bool {
+    let filter = match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["topic" | "pattern", "write" | "readwrite", filter] | ["topic" | "pattern", filter] => filter,
+        _ => return false,
+    };
+    let both = TopicFilter::parse(filter).ok().zip(TopicFilter::parse(BRIDGE_STATES).ok());
+    both.is_some_and(|(filter, states)| filters_overlap(filter, states))
 }
 
 /// Mosquitto opens its default listener, on every address, as soon as most options of it differ from their

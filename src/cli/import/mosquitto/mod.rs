@@ -40,7 +40,7 @@ fn convert(command: &MosquittoImport, folder: &Path, source: &dyn ConfigSource) 
         "# Made from {} by gatewayd import mosquitto.\n",
         command.source.to_string_lossy().escape_debug()
     );
-    listeners::convert(&conf, &mut draft);
+    listeners::convert(&conf, source, &mut draft);
     limits::convert(&conf, &mut draft);
     bridges::convert(&conf, String::from_utf8_lossy(&host).trim(), folder, source, &mut draft);
     conf.unmapped().iter().for_each(|line| draft.not_mapped(line.show()));

@@ -2,6 +2,7 @@
 //! file. Where a right cannot be said here, the user gets less, never more.
 
 mod definitions;
+mod mqtt;
 mod patterns;
 mod permissions;
 mod policies;
@@ -46,11 +47,14 @@ fn convert(command: &RabbitMqImport, folder: &Path, files: &dyn ConfigSource) ->
     draft.text = format!("# Made from {source} by gatewayd import rabbitmq.\n");
     users::leave_out_guest(&mut definitions, &mut draft);
     virtual_hosts::choose(&mut definitions, &command.virtual_hosts, &mut draft)?;
+    // Sessions count when virtual hosts are merged, since their topics would mix. They give no user a right.
+    let mqtt_exchanges = mqtt::leave_out_sessions(&mut definitions, &mut draft);
     draft.table("listener.amqp");
     draft.plain("announce", Some("\"rabbitmq\" # RabbitMQ's own AMQP 1.0 libraries accept no other name"));
-    users::convert(&definitions, folder, &mut draft);
+    users::convert(&definitions, &mqtt_exchanges, folder, &mut draft);
     topology::convert(&definitions, &mut draft);
     shovels::convert(&definitions, folder, &mut draft);
+    mqtt::remark(&mqtt_exchanges, &mut draft);
     draft.note("messages are no part of the definitions: let consumers empty RabbitMQ's queues first");
     draft.note("every queue is bounded here, by [queue.default] unless its own table says otherwise");
     draft.note("the listeners stay on loopback until you open them");

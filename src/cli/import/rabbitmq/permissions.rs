@@ -82,17 +82,24 @@ impl<'a> Grant<'a> {
                 self.remark(draft, &format!("the topic permission on {}", topics.exchange), &[]);
             }
         }
-        if self.write.matches(SHARED_EXCHANGE) {
-            let filters = self.filters(|topics| &topics.write, draft);
+        lines.extend(self.topic_lines(SHARED_EXCHANGE, definitions, draft));
+        lines
+    }
+
+    /// The `topic` lines for the user's rights on `exchange`, if that is the exchange of MQTT's topics.
+    pub fn topic_lines(&self, exchange: &str, definitions: &Definitions, draft: &mut Draft) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.write.matches(exchange) {
+            let filters = self.filters(exchange, |topics| &topics.write, draft);
             lines.extend(filters.iter().map(|filter| format!("topic write {filter}")));
         }
         let mut readable = Vec::new();
-        if self.may_subscribe(definitions) {
-            readable = self.filters(|topics| &topics.read, draft);
+        if self.may_subscribe(exchange, definitions) {
+            readable = self.filters(exchange, |topics| &topics.read, draft);
         }
         if !readable.iter().any(|filter| filter == "#") {
-            readable.extend(self.bound_topics(definitions, draft));
-            self.remark_on_indirect_topics(definitions, &readable, draft);
+            readable.extend(self.bound_topics(exchange, definitions, draft));
+            self.remark_on_indirect_topics(exchange, definitions, &readable, draft);
         }
         lines.extend(readable.iter().map(|filter| format!("topic read {filter}")));
         lines
@@ -109,11 +116,11 @@ impl<'a> Grant<'a> {
             || exchanges.any(|name| self.write.matches(&name) && self.read.matches(&name))
     }
 
-    /// Whether RabbitMQ lets the user bind a queue to `amq.topic` and consume from it.
-    fn may_subscribe(&self, definitions: &Definitions) -> bool {
+    /// Whether RabbitMQ lets the user bind a queue to `exchange` and consume from it.
+    fn may_subscribe(&self, exchange: &str, definitions: &Definitions) -> bool {
         let own = definitions.queues.iter().filter(|queue| queue.vhost == self.permission.vhost);
         let mut queues = own.map(|queue| queue.name.clone()).chain(self.declarable());
-        self.read.matches(SHARED_EXCHANGE)
+        self.read.matches(exchange)
             && queues.any(|name| self.write.matches(&name) && self.read.matches(&name))
     }
 
@@ -123,12 +130,12 @@ impl<'a> Grant<'a> {
         examples.filter(|name| self.configure.matches(name))
     }
 
-    /// The filters for what `amq.topic` puts into the queues that the user may read. Without them a consumer
+    /// The filters for what `exchange` puts into the queues that the user may read. Without them a consumer
     /// would pass over these messages.
-    fn bound_topics(&self, definitions: &Definitions, draft: &mut Draft) -> Vec<String> {
+    fn bound_topics(&self, exchange: &str, definitions: &Definitions, draft: &mut Draft) -> Vec<String> {
         let bindings = definitions.bindings.iter().filter(|binding| {
             binding.vhost == self.permission.vhost
-                && binding.source == SHARED_EXCHANGE
+                && binding.source == exchange
                 && binding.destination_type == "queue"
                 && self.read.matches(&binding.destination)
         });
@@ -155,13 +162,19 @@ impl<'a> Grant<'a> {
 
     /// Names the topics that reach a queue of the user by way of another exchange or queue. The user may get only
     /// some of their messages in RabbitMQ, so the right to all is for the operator to give.
-    fn remark_on_indirect_topics(&self, definitions: &Definitions, readable: &[String], draft: &mut Draft) {
+    fn remark_on_indirect_topics(
+        &self,
+        exchange: &str,
+        definitions: &Definitions,
+        readable: &[String],
+        draft: &mut Draft,
+    ) {
         let Permission { user, vhost, .. } = self.permission;
         let ways = Ways::of(definitions, vhost);
         let shared = definitions
             .bindings
             .iter()
-            .filter(|binding| binding.vhost == *vhost && binding.source == SHARED_EXCHANGE);
+            .filter(|binding| binding.vhost == *vhost && binding.source == exchange);
         for binding in shared {
             let key = &binding.routing_key;
             let filter =
@@ -182,9 +195,14 @@ impl<'a> Grant<'a> {
         }
     }
 
-    /// The filters for one side of the user's topic permission on `amq.topic`. Without one, every topic is allowed.
-    fn filters(&self, side: fn(&TopicPermission) -> &String, draft: &mut Draft) -> Vec<String> {
-        let Some(topics) = self.topics.iter().find(|topics| topics.exchange == SHARED_EXCHANGE) else {
+    /// The filters for one side of the user's topic permission on `exchange`. Without one, every topic is allowed.
+    fn filters(
+        &self,
+        exchange: &str,
+        side: fn(&TopicPermission) -> &String,
+        draft: &mut Draft,
+    ) -> Vec<String> {
+        let Some(topics) = self.topics.iter().find(|topics| topics.exchange == exchange) else {
             return vec!["#".to_owned()];
         };
         let keys = self.keys(side(topics));

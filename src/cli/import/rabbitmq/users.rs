@@ -23,7 +23,13 @@ pub(super) fn leave_out_guest(definitions: &mut Definitions, draft: &mut Draft) 
     definitions.permissions.retain(|permission| permission.user != GUEST);
 }
 
-pub(super) fn convert(definitions: &Definitions, folder: &Path, draft: &mut Draft) {
+/// `mqtt_exchanges` are those that MQTT devices used in place of `amq.topic`.
+pub(super) fn convert(
+    definitions: &Definitions,
+    mqtt_exchanges: &BTreeSet<String>,
+    folder: &Path,
+    draft: &mut Draft,
+) {
     let grants = Grant::all(definitions);
     let mut passwords = String::new();
     let mut rules = String::new();
@@ -49,6 +55,16 @@ pub(super) fn convert(definitions: &Definitions, folder: &Path, draft: &mut Draf
             draft.not_mapped(format!("the limits of user {name}"));
         }
         let lines: BTreeSet<_> = own.iter().flat_map(|grant| grant.lines(definitions, draft)).collect_tree();
+        for exchange in mqtt_exchanges {
+            let needed = own.iter().flat_map(|grant| grant.topic_lines(exchange, definitions, draft));
+            let missing = missing_lines(&needed.collect_tree(), &lines);
+            if !missing.is_empty() {
+                draft.remarks.push(format!(
+                    "decide: user {name}: for the MQTT messages that went through {exchange}, add {missing} to the user's \
+                     lines in the ACL file"
+                ));
+            }
+        }
         rules += &format!("\nuser {name}\n");
         rules.extend(lines.iter().map(|line| format!("{line}\n")));
         taken.push(user);
@@ -76,6 +92,16 @@ pub(super) fn convert(definitions: &Definitions, folder: &Path, draft: &mut Draf
     draft.list("viewers", &viewers);
     draft.text("default_role", Some("none"));
     draft.secrets.extend([passwords, rules]);
+}
+
+/// The `needed` topic lines that the `given` lines lack, as text for a remark.
+fn missing_lines(needed: &BTreeSet<String>, given: &BTreeSet<String>) -> String {
+    let is_given = |line: &str| {
+        let has_all = |right| line.starts_with(right) && given.contains(&format!("{right}#"));
+        given.contains(line) || has_all("topic read ") || has_all("topic write ")
+    };
+    let missing = needed.iter().filter(|line| !is_given(line));
+    missing.map(|line| format!("`{line}`")).collect::<Vec<_>>().join(", ")
 }
 
 /// The user's line of the password file. The error continues a sentence whose subject is the user.
