@@ -179,6 +179,12 @@ export class Charted {
     return [this.tile?.name ?? this.topic, group, this.where, isPlainField(fieldName) ? "" : fieldName].filter(Boolean).join(" ");
   }
 
+  /** The parameters of a query that select its readings. @returns {Query} */
+  get selection() {
+    const { topic, where, tile, id } = this;
+    return tile || id ? { tile: tile?.id ?? id } : { topic, ...(where ? { where } : null) };
+  }
+
   /** The times of its first and last reading. @returns {Span | null} */
   get extent() {
     return this.tile && { from: this.tile.earlier.length > 0 ? 0 : this.tile.first_at_ms, to: this.tile.last_at_ms };
@@ -267,10 +273,8 @@ export class Charted {
 
   /** @param {Query} query @returns {Promise<{time: number, results: (number | string | null)[]}[]>} */
   async #query(query) {
-    const { collection, topic, where, field, tile } = this;
-    /** @type {Query} */
-    const series = tile || this.id ? { tile: tile?.id ?? this.id } : { topic, ...(where ? { where } : null) };
-    const answer = await request(["collections", collection, "query"], { ...series, field, format: "json", ...query });
+    const { collection, field } = this;
+    const answer = await request(["collections", collection, "query"], { ...this.selection, field, format: "json", ...query });
     /** @type {Record<string, number>[]} */
     const rows = await answer.json();
     /** @type {Api.ReadingsGap[]} */

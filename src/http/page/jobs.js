@@ -39,7 +39,6 @@ export async function removeSession(name) {
   if (!(await confirmed(`Remove the session ${name} with its subscriptions and messages? This cannot be undone.`, "Remove"))) return;
   /** @type {Api.SessionRemoved} */
   const { discarded } = await send("DELETE", ["sessions", name]);
-  closeDetails();
   notify(`Removed the session ${name} with ${counted(discarded, "message")}.`);
 }
 

@@ -5,14 +5,12 @@ import { Details } from "./details.js";
 import { dim, fillBar, opener, pill } from "./dom.js";
 import { duration, seconds } from "./format.js";
 import { kick, removeSession } from "./jobs.js";
-import { BINDING_COLUMNS, exchangeName, openClient, queueLink, queuePill, SUBSCRIPTION_COLUMNS } from "./queue.js";
+import { clientLink, queueLink } from "./links.js";
+import { BINDING_COLUMNS, exchangeName, queueState, SUBSCRIPTION_COLUMNS } from "./queue.js";
 import {
   bytesColumn, choice, countColumn, durationColumn, flagColumn, momentColumn, PagedTable, textColumn, userColumn, wordColumn,
 } from "./table.js";
-
-/** @param {string} name @param {{protocol: string, peer: string, connection?: number}} client */
-const clientLink = (name, { protocol, peer, connection }) =>
-  opener(`client ${name || peer}`, () => openClient(protocol, name, connection), name || dim("no name"));
+import { uplinkTable } from "./uplinks.js";
 
 const clientOrder = choice("Order", { name: "by name", rate: "busiest first", newest: "newest first" });
 const clientTable = new PagedTable("client-list", "Client", [clientOrder], [
@@ -85,7 +83,7 @@ const queueOrder = choice("Order", { fill: "fullest first", rate: "busiest first
 const queueTable = new PagedTable("queue-list", "Queue", [queueKind, queueOrder], [
   { label: "name", member: "name", kind: "text", format: (name, { kind }) => queueLink(kind, name) },
   wordColumn("kind", "kind"),
-  { label: "state", member: "state", kind: "word", format: queuePill },
+  { label: "state", member: "state", kind: "word", format: (_, queue) => queueState(queue) },
   countColumn("ready", "ready"),
   countColumn("unacked", "in_flight"),
   countColumn("in/s", "in_per_s"),
@@ -97,7 +95,11 @@ const queueTable = new PagedTable("queue-list", "Queue", [queueKind, queueOrder]
   countColumn("dropped", "dropped"),
 ]);
 
-export const showQueues = () => queueTable.load(["queues"], { kind: queueKind.value, order: queueOrder.value }, "There is no such queue or session.");
+/** @param {Api.Status} state */
+export function showDelivery(state) {
+  uplinkTable.show(state.uplinks, "No uplink is configured. The command gatewayd uplink add NAME URL adds one.");
+  return queueTable.load(["queues"], { kind: queueKind.value, order: queueOrder.value }, "There is no such queue or session.");
+}
 
 const exchangeTable = new PagedTable("exchange-list", "Exchange", [], [
   { label: "name", member: "name", kind: "text", format: name => opener(name ? `exchange ${name}` : "the default exchange", () => openExchange(name), exchangeName(name)) },

@@ -9,7 +9,7 @@ export const awaitsLogin = () => !byId("login").hidden;
 function showForm(isShown) {
   byId("login").hidden = !isShown;
   byId("logout").hidden = !token();
-  for (const id of ["main", "views", "state", "skip"]) byId(id).hidden = isShown;
+  for (const id of ["main", "views", "state", "skip", "search-button"]) byId(id).hidden = isShown;
 }
 
 /** Shows the form. After a login that has ended, the page loads anew, so that the next user finds nothing of the last. */

@@ -1,108 +1,43 @@
-// The frame: header, navigation, and the one loop that refreshes the open view.
+// The frame: the header, and the one loop that refreshes the open view.
 
-import { showAlarmHistory, showAlarms, showMutes, showRules } from "./alarms.js";
 import { callerLabel, forgetCallerAndSchemas, loadSchemas, loadStatus, needsLogin, Refusal } from "./api.js";
-import { showCaptions } from "./captions.js";
 import { closeDetails, showDetails } from "./details.js";
-import { showDisplays } from "./displays.js";
-import { button, byId, element, reason, update } from "./dom.js";
+import { byId, reason } from "./dom.js";
 import { counted, SECOND, seconds, setGatewayTime } from "./format.js";
-import { collectionTable, showDenials, showHealth, showUsers } from "./health.js";
-import { showBindings, showClientErrors, showClients, showDisconnects, showExchanges, showQueues, showSessions, showSubscriptions } from "./lists.js";
 import { askForLogin, awaitsLogin, resumeLogin } from "./login.js";
-import { enterMessages, showFollowed, stopFollowing } from "./messages.js";
-import { showOverview } from "./overview.js";
-import { showPlant } from "./plant.js";
-import { showDrivers, showPolls } from "./polls.js";
+import { stopFollowing } from "./messages.js";
+import { showNavigation, viewAt } from "./navigation.js";
 import { showOutage, showProblems } from "./problems.js";
-import { enterReadings, readingsChart, showReadings } from "./readings.js";
-import { refresh, refreshWanted } from "./refresh.js";
-import { showSites } from "./sites.js";
-import { showRetained, showTree } from "./topics.js";
-import { enterTrace, showTrace } from "./trace.js";
-import { uplinkTable } from "./uplinks.js";
+import { readingsChart } from "./readings.js";
+import { endWait, forgetKept, refresh, refreshWanted, slowly } from "./refresh.js";
+import { startSearch } from "./search.js";
 import { startWall } from "./wall.js";
 
 /** @import { Tone } from "./dom.js" */
 
-/**
- * `id` is that of its element, and its name in the address. `enter` reads the rest of the address.
- * @typedef {{id: string, label?: string, show: (state: Api.Status) => unknown, enter?: (address: URLSearchParams) => void}} View
- */
-
 const REFRESH_MS = 2 * SECOND;
 /** The tiles count as out of date when a refresh takes longer. Other views may wait for a long query. */
 const TILES_PATIENCE_MS = 8 * SECOND;
-/** The headings that a phone always shows. The style sheet hides Sites, except on a central gateway. */
-const PHONE_HEADINGS = 4;
 
-/** The views under each heading of the navigation. @type {Record<string, View[]>} */
-const HEADINGS = {
-  Plant: [
-    { id: "plant", label: "Tiles", show: showPlant },
-    { id: "captions", label: "Names and units", show: showCaptions },
-    { id: "displays", label: "Wall displays", show: showDisplays },
-  ],
-  Sites: [{ id: "sites", show: showSites }],
-  Readings: [{ id: "readings", show: showReadings, enter: enterReadings }],
-  Alarms: [
-    { id: "alarms", label: "Open", show: showAlarms },
-    { id: "history", label: "History", show: showAlarmHistory },
-    { id: "mutes", label: "Mutes", show: showMutes },
-    { id: "rules", label: "Rules", show: showRules },
-  ],
-  Overview: [{ id: "overview", show: showOverview }],
-  Topics: [
-    { id: "topics", label: "Tree", show: showTree },
-    { id: "retained", label: "Retained", show: showRetained },
-    { id: "trace", label: "Trace", show: showTrace, enter: enterTrace },
-    { id: "messages", label: "Publish and follow", show: showFollowed, enter: enterMessages },
-  ],
-  Clients: [
-    { id: "clients", label: "Connected", show: showClients },
-    { id: "sessions", label: "Sessions", show: showSessions },
-    { id: "subscriptions", label: "Subscriptions", show: showSubscriptions },
-    { id: "disconnects", label: "Disconnects", show: showDisconnects },
-    { id: "errors", label: "Errors", show: showClientErrors },
-    { id: "polls", label: "Modbus polls", show: showPolls },
-    { id: "drivers", label: "Drivers", show: showDrivers },
-  ],
-  Queues: [
-    { id: "queues", label: "Queues", show: showQueues },
-    { id: "exchanges", label: "Exchanges", show: showExchanges },
-    { id: "bindings", label: "Bindings", show: showBindings },
-  ],
-  Collections: [{ id: "collections", show: state => collectionTable.show(state.collections, "There is no collection.") }],
-  Uplinks: [{ id: "uplinks", show: state => uplinkTable.show(state.uplinks, "No uplink is configured. An [uplink.NAME] table adds one.") }],
-  Access: [{ id: "denials", label: "Denials", show: showDenials }, { id: "users", label: "Users", show: showUsers }],
-  Health: [{ id: "health", show: showHealth }],
-};
-const VIEWS = Object.values(HEADINGS).flat();
-
-let [view] = VIEWS;
-
-/** @param {string} id @param {string} label @param {boolean} isCurrent */
-const link = (id, label, isCurrent) => element("a", { href: `#view=${id}`, ...(isCurrent ? { "aria-current": "page" } : null) }, label);
-
-/** On a phone, the style sheet shows only the first headings until this button is pressed. */
-function moreButton() {
-  return button({ id: "more", class: "link", "aria-expanded": "false" }, () => {
-    byId("more").ariaExpanded = String(byId("more").ariaExpanded !== "true");
-  }, "More");
-}
+let view = viewAt(new URLSearchParams());
+/** Counts the changes of address, so that the answer for a view that was left does not end the loading of the next. */
+let visit = 0;
 
 function navigate() {
   const address = new URLSearchParams(location.hash.slice(1));
-  // The address of a chart need not name its view.
-  const wanted = address.get("view") ?? (address.has("topic") ? "readings" : "");
-  view = VIEWS.find(({ id }) => id === wanted) ?? VIEWS[0];
+  const before = view;
+  view = viewAt(address);
   stopFollowing();
   closeDetails();
-  for (const { id } of VIEWS) byId(id).hidden = id !== view.id;
-  const siblings = Object.values(HEADINGS).find(views => views.includes(view)) ?? [];
-  const headings = Object.entries(HEADINGS).map(([heading, views]) => link(views[0].id, heading, views === siblings));
-  update(byId("views"), [...headings.slice(0, PHONE_HEADINGS), moreButton(), ...headings.slice(PHONE_HEADINGS)]);
-  update(byId("parts"), siblings.flatMap(({ id, label }) => (label ? link(id, label, id === view.id) : [])));
+  const isNew = visit++ === 0 || view !== before || view.listedIn !== undefined;
+  if (isNew) {
+    // The link that led here is about to be hidden, and would take the keyboard's position with it.
+    if (visit > 1 && !document.activeElement?.closest("nav")) byId("main").focus({ preventScroll: true });
+    scrollTo(0, 0);
+    byId("main").ariaBusy = "true";
+  }
+  showNavigation(view);
+  byId("main").dataset.view = view.id;
   byId("skip").textContent = view.id === "readings" ? "Skip to the chart" : "Skip to the content";
   view.enter?.(address);
   refresh();
@@ -130,14 +65,23 @@ function showFrame({ id, version, uptime_s: uptime, healthy, lost, drops, proble
   showProblems(problems, incidents, view.id === "health");
 }
 
-async function refreshOnce() {
+async function freshStatus() {
   const state = await loadStatus();
-  byId("caller").textContent = callerLabel();
   setGatewayTime(state.clock.now_ms);
+  return state;
+}
+
+async function refreshOnce() {
+  const shown = visit;
+  // Home stays open all day. Its tiles ask for a new status when their alarms change.
+  const state = await (view.id === "plant" ? slowly("status", freshStatus) : freshStatus());
+  byId("caller").textContent = callerLabel();
   showFrame(state);
   // Tiles explain no member of a document.
   if (view.id !== "plant") await loadSchemas();
-  if (!(await showDetails(state))) await view.show(state);
+  const isLoading = byId("main").ariaBusy === "true";
+  if (!(await showDetails(state)) || isLoading) await view.show(state);
+  if (shown === visit) byId("main").ariaBusy = "false";
   byId("connection").textContent = "live";
   byId("main").classList.remove("outdated");
 }
@@ -146,6 +90,7 @@ async function refreshOnce() {
 function showFailure(error) {
   // The gateway may come back as another version, or with another role for this user.
   forgetCallerAndSchemas();
+  forgetKept();
   const state = needsLogin(error) ? "not logged in" : error instanceof Refusal && error.status === 403 ? "not allowed" : "no answer";
   if (!needsLogin(error)) return showOutdated(state, reason(error));
   byId("connection").textContent = state;
@@ -157,6 +102,8 @@ function showOutdated(state, why) {
   byId("connection").textContent = state;
   showState("bad", state);
   byId("main").classList.add("outdated");
+  // A page would still show the last device, queue or uplink. A list needs its controls, since a search may be the cause.
+  if (!view.listedIn) byId("main").ariaBusy = "false";
   showOutage(why, "The figures below are out of date. The page keeps trying.");
 }
 
@@ -167,7 +114,7 @@ async function keepRefreshing() {
     const overdue = setTimeout(() => view.id === "plant" && showOutdated("no answer", "The gateway does not answer."), TILES_PATIENCE_MS);
     if (!document.hidden && !awaitsLogin()) await refreshOnce().catch(showFailure);
     clearTimeout(overdue);
-    const timer = setTimeout(refresh, REFRESH_MS);
+    const timer = setTimeout(endWait, REFRESH_MS);
     await wanted;
     clearTimeout(timer);
   }
@@ -175,6 +122,7 @@ async function keepRefreshing() {
 
 function startConsole() {
   resumeLogin();
+  startSearch();
   byId("skip").onclick = () => (view.id === "readings" ? readingsChart : byId("main")).focus();
   document.addEventListener("visibilitychange", () => refresh());
   navigate();

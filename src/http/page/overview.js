@@ -1,10 +1,11 @@
-// The overview: the path from devices through queues and collections to uplinks, the last hour's rates, alarms and flash.
+// The traffic: the rates from the devices to queues, collections and uplinks, the last hour's rates, alarms and flash.
 
 import { ALARM_COLUMNS } from "./alarms.js";
 import { get, meaning } from "./api.js";
 import { Chart } from "./chart.js";
 import { byId, element, fillBar, pill, swatch, update } from "./dom.js";
 import { bytes, count, counted, MINUTE, now, rate, SECOND, total } from "./format.js";
+import { slowly } from "./refresh.js";
 import { ageColumn, Figures, figuresOf, Table } from "./table.js";
 import { uplinkPill } from "./uplinks.js";
 
@@ -86,7 +87,7 @@ function showFlash(state, minutes) {
 /** @param {Api.Status} state */
 export async function showOverview(state) {
   /** @type {Api.Overview} */
-  const overview = await get(["overview"]);
+  const overview = await slowly("overview", () => get(["overview"]));
   showPath(state, overview);
   showRates(overview.minutes);
   const { newest, raised, silent } = state.alarms;

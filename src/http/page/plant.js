@@ -1,4 +1,4 @@
-// The first page: the open alarms as sentences, and a tile for each series, by group.
+// Home below its summary: the open alarms as sentences, and a tile for each series, by group.
 
 import { alarmLine } from "./alarms.js";
 import { get, needsLogin, Refusal, request } from "./api.js";
@@ -6,8 +6,10 @@ import { editButton } from "./captions.js";
 import { chartAddress, LIMITS_RULE } from "./charted.js";
 import { attempt, button, byId, dim, element, keepingFocus, typedById, update } from "./dom.js";
 import { count, counted, hasConsumption, MINUTE, now } from "./format.js";
+import { loadLists, showSummary } from "./home.js";
 import { groupLimitsButton } from "./limits.js";
 import { openReport } from "./record.js";
+import { forgetKept, SLOW_MS, slowly } from "./refresh.js";
 import { loadSetpoints, setButton } from "./setpoints.js";
 import { PAGE_ROWS, position } from "./table.js";
 import { tileElement } from "./tile.js";
@@ -34,6 +36,10 @@ let wantedState = "";
 let lines = new Map();
 let linesAt = 0;
 let linesStartMs = 0;
+/** The counts of the last answer. When they change, so have the alarms, the problems or the devices. */
+let knownCounts = "";
+/** Whether the access rules hide tiles from the user, whatever the search is. */
+let hidesTiles = false;
 
 /** @param {number} to */
 function turnTo(to) {
@@ -56,7 +62,9 @@ async function loadTiles() {
     return loadTiles();
   }
   if (wantsLines) [lines, linesAt, linesStartMs] = [new Map(answer.tiles.map(tile => [tile.id, tile])), now(), answer.line_start_ms];
-  if (answer.tiles.some(({ id, main }) => main && typeof main.value !== "string" && !lines.get(id)?.line)) linesAt = 0;
+  // A new tile gets its line at once. One that came without a line may never have one, so it waits.
+  const lacking = answer.tiles.filter(({ id, main }) => main && typeof main.value !== "string" && !lines.get(id)?.line);
+  if (lacking.some(({ id }) => !lines.has(id) || now() - linesAt > SLOW_MS)) linesAt = 0;
   return { ...answer, denied: Number(response.headers.get("X-Hidden-Count")) };
 }
 
@@ -124,7 +132,7 @@ async function showOpenAlarms({ newest, raised, silent }) {
   // Sensors that fall silent together must not push a warm freezer off the page.
   const lacksRaised = raised > newest.length - silences.length;
   /** @type {Api.Alarm[]} */
-  const open = lacksRaised ? [...(await get(["alarms"], { state: "raised", limit: PAGE_ROWS })), ...silences] : newest;
+  const open = lacksRaised ? [...(await slowly("raised", () => get(["alarms"], { state: "raised", limit: PAGE_ROWS }))), ...silences] : newest;
   /** @type {HTMLElement[]} */
   const shown = open.toSorted((a, b) => urgency(b) - urgency(a)).slice(0, alarmsMax()).map(alarmLine);
   const more = raised + silent - shown.length;
@@ -136,7 +144,13 @@ async function showOpenAlarms({ newest, raised, silent }) {
 export async function showPlant(state) {
   await showOpenAlarms(state.alarms);
   // A gateway whose collections cannot be read still has its alarms and problems to show.
-  const answer = await loadTiles().catch(error => (error instanceof Refusal && !needsLogin(error) ? error : Promise.reject(error)));
+  const [answer, lists] = await Promise.all([
+    loadTiles().catch(error => (error instanceof Refusal && !needsLogin(error) ? error : Promise.reject(error))),
+    loadLists(),
+  ]);
+  const isFiltered = Boolean(search.value || groupChoice.value || wantedState);
+  if (!(answer instanceof Refusal)) hidesTiles = answer.denied > 0 || (isFiltered && hidesTiles);
+  showSummary(state, lists, hidesTiles);
   if (answer instanceof Refusal) {
     byId("tiles").replaceChildren();
     byId("welcome").hidden = true;
@@ -147,11 +161,13 @@ export async function showPlant(state) {
   await loadSetpoints();
   showFilters(answer);
   showGroups(answer);
-  const isFiltered = Boolean(search.value || groupChoice.value || wantedState);
+  const counts = [answer.total, answer.alarms, answer.stale, answer.unwatched].join();
+  if (knownCounts && counts !== knownCounts) forgetKept();
+  knownCounts = counts;
   byId("no-tiles").textContent = absenceText(answer, isFiltered);
   byId("no-tiles").hidden = !byId("no-tiles").textContent;
   const isEmpty = answer.total + answer.denied === 0 && !isFiltered;
-  showWelcome(isEmpty, state.listeners);
+  showWelcome(isEmpty, state, answer.tiles, lists.queues);
   // The tiles are up to date even if this hint cannot be had.
   await showUnstored(isEmpty).catch(() => {});
 }

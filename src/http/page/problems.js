@@ -3,6 +3,7 @@
 import { roleButton } from "./api.js";
 import { button, byId, element, prose, update } from "./dom.js";
 import { acknowledgeLosses, acknowledgeSite, forgetSite, purge, removeSession } from "./jobs.js";
+import { queueLink, uplinkLink } from "./links.js";
 import { acknowledgeSetpoint } from "./setpoints.js";
 import { testUplink } from "./uplinks.js";
 import { resolveUnwatched } from "./watching.js";
@@ -29,6 +30,13 @@ const openKeys = new Set();
 /** A problem stays the same while the figures in its sentence change. @param {Api.Problem} problem */
 const keyOf = ({ name, about, what }) => `${name} ${about} ${what.replaceAll(/\d+/gu, "")}`;
 
+/** The link to the page of the queue or the uplink that has the problem. @param {Api.Problem} problem */
+function subjectLink({ name, subject, about }) {
+  if (["", "*"].includes(about)) return null;
+  if (name.startsWith("uplink_")) return uplinkLink(about, "Open");
+  return subject === "queue" && /^(?:queue|consumer)_/u.test(name) ? queueLink("", about, "Open") : null;
+}
+
 /** @param {Api.Problem} problem */
 function problemLine(problem) {
   const { subject, critical, what, advice, remedies, since_ms: since } = problem;
@@ -43,7 +51,7 @@ function problemLine(problem) {
   });
   const heading = button({ class: "link", "aria-expanded": String(isOpen), "data-key": key }, toggle, sentence);
   const cure = isOpen ? element("span", { class: "dim" }, `Since ${new Date(since).toLocaleString()}: `, prose(advice)) : null;
-  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, cure, ...buttons);
+  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, cure, subjectLink(problem), ...buttons);
 }
 
 /** @param {Api.Incident} incident */
@@ -60,7 +68,7 @@ function incidentLine({ uplink, critical, what, spool, advice, remedies, since_m
   // Acknowledging ends the suggestion of a replay, so it is offered only beside that advice.
   const losses = remedies.filter(({ action }) => action === "acknowledge_losses").map(({ name }) => name);
   if (isOpen && losses.length > 0) buttons.push(roleButton("operator", "Acknowledge", uplink, () => acknowledgeLosses(...losses)));
-  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, details, ...buttons);
+  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, details, uplinkLink(uplink, "Open"), ...buttons);
 }
 
 /** A loss that is not serious comes after the other problems of its severity. @param {Api.Problem} problem */

@@ -1,20 +1,24 @@
-// The details of a client or a queue. An MQTT client has a session, which is a queue, so one dialog shows whichever parts exist.
+// The page of a client or a queue. An MQTT client has a session, which is a queue, so one page shows whichever parts exist.
 
 import { findRow, get, meaning, roleButton } from "./api.js";
 import { Chart } from "./chart.js";
-import { Details } from "./details.js";
-import { byId, dim, element, opener, pill, swatch, update } from "./dom.js";
-import { bytes, count, duration, localTime, NONE, now, SECOND, seconds, shortened, words } from "./format.js";
+import { byId, dim, element, pill, prose, swatch, update } from "./dom.js";
+import { bytes, count, duration, localTime, NONE, now, SECOND, seconds, shortened, withoutOverrides, words } from "./format.js";
 import { kick, move, purge, removeSession } from "./jobs.js";
+import { clientLink, deviceLink, queueLink, uplinkLink } from "./links.js";
+import { slowly } from "./refresh.js";
+import { spoolOwner, stallText } from "./sentence.js";
 import {
-  bytesColumn, countColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, payloadColumn, Table, textColumn, topicColumn,
+  bytesColumn, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, payloadColumn, Table, textColumn, topicColumn,
+  userColumn, wordColumn,
 } from "./table.js";
 
 /** @import { Column, Figure } from "./table.js" */
 
 /**
- * `kind` is that of a queue, or `client` for a client without a session. `connection` tells clients of one name apart.
- * @typedef {{kind: string, name: string, connection?: number}} Subject
+ * `kind` is that of a queue, `client` for a client without a session, or empty if it is not known.
+ * `peer` tells clients of one name apart.
+ * @typedef {{kind: string, name: string, peer?: string}} Subject
  */
 
 const PEEKED_MAX = 20;
@@ -29,11 +33,11 @@ const stacked = (...texts) => element("span", {}, ...texts.map(text => element("
 /** @param {string} name */
 export const exchangeName = name => name || dim("default");
 
-/** @param {string} state of a queue */
-export const queuePill = state => (state === "ok" ? dim(state) : pill(state === "dropping" ? "bad" : "warn", state));
-
-/** @param {string} kind @param {string} name */
-export const queueLink = (kind, name) => opener(`${kind} ${name}`, () => openQueue(kind, name), name);
+/** @param {Api.Queue} queue */
+export function queueState(queue) {
+  if (queue.state !== "ok") return pill(queue.state === "dropping" ? "bad" : "warn", queue.state);
+  return stallText(queue, now()) ? pill("warn", "stalled") : dim("ok");
+}
 
 /** @type {Column<Api.Subscription>[]} */
 export const SUBSCRIPTION_COLUMNS = [
@@ -51,10 +55,17 @@ export const BINDING_COLUMNS = [
   { label: "headers", member: "headers", kind: "text", format: headers => headers.join(", ") || null },
 ];
 
-const queueDetails = new Details("queue", showSubject);
 const FIGURES = new Map(["its-connection", "its-session", "its-queue", "its-disconnect"].map(id => [id, new Figures(id)]));
 const subscriptionTable = new PagedTable("its-subscriptions", "Subscription", [], SUBSCRIPTION_COLUMNS);
 const bindingTable = new PagedTable("its-bindings", "Binding", [], BINDING_COLUMNS.filter(column => column.label !== "to"));
+const consumerTable = new Table("its-consumers", "QueueConsumer", [
+  { label: "client", member: "client_identifier", kind: "text", format: consumerName },
+  userColumn("user", "user_name"),
+  wordColumn("protocol", "protocol"),
+  textColumn("address", "peer"),
+  countColumn("unacked", "in_flight"),
+  durationColumn("held for", "held_ms"),
+]);
 const queueChart = new Chart("queue-chart");
 const peekTable = new Table("peeked", "QueuedMessage", [
   topicColumn("topic", "address"),
@@ -71,17 +82,20 @@ const peekTable = new Table("peeked", "QueuedMessage", [
 /** @type {Subject} */
 let subject = { kind: "queue", name: "" };
 
-/** @param {string} kind @param {string} name @param {number} [connection] */
-export function openQueue(kind, name, connection) {
-  subject = { kind, name, connection };
-  for (const id of [...FIGURES.keys(), "its-subscriptions", "its-bindings", "its-history", "peeked"]) byId(id).hidden = true;
+/** @param {URLSearchParams} address */
+export function enterQueue(address) {
+  const kind = ["queue", "stream", "session", "collection", "client"].find(one => one === address.get("kind")) ?? "";
+  subject = { kind, name: address.get("name") ?? "", peer: address.get("peer") ?? undefined };
+  byId("peeked").hidden = true;
   subscriptionTable.reset();
   bindingTable.reset();
-  queueDetails.open(`${kind} ${name}`);
 }
 
-/** @param {string} protocol @param {string} name @param {number} [connection] */
-export const openClient = (protocol, name, connection) => openQueue(/^mqtt/iu.test(protocol) ? "session" : "client", name, connection);
+/** @param {string} name @param {Api.QueueConsumer} consumer */
+function consumerName(name, { protocol, peer }) {
+  if (peer === null) return name || dim(protocol === "uplink" ? "an uplink" : "an HTTP worker");
+  return subject.kind === "session" ? name : clientLink(name, { protocol, peer });
+}
 
 /** @template Part @param {string} id @param {Part | undefined} part @param {(part: Part) => Figure[]} figures */
 function showPart(id, part, figures) {
@@ -115,25 +129,18 @@ function sessionFigures(session) {
   ];
 }
 
-/** @param {Api.QueueConsumer} consumer */
-function consumerLine({ client_identifier: client, user_name: user, peer, protocol, in_flight: held, held_ms: heldMs }) {
-  const name = shortened([client, user, peer ?? protocol].filter(Boolean).join(", "), 200);
-  return held > 0 ? `${name}: ${count(held)} unacked for ${duration(heldMs)}` : name;
-}
-
 /** @param {Api.Queue} queue */
 function queueFigures(queue) {
   const figure = figuresOf("Queue", queue);
   return [
-    figure("state", "state", queuePill),
+    figure("state", "state", () => queueState(queue)),
     figure("ready", "ready", count),
     figure("unacked", "in_flight", count),
     figure("size", "bytes", bytes),
     figure("fill", "fill_percent", percent => `${percent} %`),
     figure("oldest", "oldest_ms", duration),
     figure("consumers", "consumers", count),
-    figure("taken by", "consumer_clients", clients => (clients.length > 0 ? stacked(...clients.map(consumerLine)) : NONE)),
-    figure("last ack", "last_acknowledged_at_ms", time => (time === null ? NONE : localTime(time))),
+    figure("last acknowledgement", "last_acknowledged_at_ms", time => (time === null ? "none since the start" : localTime(time))),
     figure("when full", "overflow", words),
     figure("dropped", "dropped", count),
   ];
@@ -146,15 +153,15 @@ function disconnectFigures(disconnect) {
 }
 
 /** Asks for all parts of a subject. Any of them may be gone. @param {Subject} wanted */
-async function partsOf({ kind, name, connection }) {
+async function partsOf({ kind, name, peer }) {
   const isClient = kind === "session" || kind === "client";
   const search = { search: name, order: "name" };
   /** @param {Api.Client} one */
-  const isItsClient = one => (kind === "session" ? one.client_identifier === name && /^mqtt/iu.test(one.protocol) : one.connection === connection);
+  const isItsClient = one => one.client_identifier === name && /^mqtt/iu.test(one.protocol) === (kind === "session") && (peer ?? one.peer) === one.peer;
   const [client, session, queue, disconnects] = await Promise.all([
     isClient ? findRow(["clients"], search, isItsClient) : undefined,
     kind === "session" ? findRow(["sessions"], search, (/** @type {Api.Session} */ one) => one.client_identifier === name) : undefined,
-    kind === "client" ? undefined : findRow(["queues"], { ...search, kind }, (/** @type {Api.Queue} */ one) => one.name === name),
+    kind === "client" ? undefined : findRow(["queues"], { ...search, kind: kind || "messages" }, (/** @type {Api.Queue} */ one) => one.name === name),
     /** @type {Promise<Api.Disconnect[]> | []} */ (isClient && name ? get(["disconnects"], { client: name }) : []),
   ]);
   return { client, session, queue, disconnect: disconnects.at(0) };
@@ -186,32 +193,67 @@ async function showHistory({ kind, name }) {
   queueChart.show(lines, { from: Math.min(minutes[0].start_at_ms, now() - SECOND), to: now() });
 }
 
-async function showSubject() {
+/** The uplink or the device that a queue or a session belongs to. @param {Subject} wanted @param {Api.Status} state */
+async function ownerLink({ kind, name }, { uplinks }) {
+  const uplink = uplinks.find(one => kind === "queue" && (one.name === spoolOwner(name) || `${one.name}.unroutable` === name));
+  if (uplink) return element("p", {}, "It belongs to the uplink ", uplinkLink(uplink.name), ".");
+  /** @type {Api.DeviceDetails | null} */
+  const found = kind === "session" ? await get(["devices", name]).catch(() => null) : null;
+  return found?.client_identifier === name ? element("p", {}, "It is the client of the device ", deviceLink(found.device.name), ".") : null;
+}
+
+/** What holds the queue up, in words. @param {Api.Queue} queue @param {Api.Status} state */
+function troubles(queue, { problems }) {
+  const { name, kind, ready, consumer_clients: consumers } = queue;
+  const stall = stallText(queue, now());
+  const isUnattended = ready > 0 && consumers.length === 0 && kind !== "stream" && !spoolOwner(name);
+  const own = problems.filter(({ subject: area, about }) => ["queue", "loss"].includes(area) && about === name);
+  return [
+    ...(stall ? [element("p", {}, withoutOverrides(stall), " If it hangs, restart it: its unacknowledged messages are then delivered again.")] : []),
+    ...(isUnattended ? [element("p", {}, "Messages wait, and no consumer is connected.")] : []),
+    ...own.map(({ what, advice }) => element("p", {}, what, ": ", prose(advice))),
+  ];
+}
+
+/** @param {Api.Status} state @returns {Promise<void>} */
+export async function showQueue(state) {
   const shown = subject;
   const { kind, name } = shown;
   const { client, session, queue, disconnect } = await partsOf(shown);
   if (shown !== subject) return;
+  if (!kind && queue) {
+    subject = { kind: queue.kind, name };
+    return showQueue(state);
+  }
+
   const purgeShown = async () => {
     await purge(kind, name);
     if (!byId("peeked").hidden) await peek(shown);
   };
-  const isSpool = kind === "queue" && name.startsWith("amq.uplink.");
-  queueDetails.offer(
+  const isSpool = kind === "queue" && spoolOwner(name) !== undefined;
+  update(byId("queue-actions"), [
     queue && roleButton("operator", "Peek", name, () => peek(shown)),
     queue && moveButton(name),
     queue && !isSpool && roleButton("operator", "Purge", name, purgeShown),
     session && roleButton("operator", "Remove session", name, () => removeSession(name)),
     client && roleButton("operator", "Kick", name || client.peer, () => kick(client)),
-  );
+  ].flatMap(action => action || []));
+  update(byId("queue-name"), [dim(`${kind || "queue"} `), new Text(withoutOverrides(name))]);
+  const owner = await slowly("owner", () => ownerLink(shown, state));
+  if (shown !== subject) return;
+  const absence = client || queue ? [] : [element("p", {}, disconnect ? "It is not connected." : "It does not exist any more, or the access rules hide it from you.")];
+  update(byId("queue-verdict"), [...absence, ...(queue ? troubles(queue, state) : []), ...(owner ? [owner.cloneNode(true)] : [])]);
   showPart("its-connection", client, connectionFigures);
   showPart("its-session", session, sessionFigures);
   showPart("its-queue", queue, queueFigures);
   showPart("its-disconnect", disconnect, disconnectFigures);
+  consumerTable.show(queue?.consumer_clients ?? [], "No consumer is connected.");
+  byId("its-consumers").hidden = byId("its-history").hidden = !queue;
   byId("its-subscriptions").hidden = !session;
   byId("its-bindings").hidden = !queue || kind === "session" || kind === "collection";
-  byId("its-history").hidden = !queue;
-  if (!client && !queue && !disconnect) throw new Error(`The ${kind} ${name} is gone.`);
-  if (session) await subscriptionTable.load(["subscriptions"], { client: name }, "It has no subscriptions.", "operator");
-  if (!byId("its-bindings").hidden) await bindingTable.load(["bindings"], { queue: name }, "Only its name leads to it.", "operator");
-  if (queue) await showHistory(shown);
+  await slowly(`queue ${Boolean(queue)}`, async () => {
+    if (session) await subscriptionTable.load(["subscriptions"], { client: name }, "It has no subscriptions.", "operator");
+    if (!byId("its-bindings").hidden) await bindingTable.load(["bindings"], { queue: name }, "Only its name leads to it.", "operator");
+    if (queue) await showHistory(shown);
+  });
 }

@@ -4,18 +4,21 @@ import { alarmPill } from "./alarms.js";
 import { editButton } from "./captions.js";
 import { Chart } from "./chart.js";
 import { Charted, forgetTiles } from "./charted.js";
-import { attempt, button, byId, dim, element, keepingFocus, pill, reason, swatch, toggleChip, topicText, typedById, update } from "./dom.js";
+import { attempt, button, byId, dim, element, keepingFocus, notify, pill, reason, swatch, toggleChip, topicText, typedById, update } from "./dom.js";
 import { age, counted, DAY, duration, hasConsumption, HOUR, isPlainField, localTime, now, parseDuration, quantity, SECOND, sensorText, shortened, total } from "./format.js";
+import { deviceLink } from "./links.js";
 import { SERIES_MAX } from "./plot.js";
 import { openRecord } from "./record.js";
 import { fitTogether, periodStart, rangeOf, timeStep } from "./scales.js";
-import { savePoints, saveUse } from "./spreadsheet.js";
+import { savePoints, saveReadings, saveUse } from "./spreadsheet.js";
 import { choice, PagedTable } from "./table.js";
 
 /** @import { Line } from "./plot.js" */
 /** @import { Span } from "./scales.js" */
 
 const POINTS_MAX = 400;
+/** The spans that have a button. */
+const SPANS = { "1h": "1 hour", "6h": "6 hours", "1d": "1 day", "7d": "7 days", "30d": "30 days" };
 const AMOUNT_FORMS = { line: "values", day: "daily sum", month: "monthly sum" };
 const NUMBER_FORMS = { line: "values", day: "daily consumption", month: "monthly consumption" };
 const STATE_FORMS = { band: "states", day: "daily hours", month: "monthly hours" };
@@ -154,6 +157,8 @@ function useWholePage(isWhole) {
 export function enterReadings(address) {
   if (!address.has("topic")) return charted ? rememberChart() : undefined;
   charted = Charted.allIn(address).slice(0, SERIES_MAX);
+  readingsChart.show([], readingsChart.span);
+  byId("said").textContent = "Loading the chart…";
   useWholePage(address.get("page") === "whole");
   revealsChart = address.has("tile") || isWholePage;
   latestTable.search = address.get("search") ?? "";
@@ -224,7 +229,7 @@ function showLegend(all) {
     const { label, tile } = series;
     const remove = button({ class: "chip", "aria-label": `Remove ${label}` }, () => toggleSeries(series), swatch(index), topicText(label), dim(" ×"));
     const record = tile && button({ class: "link", "aria-label": `Monthly record of ${tile.name}` }, () => openRecord(tile), "Monthly record");
-    return element("span", {}, remove, ...formButtons(series), panelButton(series, all), record);
+    return element("span", {}, remove, ...formButtons(series), panelButton(series, all), record, tile && deviceLink(tile.topic, "Device"));
   });
   keepingFocus(byId("legend"), () => update(byId("legend"), entries));
   byId("save-use").hidden = !all.some(series => series.period);
@@ -250,8 +255,22 @@ function explanation(all, lines, span, everyMs) {
   ].filter(Boolean).join(" ");
 }
 
+function showSpanButtons() {
+  update(byId("span-buttons"), Object.entries(SPANS).map(([span, text]) => button({ "aria-pressed": String(!fixedSpan && spanInput.value === span) }, () => {
+    spanInput.value = span;
+    fixSpan(null);
+  }, text)));
+}
+
+async function exportReadings() {
+  if (!charted?.length) throw new Error("Pick a value first.");
+  notify("The readings are being fetched. The browser saves one file for each sensor.");
+  await saveReadings(charted, readingsChart.lines, readingsChart.span);
+}
+
 /** @param {Charted[]} all */
 async function showChart(all) {
+  showSpanButtons();
   for (const series of all) series.hasNamesake = all.some(({ tile }) => tile?.name === series.tile?.name && tile?.id !== series.tile?.id);
   const span = chartSpan(all);
   const [everyMs, lines] = [timeStep(span, POINTS_MAX), /** @type {Line[]} */ ([])];
@@ -287,14 +306,17 @@ function offerCollections(collections) {
 /** @param {Api.Status} state */
 export async function showReadings({ collections, alarms }) {
   offerCollections(collections);
-  if (collections.length === 0) return latestTable.show([], "There is no collection. An [ingest.NAME] table makes one.");
+  if (collections.length === 0) {
+    byId("said").textContent = "";
+    return latestTable.show([], "There is no collection. An [ingest.NAME] table makes one.");
+  }
   // The sentences are left out, since they change with every reading.
   const openAlarms = [alarms.raised, alarms.silent, ...alarms.newest.map(alarm => alarm.time_ms)].join();
   if (knownAlarms !== openAlarms) forgetTiles();
   knownAlarms = openAlarms;
   // A chart whose series cannot be found says so itself, below.
   for (const series of charted ?? []) await series.describe().catch(() => {});
-  const whenEmpty = "No readings yet. The view Plant has a command that sends the first one.";
+  const whenEmpty = "No readings yet. Home has a command that sends the first one.";
   const query = { collection: collectionChoice.value, order: latestOrder.value, hidden: true, lines: false };
   const tiles = await latestTable.load(["tiles"], query, whenEmpty);
   if (charted === null) {
@@ -319,4 +341,6 @@ byId("whole-page").onclick = () => attempt(() => {
 });
 byId("zoom-out").onclick = () => readingsChart.zoom(2);
 byId("csv").onclick = () => savePoints(readingsChart.lines);
+byId("export").onclick = () => attempt(exportReadings);
+latestTable.show([], "Loading…");
 byId("save-use").onclick = () => saveUse(readingsChart.lines);

@@ -1,9 +1,12 @@
-// What a chart shows, as CSV.
+// What a chart shows, and the readings behind it, as CSV.
 
+import { request } from "./api.js";
 import { save } from "./dom.js";
 import { brief, csvCell, isoTime } from "./format.js";
 import { periodName } from "./scales.js";
 
+/** @import { Charted } from "./charted.js" */
+/** @import { Span } from "./scales.js" */
 /** @import { Line } from "./plot.js" */
 
 /** @typedef {{name: string, values: Map<number, string | number | undefined>}} Column */
@@ -24,6 +27,25 @@ function saveRows(rows, separator, name) {
 /** A file of lines that lack readings says so in its name. @param {string} name @param {Line[]} lines */
 const fileName = (name, lines) => (lines.some(line => line.gaps?.length || line.cuts?.length) ? `${name}-incomplete` : name);
 
+const usesDecimalComma = () => (0.5).toLocaleString().includes(",");
+
+/**
+ * Every stored reading of the span, in one file for each sensor, with local times and the separators of `saveUse`.
+ * @param {Charted[]} all @param {Line[]} lines of each @param {Span} span
+ */
+export async function saveReadings(all, lines, span) {
+  const { timeZone: zone } = Intl.DateTimeFormat().resolvedOptions();
+  const format = { format: "csv", dates: true, captions: true, bom: true, zone, ...(usesDecimalComma() ? { separator: ";", decimal: "," } : null) };
+  const sensors = new Map(all.map((series, at) => [JSON.stringify([series.collection, series.selection]), { series, line: lines.at(at) }]));
+  for (const { series, line } of sensors.values()) {
+    const query = { ...series.selection, since: isoTime(span.from), until: isoTime(span.to), ...format };
+    // A month of readings takes longer than other requests may.
+    const answer = await request(["collections", series.collection, "query"], query, { signal: null });
+    const name = (series.tile?.name ?? series.topic).replaceAll(/[^\p{L}\d]+/gu, "-").slice(0, 80);
+    save(await answer.blob(), `${document.title}-${answer.headers.has("X-Incomplete") ? `${name}-incomplete` : fileName(name, line ? [line] : [])}.csv`);
+  }
+}
+
 /** All points, with times in UTC. @param {Line[]} lines */
 export function savePoints(lines) {
   const columns = lines.flatMap(line => {
@@ -38,7 +60,7 @@ export function savePoints(lines) {
 export function saveUse(lines) {
   const bars = lines.filter(line => line.period);
   const period = bars[0]?.period ?? "day";
-  const hasDecimalComma = (0.5).toLocaleString().includes(",");
+  const hasDecimalComma = usesDecimalComma();
   const columns = bars.map(line => column(line, "", "value"));
   /** @param {unknown} value */
   const cell = value => (typeof value === "number" ? brief(value).replace(".", hasDecimalComma ? "," : ".") : "");

@@ -82,7 +82,7 @@ export class Figures {
 export const figuresOf = (schema, part) => (label, member, format) => ({ label, meaning: meaning(schema, member), value: format(part[member]) });
 
 /** @param {Element} parent */
-const enabledButtons = parent => [...parent.querySelectorAll("button")].filter(one => !one.disabled);
+const enabledButtons = parent => /** @type {HTMLElement[]} */ ([...parent.querySelectorAll("button:enabled, a")]);
 
 /** A column without a label holds buttons. @param {{label: string, kind: CellKind, meaning: string}} term */
 const columnHeading = term =>
@@ -104,10 +104,10 @@ export class Table {
     this.#body.onkeydown = event => this.#key(event);
   }
 
-  /** Arrow keys move between the buttons of a table, and Tab leaves it, however long it is. @param {KeyboardEvent} event */
+  /** Arrow keys move between the buttons and links of a table, and Tab leaves it, however long it is. @param {KeyboardEvent} event */
   #key(event) {
     const [buttons, focused] = [enabledButtons(this.#body), document.activeElement];
-    if (!(focused instanceof HTMLButtonElement) || event.ctrlKey || event.metaKey || event.altKey) return;
+    if (!(focused instanceof HTMLElement) || event.ctrlKey || event.metaKey || event.altKey) return;
     // The browser then moves on from the first or the last button.
     if (event.key === "Tab") return buttons.at(event.shiftKey ? 0 : -1)?.focus({ preventScroll: true });
     const rows = [...this.#body.rows].map(enabledButtons).filter(row => row.length > 0);
@@ -203,8 +203,8 @@ export class PagedTable extends Table {
     this.#position.textContent = [position(offset, rows.length, total), this.#hiddenNote].filter(Boolean).join(" · ");
     this.#previous.disabled = offset === 0;
     this.#next.disabled = offset + rows.length >= total;
-    // A short list in a dialog needs neither search nor pages.
-    this.#controls.hidden = this.node.closest("dialog") !== null && !this.search && total <= SHORT_ROWS;
+    // A short list in a dialog or on the page of a queue needs neither search nor pages.
+    this.#controls.hidden = this.node.closest("dialog, .page") !== null && !this.search && total <= SHORT_ROWS;
     return rows;
   }
 
@@ -221,8 +221,8 @@ export async function pageOf(path, query, offset) {
   const answer = await request(path, { ...query, offset, limit: PAGE_ROWS });
   const body = await answer.json();
   const [total, hidden] = ["X-Total-Count", "X-Hidden-Count"].map(name => Number(answer.headers.get(name)));
-  // The lists of tiles and sites come inside a document.
-  return { body, rows: body.tiles ?? body.sites ?? body, total, hidden, notices: JSON.parse(answer.headers.get("X-Notices") ?? "{}").notices ?? [] };
+  // The lists of tiles, sites and devices come inside a document.
+  return { body, rows: body.tiles ?? body.sites ?? body.devices ?? body, total, hidden, notices: JSON.parse(answer.headers.get("X-Notices") ?? "{}").notices ?? [] };
 }
 
 /** @param {number} offset @param {number} length @param {number} total */

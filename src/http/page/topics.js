@@ -4,6 +4,8 @@ import { get, roleButton, send } from "./api.js";
 import { Details } from "./details.js";
 import { button, byId, confirmed, dim, element, notify, onSubmit, opener, payloadText, pill, topicText, update } from "./dom.js";
 import { bytes, count, counted, localTime, NONE, seconds, shortened, total } from "./format.js";
+import { addressOf } from "./links.js";
+import { slowly } from "./refresh.js";
 import { ageColumn, bytesColumn, countColumn, Figures, figuresOf, PAGE_ROWS, PagedTable, pageOf, position, textColumn } from "./table.js";
 
 /** Characters of a name or a payload in a list. */
@@ -83,7 +85,7 @@ export async function showTree() {
   pages = found;
   treeTable.show(rows, treeTable.search ? "Nothing matches the search." : "Nothing has been published since the start.");
   /** @type {Api.Overview} */
-  const { topics, topics_left_out: leftOut } = await get(["overview"]);
+  const { topics, topics_left_out: leftOut } = await slowly("overview", () => get(["overview"]));
   byId("left-out").hidden = leftOut === 0;
   byId("left-out").textContent = `The gateway remembers ${count(topics)} topics. ${counted(leftOut, "message")} to further topics went unlisted.`;
 }
@@ -119,8 +121,14 @@ let openedTopic = "";
 /** @param {string} topic */
 function openTopic(topic) {
   openedTopic = topic;
-  byId("last-message").hidden = byId("retained-message").hidden = true;
+  byId("no-message").hidden = byId("last-message").hidden = byId("retained-message").hidden = true;
   topicDetails.open(topic);
+}
+
+/** The address may name a topic, whose details then open. @param {URLSearchParams} address */
+export function enterTree(address) {
+  const topic = address.get("name");
+  if (topic) openTopic(topic);
 }
 
 /** @param {HTMLElement} place @param {Api.Topic | Api.RetainedMessage} message */
@@ -136,12 +144,15 @@ async function showTopic() {
   if (topic !== openedTopic) return;
   const [last, retained] = [lasts.find(one => one.topic === topic), retaineds.find(one => one.topic === topic)];
   /** @param {string} view */
-  const goTo = view => () => location.assign(`#${new URLSearchParams({ view, filter: topic })}`);
+  const goTo = view => () => location.assign(addressOf(view, { filter: topic }));
+  const hasDevice = await slowly(`device of ${topic}`, () => get(["devices", topic]).then(() => true, () => false));
   topicDetails.offer(
+    hasDevice && button({ "aria-label": `Device of ${topic}` }, () => location.assign(addressOf("device", { name: topic })), "Device"),
     button({ "aria-label": `Follow ${topic}` }, goTo("messages"), "Follow"),
     roleButton("operator", "Trace", topic, goTo("trace")),
     retained && roleButton("operator", "Clear retained", topic, () => clearRetained(topic)),
   );
+  byId("no-message").hidden = Boolean(last ?? retained);
   byId("last-message").hidden = !last;
   byId("retained-message").hidden = !retained;
   if (last) {

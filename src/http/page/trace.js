@@ -4,7 +4,8 @@ import { get, hasRole } from "./api.js";
 import { byId, dim, element, onSubmit, payloadText, pill, prose, reason, typedById, update } from "./dom.js";
 import { count, duration, NONE } from "./format.js";
 import { DENIAL_COLUMNS } from "./health.js";
-import { queueLink, queuePill } from "./queue.js";
+import { queueLink } from "./links.js";
+import { queueState } from "./queue.js";
 import { ageColumn, countColumn, flagColumn, Table, textColumn, topicColumn, userColumn, wordColumn } from "./table.js";
 
 const stepTable = new Table("trace-steps", "Step", [
@@ -37,7 +38,7 @@ const publisherTable = new Table("publishers", "Publisher", [
 const takerTable = new Table("takers", "Queue", [
   { label: "name", member: "name", kind: "text", format: (name, { kind }) => (kind === "collection" ? name : queueLink(kind, name)) },
   wordColumn("kind", "kind"),
-  { label: "state", member: "state", kind: "word", format: queuePill },
+  { label: "state", member: "state", kind: "word", format: (_, queue) => queueState(queue) },
   countColumn("ready", "ready"),
 ]);
 

@@ -1,15 +1,18 @@
-// The view of uplinks, and the details of one with its test.
+// The list of uplinks, and the page of one with its backlog and its test.
 
-import { Refusal, request, roleButton, send } from "./api.js";
-import { Details } from "./details.js";
-import { byId, element, fillBar, notify, opener, pill, prose, reason, update } from "./dom.js";
-import { brief, bytes, count, counted, duration, localTime, MINUTE, NONE, seconds } from "./format.js";
-import { openQueue } from "./queue.js";
-import { refresh } from "./refresh.js";
+import { get, Refusal, request, roleButton, send } from "./api.js";
+import { Chart } from "./chart.js";
+import { button, byId, dim, element, fillBar, notify, pill, prose, reason, update } from "./dom.js";
+import { brief, bytes, count, counted, DAY, duration, HOUR, localTime, MINUTE, NONE, now, seconds } from "./format.js";
+import { addressOf, pageLink, uplinkLink } from "./links.js";
+import { refresh, slowly } from "./refresh.js";
+import { uplinkPredicate } from "./sentence.js";
 import { countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, proseColumn, Table, textColumn } from "./table.js";
 
 /** A test waits for each step of each URL. */
 const TEST_TIMEOUT_MS = 5 * MINUTE;
+/** The spans of the backlog's chart. */
+const SPANS_MS = { hour: HOUR, day: DAY, week: 7 * DAY };
 
 /** @param {Api.UplinkStatus} uplink */
 export const uplinkPill = ({ troubled, state }) => pill(troubled ? "bad" : ["running", "idle"].includes(state) ? "good" : "warn", state);
@@ -24,7 +27,7 @@ function remark({ reason: why, backfill }) {
 }
 
 export const uplinkTable = new Table("uplink-list", "UplinkStatus", [
-  { label: "name", member: "name", kind: "text", format: name => opener(`uplink ${name}`, () => openUplink(name), name) },
+  { label: "name", member: "name", kind: "text", format: name => uplinkLink(name) },
   { label: "remote server", member: "url", kind: "text", format: (url, uplink) => element("div", {}, url, remark(uplink)) },
   { label: "state", member: "state", kind: "word", format: (_, uplink) => uplinkPill(uplink) },
   countColumn("waiting", "waiting_messages"),
@@ -37,7 +40,7 @@ export const uplinkTable = new Table("uplink-list", "UplinkStatus", [
   { label: "", member: "state", kind: "number", format: (_, uplink) => pauseButton(uplink) },
 ]);
 
-const uplinkDetails = new Details("uplink", state => showUplink(state.uplinks.find(uplink => uplink.name === openedName)));
+const backlogChart = new Chart("uplink-chart");
 const [linkFigures, messageFigures] = ["uplink-link", "uplink-messages"].map(id => new Figures(id));
 const stepTable = new Table("uplink-test", "UplinkTestStep", [
   { label: "step", member: "step", kind: "word", format: (step, { ok }) => pill(ok ? "good" : "bad", `${step} ${ok ? "passed" : "failed"}`) },
@@ -54,6 +57,10 @@ const missedTable = new Table("uplink-missed", "MissedSpan", [
 const missingTable = new Table("uplink-missing", "MissingSpan", [momentColumn("from", "from_ms"), momentColumn("to", "to_ms")]);
 
 let openedName = "";
+/** The uplink whose test is shown. */
+let testedName = "";
+/** Empty until the user has chosen one. */
+let chosenSpan = "";
 
 /** @param {Api.UplinkStatus} uplink */
 function pauseButton({ name, state }) {
@@ -61,17 +68,17 @@ function pauseButton({ name, state }) {
   return roleButton("operator", verb, name, () => send("POST", ["uplinks", name, verb.toLowerCase()]));
 }
 
-/** @param {string} name */
-function openUplink(name) {
-  openedName = name;
-  byId("uplink-test").hidden = true;
-  uplinkDetails.open(`uplink ${name}`);
+/** @param {URLSearchParams} address */
+export function enterUplink(address) {
+  openedName = address.get("name") ?? "";
+  chosenSpan = "";
 }
 
 /** @param {string} name */
 export async function testUplink(name) {
-  if (!uplinkDetails.isOpen) openUplink(name);
-  byId("uplink-test").hidden = false;
+  testedName = name;
+  byId("uplink-tested").textContent = `Test at ${localTime(now())}`;
+  location.assign(addressOf("uplink", { name }));
   stepTable.show([], "Testing…");
   refresh();
   /** @type {Api.UplinkTest} */
@@ -79,7 +86,7 @@ export async function testUplink(name) {
     .then(answer => answer.json())
     // The refusal of a failed test lists the steps too.
     .catch(refusal => (refusal instanceof Refusal && refusal.body.steps ? refusal.body : { steps: [], error: reason(refusal) }));
-  if (name === openedName) stepTable.show(steps, error ?? "");
+  if (name === testedName) stepTable.show(steps, error ?? "");
 }
 
 /** @param {Api.UplinkStatus} uplink @param {boolean} parked */
@@ -88,17 +95,33 @@ async function flush({ name, parked_waiting: waiting }, parked) {
   notify(parked ? `Sending ${counted(waiting, "parked message")} again.` : `The uplink ${name} sends now.`);
 }
 
-/** @param {Api.UplinkStatus | undefined} uplink @returns {void} */
-function showUplink(uplink) {
-  if (!uplink) return uplinkDetails.close();
-  const { name, backfill, missed, completeness } = uplink;
-  uplinkDetails.offer(
-    roleButton("operator", "Test", name, () => testUplink(name)),
-    roleButton("operator", "Send now", name, () => flush(uplink, false)),
+/** Begins with the shortest span that holds the oldest waiting message. @param {Api.UplinkStatus} uplink */
+async function showBacklog({ name, oldest_age_ms: oldestMs }) {
+  const span = chosenSpan || (Object.entries(SPANS_MS).find(([, lengthMs]) => lengthMs > (oldestMs ?? 0))?.[0] ?? "week");
+  update(byId("uplink-spans"), Object.keys(SPANS_MS).map(one => button({ "aria-pressed": String(one === span) }, () => (chosenSpan = one), `Last ${one}`)));
+  /** @type {Api.BacklogStep[]} */
+  const steps = await get(["uplinks", name, "history"], { span });
+  const points = steps.map(step => ({ time: step.at_ms, value: step.messages }));
+  backlogChart.show([{ label: "waiting messages", isState: false, points }], { from: Math.min(points[0]?.time ?? Infinity, now() - MINUTE), to: now() });
+}
+
+/** @param {Api.Status} state */
+export async function showUplink(state) {
+  const uplink = state.uplinks.find(one => one.name === openedName);
+  update(byId("uplink-name"), [dim("uplink "), new Text(openedName)]);
+  byId("uplink").classList.toggle("gone", !uplink);
+  update(byId("uplink-actions"), uplink ? [
+    roleButton("operator", "Test", uplink.name, () => testUplink(uplink.name)),
+    roleButton("operator", "Send now", uplink.name, () => flush(uplink, false)),
     pauseButton(uplink),
-    uplink.parked_waiting > 0 && roleButton("operator", "Resend parked", name, () => flush(uplink, true)),
-  );
-  update(byId("uplink-trouble"), [uplink.reason, uplink.advice, ...(backfill?.notes ?? [])].flatMap(text => (text ? element("p", {}, prose(text)) : [])));
+    ...(uplink.parked_waiting > 0 ? [roleButton("operator", "Resend parked", uplink.name, () => flush(uplink, true))] : []),
+  ] : []);
+  if (!uplink) return update(byId("uplink-trouble"), [element("p", {}, "No uplink has this name.")]);
+
+  const { name, backfill, missed, completeness } = uplink;
+  const remarks = [["", `${name} ${uplinkPredicate(uplink, state.problems, now())}.`], ["Cause: ", uplink.reason], ["Fix: ", uplink.advice], ...(backfill?.notes ?? []).map(note => ["", note])];
+  update(byId("uplink-trouble"), remarks.flatMap(([label, text]) => (text ? element("p", {}, element("strong", {}, label), prose(text)) : [])));
+  byId("uplink-test").hidden = testedName !== name;
   byId("uplink-missed").hidden = missed.length === 0;
   missedTable.show(missed, "");
   byId("uplink-missing").hidden = completeness.missing.length === 0;
@@ -114,7 +137,7 @@ function showUplink(uplink) {
     figure("round trip", "round_trip_ms", ms => (ms === null ? NONE : `${brief(Number(ms.toPrecision(3)))} ms`)),
     figure("sent", "bytes_sent", bytes),
   ]);
-  const openParked = () => openQueue("queue", `${name}.unroutable`);
+  const parkedAddress = addressOf("queue", { kind: "queue", name: `${name}.unroutable` });
   messageFigures.show([
     figure("waiting", "waiting_messages", count),
     complete("owed", "owed_messages", count),
@@ -122,10 +145,12 @@ function showUplink(uplink) {
     figure("oldest", "oldest_age_ms", duration),
     figure("full in", "full_in_s", seconds),
     figure("confirmed", "confirmed", count),
+    figure("last acknowledgement", "last_confirmed_at_ms", time => (time ? localTime(time) : "none since the start")),
     figure("repeated", "repeated", count),
     figure("dropped", "dropped", count),
     figure("backfill", "backfill", () => (backfill ? backfillProgress(backfill) : "off")),
     ...(backfill?.not_stored ? [figuresOf("BackfillStatus", backfill)("not stored", "not_stored", count)] : []),
-    figure("parked", "parked_waiting", parked => (parked > 0 ? opener("parked messages", openParked, count(parked)) : "0")),
+    figure("parked", "parked_waiting", parked => (parked > 0 ? pageLink(parkedAddress, counted(parked, "parked message"), count(parked)) : "0")),
   ]);
+  await slowly("backlog", () => showBacklog(uplink));
 }

@@ -1,9 +1,11 @@
-// What a gateway without readings shows in place of its tiles: a command that sends the first one.
+// The checklist of a new gateway. Each step has its commands, and ticks itself when the gateway shows its result.
 
 import { token } from "./api.js";
-import { byId, copyBlock, element, prose, update } from "./dom.js";
+import { button, byId, copyBlock, dim, element, prose, update } from "./dom.js";
 
-const TOPIC = "sensors/hall";
+/** In the browser's storage: the checklist was begun here, so it stays after the first reading. */
+const BEGUN_KEY = `${location.pathname} checklist`;
+const TOPIC = "sensors/boiler";
 const PAYLOAD = `'{"value": 21.5}'`;
 
 /** @param {string} host */
@@ -41,22 +43,47 @@ function publishCommand(listeners, hasLogins) {
   return { host: withoutBrackets(url.hostname), tls, command: `curl${options} -d ${PAYLOAD} '${url}'` };
 }
 
-/** @param {boolean} isEmpty there is no tile at all @param {Api.Listener[]} listeners */
-export function showWelcome(isEmpty, listeners) {
-  byId("welcome").hidden = !isEmpty;
-  if (!isEmpty) return;
-
+/** @param {Api.Listener[]} listeners */
+function deviceInstructions(listeners) {
   const hasLogins = Boolean(token());
   const { host, tls, command } = publishCommand(listeners, hasLogins);
-  const notes = [
-    hasLogins && "Fill in a user who may publish on this topic.",
-    tls && "`ca.pem` is the certificate of the gateway's CA.",
-    "The value then appears here. Press its pencil to give it a name and alarm limits.",
-  ];
-  update(byId("welcome"), [
-    element("h2", {}, "No readings yet"),
-    element("p", {}, `To send the first one, run this command${isLoopback(host) ? " on the gateway" : ""}:`),
+  const notes = [hasLogins && "Fill in the device's user and password.", tls && "`ca.pem` is the certificate of the gateway's CA."];
+  return [
+    copyBlock("gatewayd device add boiler", "device command"),
+    element("p", {}, prose([`To send a first reading by hand, run this${isLoopback(host) ? " on the gateway" : ""}.`, ...notes].filter(Boolean).join(" "))),
     copyBlock(command, "command"),
-    element("p", { class: "dim" }, prose(notes.filter(Boolean).join(" "))),
+  ];
+}
+
+/** @param {boolean} isEmpty there is no tile at all @param {Api.Status} state @param {Api.Tile[]} tiles @param {Api.Queue[]} queues */
+export function showWelcome(isEmpty, { listeners, uplinks }, tiles, queues) {
+  if (isEmpty) localStorage.setItem(BEGUN_KEY, "begun");
+  byId("welcome").hidden = localStorage.getItem(BEGUN_KEY) === null;
+  if (byId("welcome").hidden) return;
+
+  const steps = [
+    { title: "Connect a device", why: "It gets a login of its own, and its reading appears here.", isDone: !isEmpty, body: deviceInstructions(listeners) },
+    {
+      title: "Set a limit", why: "A value beyond it raises an alarm. The pencil on a tile does the same.", isDone: tiles.some(tile => tile.watched_by.length > 0),
+      body: [copyBlock(`gatewayd point set --topic ${TOPIC} --high 90`, "limit command")],
+    },
+    {
+      title: "Add a worker", why: "A program of yours gets the messages from a queue.", isDone: queues.some(({ kind, name }) => kind !== "session" && !name.endsWith(".unroutable")),
+      body: [copyBlock("gatewayd worker add billing", "worker command")],
+    },
+    {
+      title: "Forward to the cloud", why: "Messages wait on the gateway while the line is down.", isDone: uplinks.length > 0,
+      body: [copyBlock("gatewayd uplink add cloud amqps://USER@HOST --ca server.pem", "uplink command")],
+    },
+  ];
+  const done = steps.filter(step => step.isDone).length;
+  const items = steps.map(({ title, why, isDone, body }) =>
+    element("li", { class: isDone ? "done" : "" }, element("h3", {}, title, dim(isDone ? " done" : "")), ...(isDone ? [] : [element("p", { class: "dim" }, why), ...body])));
+  const hide = isEmpty ? null : button({ "aria-label": "Hide the checklist" }, () => localStorage.removeItem(BEGUN_KEY), "Hide");
+  update(byId("welcome"), [
+    element("div", { class: "controls" }, element("h2", {}, "Set up this gateway ", dim(`${done} of ${steps.length} done`)), hide),
+    element("p", { class: "dim" }, prose("Run the commands on the gateway, with `sudo` if it runs as a service. Only the first step is required.")),
+    element("ol", {}, ...items),
   ]);
+  byId("welcome").classList.toggle("alone", isEmpty);
 }

@@ -1,0 +1,106 @@
+// The top of Home: one sentence, what needs a person, and the flow from the devices to their three independent receivers.
+
+import { get, needsLogin, Refusal } from "./api.js";
+import { verdictPill } from "./devices.js";
+import { byId, dim, element, keepingFocus, pill, update } from "./dom.js";
+import { count, counted, now, shortened, total, withoutOverrides } from "./format.js";
+import { addressOf, deviceLink, listed, queueLink, uplinkLink } from "./links.js";
+import { slowly } from "./refresh.js";
+import { devicesClause, spoolOwner, stallText, uplinksClause } from "./sentence.js";
+import { pageOf } from "./table.js";
+import { uplinkPill } from "./uplinks.js";
+
+/** @import { Child } from "./dom.js" */
+
+/** @typedef {{devices: Api.Devices | Refusal, queues: Api.Queue[], queueCount: number, askedAtMs: number}} Lists */
+
+const FAULTS_MAX = 5;
+const STALLS_MAX = 3;
+/** Queues or uplinks that the flow names. */
+const NAMED_MAX = 3;
+const CAUSE_LENGTH_MAX = 300;
+
+/** The faulty devices, and the queues with the oldest messages. @returns {Promise<Lists>} */
+export const loadLists = () => slowly("home", async () => {
+  const [devices, { rows, total: queueCount }] = await Promise.all([
+    // A gateway that cannot list its devices still has problems and alarms to show.
+    get(["devices"], { verdict: "fault", limit: FAULTS_MAX }).catch(error => (error instanceof Refusal && !needsLogin(error) ? error : Promise.reject(error))),
+    pageOf(["queues"], { kind: "regular", order: "oldest" }, 0),
+  ]);
+  /** @type {Api.Queue[]} */
+  const queues = rows;
+  // The sessions of sleeping devices may fill the page, and must not hide a worker's queue.
+  if (queueCount > queues.length && queues.some(({ kind }) => kind === "session")) {
+    /** @type {Api.Queue[]} */
+    const more = await get(["queues"], { kind: "queue", order: "oldest", limit: 20 });
+    queues.push(...more.filter(({ name }) => !spoolOwner(name) && !queues.some(one => one.kind === "queue" && one.name === name)));
+  }
+  return { devices, queues, queueCount, askedAtMs: now() };
+});
+
+/** @param {Api.Status} state @param {Lists} lists @param {boolean} hidesTiles */
+function showSentence(state, { devices }, hidesTiles) {
+  const isKnown = !(devices instanceof Refusal);
+  const first = isKnown ? devicesClause(devices.counts, hidesTiles || devices.refusals_hidden) : "The gateway cannot list its devices";
+  const { name, text } = uplinksClause(state, now());
+  const devicesPart = element("a", { href: addressOf("devices") }, first);
+  const subject = name === undefined ? [] : [element("a", { href: addressOf("uplink", { name }) }, name), new Text(" ")];
+  update(byId("answer"), [devicesPart, new Text(", and "), ...subject, new Text(`${text}.`)]);
+}
+
+/** @param {Child} link @param {Child} state @param {string} text */
+const attentionLine = (link, state, text) =>
+  element("div", { class: "problem warn" }, link, state, element("span", { class: "cause" }, shortened(withoutOverrides(text), CAUSE_LENGTH_MAX)));
+
+/** @param {Lists} lists */
+function showAttention({ devices, queues, askedAtMs }) {
+  const stalls = queues.flatMap(queue => {
+    const text = stallText(queue, askedAtMs);
+    return text ? attentionLine(queueLink(queue.kind, queue.name), pill("warn", `${queue.kind} stalled`), text) : [];
+  });
+  const lines = stalls.slice(0, STALLS_MAX);
+  const more = stalls.length > STALLS_MAX ? [element("a", { href: addressOf("delivery") }, "more stalled queues")] : [];
+  if (!(devices instanceof Refusal)) {
+    const { faults, counts: { quiet }, unidentified } = devices;
+    lines.unshift(...devices.devices.map(device => attentionLine(deviceLink(device.name), verdictPill(device), device.cause)));
+    const unlisted = faults - devices.devices.length;
+    if (unlisted > 0) more.push(element("a", { href: addressOf("devices", { verdict: "fault" }) }, `${counted(unlisted, "more device")} with a fault`));
+    if (quiet) more.push(element("a", { href: addressOf("devices", { verdict: "quiet" }) }, counted(quiet, "quiet device")));
+    if (unidentified > 0) more.push(element("a", { href: addressOf("errors") }, "refused clients that match no device"));
+  }
+  if (more.length > 0) lines.push(element("p", { class: "dim" }, "See ", listed(more)));
+  keepingFocus(byId("attention"), () => update(byId("attention"), lines));
+}
+
+/** @param {Node[]} named @param {number} all @param {string} whenNone */
+function namedList(named, all, whenNone) {
+  if (all === 0) return [dim(whenNone)];
+  return all > named.length ? [...named, dim(`and ${count(all - named.length)} more`)] : named;
+}
+
+/** @param {Api.Status} state @param {Lists} lists */
+function showFlow(state, { devices, queues, queueCount }) {
+  const known = devices instanceof Refusal ? [] : [element("span", {}, counted(total(devices.counts), "device"))];
+  update(byId("flow-devices"), [...known, dim(`${counted(total(state.connected_by_protocol), "client")} connected`)]);
+
+  const { collections, readings: { store } } = state;
+  const stored = `${counted(total(collections.map(one => one.readings)), "reading")} in ${counted(collections.length, "collection")}`;
+  update(byId("flow-store"), [collections.length > 0 ? element("span", {}, stored) : dim("no collection"), ...(store === "working" ? [] : [pill("bad", "not storing")])]);
+
+  const workers = queues.slice(0, NAMED_MAX).map(({ kind, name, ready, in_flight: held, consumers, connected }) => {
+    const backlog = kind === "stream" ? `${count(ready)} kept` : `${count(ready + held)} waiting${consumers > 0 || connected ? "" : ", no consumer"}`;
+    return element("span", {}, queueLink(kind, name, shortened(withoutOverrides(name), 40)), " ", dim(backlog));
+  });
+  update(byId("flow-workers"), namedList(workers, queueCount, "no queue"));
+
+  const uplinks = state.uplinks.toSorted((a, b) => Number(b.troubled) - Number(a.troubled)).slice(0, NAMED_MAX).map(uplink =>
+    element("span", {}, uplinkLink(uplink.name), " ", uplinkPill(uplink), uplink.waiting_messages > 0 ? dim(` ${count(uplink.waiting_messages)} waiting`) : null));
+  update(byId("flow-uplinks"), namedList(uplinks, state.uplinks.length, "no uplink"));
+}
+
+/** @param {Api.Status} state @param {Lists} lists @param {boolean} hidesTiles the access rules hide some tiles from the user */
+export function showSummary(state, lists, hidesTiles) {
+  showSentence(state, lists, hidesTiles);
+  showAttention(lists);
+  showFlow(state, lists);
+}
