@@ -4,8 +4,9 @@ use crate::screen;
 
 /// The space between two columns.
 pub(super) const GAP: usize = 2;
-/// A column of free text is not made narrower than this.
-const TEXT_COLUMNS_MIN: usize = 24;
+// Columns of free text are not made narrower than this.
+const SENTENCE_COLUMNS_MIN: usize = 28;
+const SAMPLE_COLUMNS_MIN: usize = 16;
 
 /// The headings of columns with sentences, which continue on further lines.
 const SENTENCES: [&str; 5] = ["why", "reason", "what", "description", "text"];
@@ -52,10 +53,10 @@ impl Column {
     }
 
     fn width_min(&self) -> usize {
-        if self.has_sentences() || self.has_samples() {
-            self.needed.min(TEXT_COLUMNS_MIN)
-        } else {
-            self.needed
+        match (self.has_sentences(), self.has_samples()) {
+            (true, _) => self.needed.min(SENTENCE_COLUMNS_MIN),
+            (_, true) => self.needed.min(SAMPLE_COLUMNS_MIN),
+            _ => self.needed,
         }
     }
 }

@@ -87,6 +87,7 @@ pub(crate) fn fold(text: &str) -> String {
             return format!("{line}\n");
         }
         let gaps = line.match_indices("  ").map(|(at, _)| line.len() - line[at..].trim_start().len());
+        let gaps = gaps.map(|end| if line[end..].starts_with("- ") { end + "- ".len() } else { end });
         let text_at = gaps.take_while(|end| *end <= columns / 2).last();
         let (label, rest) = line.split_at(text_at.unwrap_or(0));
         let indent = text_at.map_or(2, |_| label.width());

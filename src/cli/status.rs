@@ -310,8 +310,9 @@ fn push_line(out: &mut String, line: &str) {
 
 /// A line that begins with a label. On a terminal, the text continues below itself.
 fn push_labelled(out: &mut String, label: &str, text: &str) {
-    let width = if screen::is_terminal() { 13 } else { 12 };
-    push_line(out, &format!("{label:width$} {text}"));
+    let Some(columns) = screen::columns() else { return push_line(out, &format!("{label:12} {text}")) };
+    let lines = screen::wrap(&printable(text), columns.saturating_sub(13));
+    out.push_str(&format!("{label:12} {}\n", lines.join(&format!("\n{:13}", ""))));
 }
 
 /// The explanation of a term, which only a terminal gets.

@@ -21,7 +21,7 @@ const CELL_CHARS_MAX: usize = 60;
 /// What a terminal explains below a table: the beginning of a heading or a name, and its explanation.
 const TERMS: [(&str, &str); 3] = [
     ("_limits", "_limits: the built-in rule that checks the limits of points"),
-    ("amq.uplink.", "amq.uplink.NAME/N: a part of the spool, where messages wait for the uplink NAME"),
+    ("amq.uplink.", "amq.uplink.NAME/N: part of the spool, where messages wait for uplink NAME"),
     ("unflushed", "unflushed: readings that are not compressed yet; queries include them"),
 ];
 

@@ -125,7 +125,7 @@ pub(super) const RETAINED: Verb = group(
             Inventory(Retained),
             Columns(
                 RETAINED_COLUMNS,
-                keep(&["topic"], &["payload", "received at"]).with_ages(&["received at"]),
+                keep(&["topic"], &["received at", "payload"]).with_ages(&["received at"]),
             ),
         )
         .with(&[TOPICS])
