@@ -21,6 +21,7 @@ use gatewayd_host::admin::user::UserCommand;
 pub(crate) enum AnyCommand {
     Released(Box<Command>),
     Trial(TrialCommand),
+    Change(crate::add::ChangeCommand),
     Publish(crate::publish::Publish),
     ShowQueue(crate::queue::ShowQueue),
     /// This machine takes back the state that it has handed over.

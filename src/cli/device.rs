@@ -24,7 +24,7 @@ const REFUSALS_HIDDEN: &str = "refused logins and denied topics are left out: th
 
 pub(super) const DEVICE: Verb = group(
     "device",
-    "List devices, and find out why one is missing",
+    "Add and list devices, and find out why one is missing",
     &[
         ask("ls", Operation::Device(List), Text(list_text)).examples(&[
             "gatewayd device ls",
@@ -34,6 +34,8 @@ pub(super) const DEVICE: Verb = group(
         ask("show", Operation::Device(Show), TextInZone(details_text))
             .with(&[word("NAME", "A device, user, client identifier, topic, point, poll or driver")])
             .examples(&["gatewayd device show boiler", "gatewayd device show 'Fish freezer'"]),
+        crate::add::device::ADD,
+        crate::add::device::REMOVE,
     ],
 );
 
@@ -116,7 +118,7 @@ fn point_text(tile: &Tile, now_ms: i64) -> String {
     format!("{}: {value}", tile.name) + &old.chain(alarm).chain(unwatched).collect::<String>()
 }
 
-fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+pub(crate) fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let details: DeviceDetails = serde_json::from_slice(answer)?;
     let DeviceDetails { now_ms, device, .. } = &details;
     let ago = |at_ms: i64| {

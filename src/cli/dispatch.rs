@@ -33,6 +33,7 @@ pub(crate) fn any_job(command: &AnyCommand) -> Job<'_> {
     match command {
         AnyCommand::Released(command) => job(command),
         AnyCommand::Trial(trial) => trial.job(),
+        AnyCommand::Change(change) => change.job(),
         AnyCommand::Publish(publish) => publish.job(),
         AnyCommand::ShowQueue(show) => show.job(),
         AnyCommand::ListProfiles { config, json } => {

@@ -3,6 +3,7 @@
 //!
 //! Only [`main`] is for the program. The other public items are those of the frozen library.
 
+mod add;
 mod argument;
 mod backup;
 mod cell;

@@ -1,10 +1,11 @@
 //! The verbs about users, bans and access rules.
 
+use crate::add;
 use crate::argument::{Argument, Kind, option, parameter, word};
-use crate::command::Command;
+use crate::command::{AnyCommand, Command};
 use crate::fit::keep;
 use crate::printer::Layout::{Columns, Count};
-use crate::verb::{Given, Verb, ask, group, routed};
+use crate::verb::{Given, Verb, ask, group, routed, routed_any};
 use gatewayd_host::admin::acl_test::AclTest;
 use gatewayd_host::admin::user::{UserAction, UserCommand};
 use gatewayd_http::routes::{InventoryOperation, Operation};
@@ -72,9 +73,13 @@ pub(super) const USER: Verb = group(
             Columns(USER_COLUMNS, keep(&["name"], &[])),
         )
         .examples(&["gatewayd user ls"]),
-        routed("add", Operation::AddUser, |given| user(given, UserAction::Add)).only(NEW_PASSWORD).examples(
-            &["gatewayd user add meter", "gatewayd user add meter --password-stdin < password.txt"],
-        ),
+        routed_any("add", Operation::AddUser, add_user)
+            .only(&[USER_NAME, add::user::ROLE, PASSWORD_FILE, PASSWORD_STDIN, parameter("iterations")])
+            .examples(&[
+                "gatewayd user add meter",
+                "gatewayd user add meter --password-stdin < password.txt",
+                "gatewayd user add carl --role operator",
+            ]),
         routed("passwd", Operation::ChangePassword, |given| user(given, UserAction::ChangePassword))
             .only(NEW_PASSWORD)
             .examples(&["gatewayd user passwd meter"]),
@@ -95,6 +100,14 @@ fn acl_test(given: Given<'_>) -> Command {
         client: given.word("client"),
         topic: given.word("topic"),
     })
+}
+
+fn add_user(given: Given<'_>) -> AnyCommand {
+    if given.text("role").is_some() {
+        return add::command(given, add::user::add);
+    }
+    let command = user(given, UserAction::Add);
+    if given.flag("json") { command.with_report() } else { command }.into()
 }
 
 fn user(given: Given<'_>, action: UserAction) -> Command {

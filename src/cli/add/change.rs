@@ -1,0 +1,298 @@
+//! One change to the configuration's files. It is checked, written and reloaded as a whole, or the files stay as they were.
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::files::{PlannedFiles, Secrecy};
+use super::{Failure, marks, pending, print_lines};
+use crate::printer::unreadable_answer;
+use crate::target::Target;
+use crate::verb::Given;
+use gatewayd_base::percent::encoded;
+use gatewayd_base::text::{shell_command, shell_word};
+use gatewayd_config::form::quoted;
+use gatewayd_config::{ConfigSource, KeyLocations, SiteConfig};
+use gatewayd_daemon::stop_signals::ignore_hangup;
+use gatewayd_documents::{ReloadRefused, Status};
+use gatewayd_gateway::trial::State;
+use gatewayd_host::ca::folder::base_folder;
+use gatewayd_host::display::printable;
+use gatewayd_host::files::folder_of;
+use gatewayd_host::named_files::normal;
+use gatewayd_host::service::Service;
+use gatewayd_host::settings::LoadedSettings;
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::trial_files::{lock, staging_of};
+use gatewayd_http::routes::{Operation, Route};
+
+const UNCHANGED: &str = "nothing has changed";
+
+/// A change that is being planned. Nothing is written before [`Change::apply`].
+pub(crate) struct Change<'a> {
+    /// The settings in the files before the change.
+    pub config: SiteConfig,
+    /// The status of the gateway, which [`Change::apply`] refreshes. `None` while the gateway is stopped.
+    pub status: Option<Status>,
+    /// The files as they will be after the change.
+    pub files: PlannedFiles<'a>,
+    /// Lines for standard error, which are printed once the change is applied. Begin each with `note:` or `warning:`.
+    pub notes: Vec<String>,
+    pub is_dry_run: bool,
+    pub target: &'a Target,
+    places: KeyLocations,
+    /// The file of `--config`.
+    named: Option<PathBuf>,
+    /// The command that the comments in the files name, such as `gatewayd worker add billing`.
+    pub(super) author: String,
+    /// Keep trials and other subcommands away from the files until the change is applied.
+    locks: Vec<File>,
+}
+
+fn invalid(errors: &[String]) -> Failure {
+    Failure(Exit::BadConfiguration, errors.join("\n"))
+}
+
+impl<'a> Change<'a> {
+    /// Begins the change of `gatewayd KIND add NAME` or `gatewayd KIND rm NAME`. It fails if the files have errors
+    /// already, if a trial is under way, or if a gateway runs and does not answer.
+    pub fn open(
+        kind: &str,
+        name: &str,
+        given: Given<'_>,
+        target: &'a Target,
+        installed: &'a dyn ConfigSource,
+    ) -> Result<Self, Failure> {
+        let named = given.config();
+        let locks = vec![lock(&staging_of(named.as_deref()))?];
+        let errors = Service::new(installed, named.as_deref()).check(named.as_deref()).errors;
+        let (config, places) = match SiteConfig::load_with_locations(named.as_deref(), installed) {
+            Ok(loaded) if errors.is_empty() => loaded,
+            _ => {
+                return Err(invalid(
+                    &[errors, vec![format!("{UNCHANGED}: correct these errors first")]].concat(),
+                ));
+            }
+        };
+        let mut change = Self {
+            config,
+            status: None,
+            files: PlannedFiles::new(installed),
+            notes: Vec::new(),
+            is_dry_run: given.flag("dry-run"),
+            target,
+            places,
+            named,
+            author: shell_command(&["gatewayd", kind, "add", name]),
+            locks,
+        };
+        change.lock_password_file();
+
+        change.status = match target.client.get(Route::of(Operation::Status).path) {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) => None,
+            answer => Some(change.document(answer)?),
+        };
+        let trial = change.status.as_ref().and_then(|status| status.configuration.trial.as_ref());
+        if trial.is_some_and(|trial| State::of(trial).is_under_way()) {
+            let [confirm, revert] = ["confirm", "revert"].map(|step| change.command_line(&["trial", step]));
+            return Err(format!(
+                "a trial is under way; end it first with `{confirm}` or `{revert}`\n{UNCHANGED}"
+            )
+            .into());
+        }
+        Ok(change)
+    }
+
+    /// Takes the lock of `user add`, unless that is the lock of the configuration's folder, which is held already.
+    fn lock_password_file(&mut self) {
+        let file = self.config.auth.password_file.as_ref().and_then(|file| file.canonicalize().ok());
+        let folder = file
+            .as_deref()
+            .map(folder_of)
+            .filter(|folder| self.folder().canonicalize().is_ok_and(|own| own != *folder));
+        self.locks
+            .extend(folder.and_then(|folder| File::open(folder).ok()).filter(|folder| folder.lock().is_ok()));
+    }
+
+    /// The folder of the configuration file, usually `/etc`.
+    pub fn folder(&self) -> PathBuf {
+        normal(&base_folder(self.named.as_deref()).join("."))
+    }
+
+    /// The drop-in `gateway.d/05-STEM.toml`. Its low number lets a person's drop-ins override its keys.
+    pub fn drop_in(&self, stem: &str) -> PathBuf {
+        self.folder().join(format!("gateway.d/05-{}.toml", encoded(stem)))
+    }
+
+    /// The file `gateway/NAME`, and the TOML string by which a drop-in names it.
+    pub fn own_file(&self, name: &str) -> (PathBuf, String) {
+        let name = format!("gateway/{}", encoded(name));
+        // A folder that was named may be moved as a whole, so its paths are relative to the drop-in.
+        let from_drop_in = if self.named.is_some() { format!("../{name}") } else { format!("/etc/{name}") };
+        (self.folder().join(name), quoted(&from_drop_in))
+    }
+
+    /// `FILE:LINE:COLUMN: KEY` if a file sets this key or has this table.
+    pub fn place_of(&self, key: &str) -> Option<String> {
+        Some(self.places.show(key)).filter(|place| place != key)
+    }
+
+    /// A command for the same gateway, quoted for a shell.
+    pub fn command_line(&self, words: &[&str]) -> String {
+        let config =
+            self.named.as_ref().map(|file| format!(" --config {}", shell_word(&file.to_string_lossy())));
+        format!("gatewayd{} {}", config.unwrap_or_default(), shell_command(words))
+    }
+
+    /// Whether an earlier run of this `add` has written the file, even if a person has edited it since.
+    pub fn has_written(&self, path: &Path) -> Result<bool, Failure> {
+        Ok(self.files.text(path)?.is_some_and(|text| marks::find(&text, &self.author).is_some()))
+    }
+
+    /// Whether the file exists, and is anything but the untouched output of this `add`.
+    pub fn is_edited(&self, path: &Path) -> Result<bool, Failure> {
+        let is_untouched = |text: &str| {
+            marks::find(text, &self.author)
+                .is_some_and(|found| !found.is_edited && found.span == (0..text.len()))
+        };
+        Ok(self.files.text(path)?.is_some_and(|text| !is_untouched(&text)))
+    }
+
+    /// Plans a drop-in, with a comment that names this `add`. A file that a person has written or edited is kept.
+    pub fn write_drop_in(&mut self, path: &Path, body: &str) -> Result<(), Failure> {
+        if self.is_edited(path)? {
+            self.notes.push(format!("note: kept {}, because it has been edited", path.display()));
+            return Ok(());
+        }
+        Ok(self.files.set(path, Some(marks::file(&self.author, body).into()), Secrecy::Public)?)
+    }
+
+    /// Plans the removal of a drop-in of [`Self::write_drop_in`]. It fails if a person has written or edited the file.
+    pub fn remove_drop_in(&mut self, path: &Path) -> Result<(), Failure> {
+        if self.is_edited(path)? {
+            let path = path.display();
+            return Err(format!(
+                "{path} has been edited; delete it yourself, and run this command again\n{UNCHANGED}"
+            )
+            .into());
+        }
+        Ok(self.files.set(path, None, Secrecy::Public)?)
+    }
+
+    /// Asks the running gateway for a document.
+    pub fn get<D: DeserializeOwned>(
+        &self,
+        operation: Operation,
+        names: &[&str],
+        parameters: &[(&str, String)],
+    ) -> Result<D, Failure> {
+        let route = Route::of(operation);
+        self.document(self.target.send(route.method, &route.target(names, parameters), &[]))
+    }
+
+    fn document<D: DeserializeOwned>(&self, answer: std::io::Result<(u16, String)>) -> Result<D, Failure> {
+        let Ok((200, body)) = &answer else {
+            let (why, exit) = self.target.failure(answer);
+            return Err(Failure(exit, why));
+        };
+        Ok(serde_json::from_str(body).map_err(|error| unreadable_answer(&error))?)
+    }
+
+    /// Checks the settings after the change. Errors that only this process has, such as a missing credential, are left out.
+    fn check_planned(&self, installed: &dyn ConfigSource) -> Result<(), Failure> {
+        let errors_in = |files| LoadedSettings::load(self.named.as_deref(), files).err().unwrap_or_default();
+        let (known, mut errors) = (errors_in(installed), errors_in(&self.files));
+        errors.retain(|error| !known.contains(error));
+        if errors.is_empty() { Ok(()) } else { Err(invalid(&errors)) }
+    }
+
+    /// Checks the planned files, writes them, reloads a running gateway, and prints what it did. With `--dry-run` it
+    /// prints the files instead. After an error, the files are as before.
+    pub fn apply(&mut self, io: &mut Io<'_>) -> Result<(), Failure> {
+        self.apply_tested(io, &mut |_, _| Ok(()))
+    }
+
+    /// As [`Self::apply`]. `test` runs between writing and reloading, and its failure undoes the change.
+    pub fn apply_tested(
+        &mut self,
+        io: &mut Io<'_>,
+        test: &mut dyn FnMut(&Self, &mut Io<'_>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let unchanged = |Failure(exit, why)| Failure(exit, format!("{why}\n{UNCHANGED}"));
+        self.check_planned(io.files).map_err(unchanged)?;
+        let other_edits = pending::review(self).map_err(unchanged)?;
+        if let Some(sections) = &other_edits {
+            writeln!(io.err, "note: the reload also applies earlier edits in {}", printable(sections))?;
+        }
+
+        let mut report = if self.is_dry_run { self.files.preview() } else { self.files.summary() };
+        report.extend(self.files.is_empty().then(|| "no file needs a change".to_owned()));
+        if !self.is_dry_run {
+            ignore_hangup()?;
+            let needs_reload = other_edits.is_some() || !self.files.is_empty();
+            match self.install(needs_reload, io, test) {
+                Ok(outcome) => report.extend(outcome),
+                Err(Failure(exit, why)) => return Err(Failure(exit, self.undo(why, exit))),
+            }
+        }
+        self.locks.clear();
+        print_lines(&report, io)?;
+        Ok(self.notes.drain(..).try_for_each(|note| writeln!(io.err, "{}", printable(&note)))?)
+    }
+
+    /// Returns the line that says whether the change is in force.
+    fn install(
+        &mut self,
+        needs_reload: bool,
+        io: &mut Io<'_>,
+        test: &mut dyn FnMut(&Self, &mut Io<'_>) -> Result<(), Failure>,
+    ) -> Result<Option<String>, Failure> {
+        // The control socket and the state folder have the gateway's group, however the gateway was started.
+        let owned = self.target.client.socket().into_iter().chain([&*self.config.storage.path]);
+        let group =
+            owned.filter_map(|path| path.metadata().ok()).map(|found| found.gid()).find(|group| *group != 0);
+        self.files.install(group.or_else(|| Some(Service::owner(io.files)?.1)))?;
+        let errors = Service::new(io.files, self.named.as_deref()).check(self.named.as_deref()).errors;
+        if !errors.is_empty() {
+            return Err(invalid(&errors));
+        }
+        test(self, io)?;
+        if self.status.is_none() {
+            return Ok(Some("the gateway is not running; it reads the files at its next start".to_owned()));
+        }
+        if !needs_reload {
+            return Ok(None);
+        }
+
+        let reloaded: Value = match self.reload() {
+            Ok((422, body)) => return Err(invalid(&self.document::<ReloadRefused>(Ok((200, body)))?.errors)),
+            answer => self.document(answer)?,
+        };
+        for (member, label) in [("warnings", "warning:"), ("needs_restart", "note: a restart is needed for")]
+        {
+            let texts = reloaded[member].as_array().into_iter().flatten().filter_map(Value::as_str);
+            self.notes.extend(texts.map(|text| format!("{label} {text}")));
+        }
+        self.status = self.get(Operation::Status, &[], &[]).ok().or_else(|| self.status.take());
+        Ok(Some("reloaded".to_owned()))
+    }
+
+    fn reload(&self) -> std::io::Result<(u16, String)> {
+        self.target.send("POST", Route::of(Operation::Reload).path, &[])
+    }
+
+    /// Restores the files. Returns the message for the failure `why`.
+    fn undo(&self, why: String, exit: Exit) -> String {
+        let errors = self.files.restore();
+        // Without an answer, the gateway may have loaded the new files all the same.
+        if exit == Exit::Unreachable {
+            drop(self.reload());
+        }
+        let outcome = if errors.is_empty() { UNCHANGED } else { "these files could not be restored" };
+        [vec![why], errors, vec![outcome.to_owned()]].concat().join("\n")
+    }
+}

@@ -1,0 +1,220 @@
+//! `device add` and `device rm`: a login that may use its own topics, and what the device needs to connect.
+
+use std::time::Duration;
+
+use super::endpoint::Endpoint;
+use super::login::{self, ASK_PASSWORD, Login, PASSWORD_STDIN, PasswordSource};
+use super::{Change, DRY_RUN, Failure, command, print_lines};
+use crate::argument::{Kind, option, word};
+use crate::target::Target;
+use crate::verb::{Given, Verb, local_any};
+use gatewayd_auth::Identity;
+use gatewayd_base::text::{shell_command, shell_word};
+use gatewayd_base::time::zone;
+use gatewayd_base::topic::{TopicName, matches_text};
+use gatewayd_base::units::{MINUTE, parse_duration, show_duration};
+use gatewayd_config::{ListenerProtocol, SiteConfig};
+use gatewayd_documents::{DeviceDetails, Document};
+use gatewayd_host::client::pause;
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_http::devices::DeviceOperation::Show;
+use gatewayd_http::routes::Operation;
+use gatewayd_ingest::route::{PayloadFormat, RouteSettings};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The time between a message's arrival and its verdict, in which the gateway decodes the message.
+const DECODING_TIME: Duration = Duration::from_millis(500);
+const TIMEOUT_DEFAULT: Duration = MINUTE.saturating_mul(10);
+
+pub(crate) const ADD: Verb =
+    local_any("add", "Add a login for a device, with rights to its own topics", |given| command(given, add))
+        .with(&[
+            word("NAME", "Name of the device, which is its user name too"),
+            option("topic", Kind::Text, "The device's topic [default: a stored topic, such as sensors/NAME]"),
+            option("wait", Kind::Flag, "Wait for the first message, and show the device's verdict"),
+            option("timeout", Kind::Text, "How long --wait waits [default: 10m]"),
+            ASK_PASSWORD,
+            PASSWORD_STDIN,
+            DRY_RUN,
+        ])
+        .examples(&[
+            "gatewayd device add boiler",
+            "gatewayd device add pump --topic sensors/cellar/pump --wait",
+        ]);
+
+pub(crate) const REMOVE: Verb =
+    local_any("rm", "Remove the login and the rights that device add wrote", |given| command(given, remove))
+        .with(&[word("NAME", "The name that device add was given"), DRY_RUN])
+        .examples(&["gatewayd device rm boiler"]);
+
+fn checked_name(given: Given<'_>) -> Result<String, Failure> {
+    login::checked_name(given, &['/', '+', '#'], "it becomes one level of a topic")
+}
+
+fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+    let name = checked_name(given)?;
+    let timeout = given.text("timeout").map_or(Ok(TIMEOUT_DEFAULT), |text| {
+        parse_duration(text).map_err(|why| Failure(Exit::Usage, format!("--timeout: `{text}` {why}")))
+    })?;
+    let mut change = Change::open("device", &name, given, target, io.files)?;
+    let waits = given.flag("wait") && !change.is_dry_run;
+    if waits && change.status.is_none() {
+        return Err(Failure(
+            Exit::Unreachable,
+            "--wait needs a running gateway\nnothing has changed".to_owned(),
+        ));
+    }
+
+    let topic = choose_topic(&change, given, &name)?;
+    let rules = [format!("topic readwrite {topic}/#"), format!("topic read cmd/{name}/#")];
+    let login =
+        login::add(&mut change, &name, &rules, PasswordSource::of(given, PasswordSource::Generator), io)?;
+    login::note_role(&mut change, &name);
+    let identity = Identity { username: Some(&name), client_identifier: &name };
+    if login.acl.as_ref().is_some_and(|acl| !acl.may_publish(identity, &topic)) {
+        let line = &rules[0];
+        change.notes.push(format!("warning: the ACL file does not let {name} publish to {topic}; it needs `{line}` below `user {name}`"));
+    }
+    let route = route_of(&change.config, &topic);
+    match &route {
+        None => change.notes.push(format!(
+            "warning: no route stores {topic}; add it to the topics of an [ingest.NAME] table"
+        )),
+        Some(route) if !reads_plain_json(route) => {
+            change.notes.push(format!(
+                "note: route {} expects its own payload format, so send that in place of the test's JSON",
+                route.name
+            ));
+        }
+        Some(_) => {}
+    }
+    change.apply(io)?;
+    if change.is_dry_run {
+        return Ok(());
+    }
+
+    print_lines(&instructions(&change, &name, &topic, &login), io)?;
+    if waits { wait(&change, &name, timeout, io) } else { Ok(()) }
+}
+
+fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+    let name = checked_name(given)?;
+    let mut change = Change::open("device", &name, given, target, io.files)?;
+    if !login::remove(&mut change, &name)? {
+        return Err(login::nothing_to_remove(&change));
+    }
+    change.apply(io)
+}
+
+fn route_of(config: &SiteConfig, topic: &str) -> Option<RouteSettings> {
+    config
+        .route_settings()
+        .find(|route| route.filters.iter().any(|filter| matches_text(&filter.plain, topic)))
+}
+
+fn reads_plain_json(route: &RouteSettings) -> bool {
+    route.format == PayloadFormat::Json && route.layout.is_none() && route.each.is_none()
+}
+
+/// The topic of `--topic`, else that of an earlier run, else a stored topic that has the device's name as a level.
+fn choose_topic(change: &Change<'_>, given: Given<'_>, name: &str) -> Result<String, Failure> {
+    if let Some(topic) = given.text("topic") {
+        let is_plain = topic.trim() == topic && !topic.starts_with('$') && !topic.contains(char::is_control);
+        return match TopicName::parse(topic) {
+            Ok(_) if is_plain => Ok(topic.to_owned()),
+            _ => Err(Failure(
+                Exit::Usage,
+                "--topic: write one topic such as sensors/boiler, without +, #, $ or control characters"
+                    .to_owned(),
+            )),
+        };
+    }
+    let rules = login::written_rules(change)?;
+    if let Some(topic) =
+        rules.lines().find_map(|line| line.strip_prefix("topic readwrite ")?.strip_suffix("/#"))
+    {
+        return Ok(topic.to_owned());
+    }
+
+    let filters =
+        change.config.route_settings().filter(|route| !route.is_summary).flat_map(|route| route.base.filters);
+    let filled = filters
+        .filter(|filter| filter.plain.contains(['+', '#']) && !filter.plain.starts_with('$'))
+        .map(|filter| {
+            let levels = filter.plain.strip_suffix("/#").filter(|levels| levels.contains('+'));
+            levels.unwrap_or(&filter.plain).replace(['+', '#'], name)
+        });
+    // A topic that begins with the device's name would give a device called `sensors` the topics of all others.
+    let candidates = [format!("sensors/{name}")].into_iter().chain(filled.filter(|topic| topic != name));
+    let stored = candidates.filter_map(|topic| Some((route_of(&change.config, &topic)?, topic)));
+    let best = stored.min_by_key(|(route, _)| !reads_plain_json(route)).map(|(_, topic)| topic);
+    Ok(best.ok_or_else(|| format!("no route stores a topic such as sensors/{name}; name the device's topic with --topic\nnothing has changed"))?)
+}
+
+fn instructions(change: &Change<'_>, name: &str, topic: &str, login: &Login) -> Vec<String> {
+    let endpoint = Endpoint::find(change, ListenerProtocol::Mqtt);
+    let mut lines = vec![String::new()];
+    match &endpoint {
+        Some(endpoint) => {
+            lines.extend([format!("host      {}", endpoint.host), format!("port      {}", endpoint.port)]);
+            lines.extend(endpoint.security_lines());
+        }
+        None => lines.push("port      none: no MQTT listener accepts a password".to_owned()),
+    }
+    lines.extend([
+        format!("user      {name}"),
+        format!("password  {}", login.password_text()),
+        format!("topic     {topic}"),
+    ]);
+
+    let Some(endpoint) = endpoint else { return lines };
+    let (preparation, ca) = endpoint.tls_arguments("--cafile");
+    let (password, hint) = match &login.generated {
+        Some(password) => (shell_word(password), ""),
+        None => ("\"$(head -n 1)\"".to_owned(), "; the command waits for you to type the password"),
+    };
+    let address = shell_command(&["-h", &endpoint.local_host, "-p", &endpoint.port.to_string()]);
+    let message = shell_command(&["-q", "1", "-t", topic, "-m", r#"{"value": 21.5}"#]);
+    lines.extend([String::new(), format!("Send a test reading from this machine{hint}:")]);
+    lines.push(format!(
+        "  {preparation}mosquitto_pub {address}{ca} -u {} -P {password} {message}",
+        shell_word(name)
+    ));
+    lines
+}
+
+/// Waits until the device sends a message or is refused, and prints its verdict. A fault makes the command fail.
+fn wait(change: &Change<'_>, name: &str, timeout: Duration, io: &mut Io<'_>) -> Result<(), Failure> {
+    writeln!(io.out, "\nwaiting up to {} for a message", show_duration(timeout))?;
+    io.out.flush()?;
+    // What the device did before it had its login is no verdict on that login.
+    let since_ms = change.status.as_ref().map_or(0, |status| status.clock.now_ms);
+    let is_new = |at_ms: Option<i64>| at_ms.is_some_and(|at_ms| at_ms >= since_ms.cast_signed());
+    let has_tried = |details: &DeviceDetails| {
+        details.topics.iter().any(|topic| is_new(topic.last_at_ms))
+            || details.refusals.iter().any(|refusal| refusal.last_at_ms >= since_ms)
+            || details.device.fault && is_new(details.device.since_ms)
+    };
+    let show = || change.get::<DeviceDetails>(Operation::Device(Show), &[name], &[]);
+
+    for _ in 0..=timeout.as_millis() / POLL_INTERVAL.as_millis() {
+        match show() {
+            Ok(details) if has_tried(&details) => {
+                pause(DECODING_TIME);
+                let details = show()?;
+                let text = crate::device::details_text(details.to_json().as_bytes(), Some(&zone::local()));
+                write!(io.out, "\n{}", text.map_err(|error| error.to_string())?)?;
+                return if details.device.fault { Err(format!("{name} has a fault").into()) } else { Ok(()) };
+            }
+            Err(failure @ Failure(Exit::Unreachable, _)) => return Err(failure),
+            _ => pause(POLL_INTERVAL),
+        }
+    }
+    let [show, errors] =
+        [&["device", "show", name][..], &["client", "errors"]].map(|words| change.command_line(words));
+    Err(format!(
+        "no message from {name} within {}; its login stays. See `{show}` and `{errors}`",
+        show_duration(timeout)
+    )
+    .into())
+}

@@ -1,0 +1,60 @@
+//! The comments by which a later run recognises the text that a command has written, and whether a person has edited it.
+
+use std::ops::Range;
+
+/// A text that a command has written.
+pub(super) struct Marked<'t> {
+    /// The lines between the comments.
+    pub body: &'t str,
+    pub is_edited: bool,
+    /// Its bytes in the file, with the comments.
+    pub span: Range<usize>,
+}
+
+/// FNV-1a over the lines, so that other line ends are no edit.
+fn checksum(body: &str) -> String {
+    let bytes = body.lines().flat_map(|line| line.bytes().chain(*b"\n"));
+    let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    format!("{hash:08x}")
+}
+
+fn heading(author: &str) -> String {
+    format!("# Written by `{author}`, checksum ")
+}
+
+fn ending(author: &str) -> String {
+    format!("# End of `{author}`.")
+}
+
+/// The text of a whole file. `author` is the command, such as `gatewayd worker add billing`.
+pub(super) fn file(author: &str, body: &str) -> String {
+    let body = format!(
+        "# You may edit this file, and then run `gatewayd reload`. No command overwrites your edits.\n{body}"
+    );
+    format!("{}{}.\n{body}", heading(author), checksum(&body))
+}
+
+/// The text of a block within a file that people write too.
+pub(super) fn block(author: &str, body: &str) -> String {
+    format!("{}{}.\n{body}{}\n", heading(author), checksum(body), ending(author))
+}
+
+/// Finds the block of `author`. Without a closing comment it reaches to the end of `text`, as a whole file does.
+pub(super) fn find<'t>(text: &'t str, author: &str) -> Option<Marked<'t>> {
+    let (heading, ending) = (heading(author), ending(author));
+    let mut lines = text.split_inclusive('\n').scan(0, |at, line| {
+        *at += line.len();
+        Some((*at - line.len()..*at, line.trim_end()))
+    });
+    let (first, written) = lines.find_map(|(span, line)| Some((span, line.strip_prefix(&heading)?)))?;
+    let last = lines.find(|(_, line)| *line == ending).map_or(text.len()..text.len(), |(span, _)| span);
+    let body = text.get(first.end..last.start)?;
+    let is_edited = written.trim_end_matches('.') != checksum(body);
+    Some(Marked { body, is_edited, span: first.start..last.end })
+}
+
+/// `text` with `addition` on a new line at its end.
+pub(super) fn appended(text: &str, addition: &str) -> String {
+    let line_end = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+    format!("{text}{line_end}{addition}")
+}
