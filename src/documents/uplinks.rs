@@ -44,6 +44,8 @@ documents! {
         pub entered: u64,
         /// Messages that the far end confirmed.
         pub confirmed: u64,
+        /// When the far end last confirmed a message; null if it has confirmed none since the start.
+        pub last_confirmed_at_ms: Option<u64>,
         /// Messages that the far end would not take and that moved to the queue NAME.unroutable.
         pub parked: u64,
         /// Messages that a bound or the loop guard dropped.
@@ -84,6 +86,16 @@ documents! {
         pub intake: SpoolIntake,
         /// The essentials as one line of text.
         pub line: String,
+    }
+
+    /// A step of the history of an uplink's backlog.
+    pub struct BacklogStep {
+        /// The end of the step; for the last step, the present time.
+        pub at_ms: u64,
+        /// Messages in the spool at that time, those in flight included.
+        pub messages: u64,
+        /// Their bytes.
+        pub bytes: u64,
     }
 
     /// Every message that arrived from `since_ms` on and before `until_ms` is confirmed, or lies in a missing span.

@@ -1,6 +1,6 @@
 //! The routes of uplinks and bridges.
 
-use gatewayd_documents::{Document, UplinkStatus, UplinkTest};
+use gatewayd_documents::{BacklogStep, Document, UplinkStatus, UplinkTest};
 
 use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
 
@@ -15,9 +15,10 @@ pub enum UplinkOperation {
     Replay,
     Move,
     Park,
+    History,
 }
 
-use UplinkOperation::{Flush, List, Move, Park, Pause, Replay, Resume, Test};
+use UplinkOperation::{Flush, History, List, Move, Park, Pause, Replay, Resume, Test};
 
 /// A route by which an operator controls an uplink.
 const fn control<D: Document>(
@@ -46,6 +47,20 @@ pub(super) static ROUTES: &[Route] = &[
         "uplinks",
         "List uplinks and bridges",
     ),
+    Route {
+        parameters: &[text(
+            "span",
+            "The last hour by minute, day by ten minutes, or week by hour [default: hour]",
+        )
+        .of(Kind::OneOf(&["hour", "day", "week"]))],
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..json::<Vec<BacklogStep>>(
+            Operation::Uplink(History),
+            "/api/v1/uplinks/{uplink}/history",
+            "uplinkHistory",
+            "Show an uplink's backlog over the last hour, day or week",
+        )
+    },
     control::<UplinkStatus>(
         Pause,
         "/api/v1/uplinks/{uplink}/pause",

@@ -5,6 +5,7 @@ use jiff::tz::TimeZone;
 use super::caller::Caller;
 use super::error::ApiError;
 use super::gaps::with_gaps;
+use super::lists::refresh_rates;
 use super::response::{HttpResponse, ok, whole};
 use super::scope;
 use super::state::HttpState;
@@ -34,6 +35,11 @@ pub(super) async fn answer(
             let all = core.gateway().view().uplink_status(core.now());
             let all: Vec<_> = all.into_iter().map(|status| scope::uplink(core, caller, status)).collect();
             return Ok(whole(ok(&all)));
+        }
+        UplinkOperation::History => {
+            let (now, span) = (refresh_rates(core), call.parameter("span").unwrap_or("hour"));
+            let history = core.gateway().view().uplink_history(now, call.name(), span);
+            return Ok(whole(ok(&history.ok_or_else(|| no_uplink(state))?)));
         }
         UplinkOperation::Pause => order(state, call.name(), Order::Pause).await,
         UplinkOperation::Resume => order(state, call.name(), Order::Resume).await,

@@ -13,6 +13,7 @@ use gatewayd_documents::QueueMinute;
 
 use super::View;
 use super::overview::TrafficHistory;
+use super::spool_history::SpoolHistories;
 
 const MINUTE_US: u64 = 60_000_000;
 const HISTORY_MINUTES: u32 = 60;
@@ -56,6 +57,7 @@ pub(crate) struct Activity {
     /// Messages in and out at the last sample.
     clients: BTreeMap<ConnectionId, ([u32; 2], Rates)>,
     pub(super) traffic: TrafficHistory,
+    pub(super) spools: SpoolHistories,
 }
 
 impl Activity {
@@ -73,7 +75,9 @@ impl Activity {
 
     /// Takes a sample; the last was taken at `since`.
     pub(super) fn sample(&mut self, since: Mono, now: Now, view: View<'_>) {
-        self.traffic.sample(since, now, view);
+        let uplinks = view.uplink_status(now);
+        self.spools.sample(since, &uplinks);
+        self.traffic.sample(since, now, view, uplinks);
         let now = now.mono;
         self.sample_queues(since, now, view.broker.queue_status());
         let counts = view.connections.iter().map(|(id, endpoint)| (id, endpoint.protocol.peer().messages()));

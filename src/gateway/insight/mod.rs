@@ -24,6 +24,7 @@ pub(crate) mod payload;
 mod problems;
 pub(crate) mod refusals;
 mod sessions;
+mod spool_history;
 mod status;
 mod system_figures;
 pub(crate) mod topics;

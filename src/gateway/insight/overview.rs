@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_documents::{Overview, TrafficPeriod};
+use gatewayd_documents::{Overview, TrafficPeriod, UplinkStatus};
 
 use super::View;
 use super::activity::increase;
@@ -28,8 +28,8 @@ pub(crate) struct TrafficHistory {
 
 impl TrafficHistory {
     /// Takes a sample; the last was taken at `since`.
-    pub(super) fn sample(&mut self, since: Mono, now: Now, view: View<'_>) {
-        let totals = view.traffic_totals(now);
+    pub(super) fn sample(&mut self, since: Mono, now: Now, view: View<'_>, uplinks: Vec<UplinkStatus>) {
+        let totals = view.traffic_totals(uplinks);
         let change = difference(&self.totals, &totals);
         record(&mut self.minutes, view.minute_of(since), &change);
         self.sampled = now.mono;
@@ -43,7 +43,7 @@ impl View<'_> {
     #[must_use]
     pub fn overview(&self, now: Now) -> Overview {
         let history = &self.insight.samples.activity.traffic;
-        let unsampled = difference(&history.totals, &self.traffic_totals(now));
+        let unsampled = difference(&history.totals, &self.traffic_totals(self.uplink_status(now)));
         let mut known = history.minutes.clone();
         record(&mut known, self.minute_of(history.sampled), &unsampled);
         let wall_ms = |at: Mono| now.wall.0.saturating_sub(now.mono.0.saturating_sub(at.0) / 1000);
@@ -80,9 +80,8 @@ impl View<'_> {
     }
 
     /// The traffic since the start.
-    fn traffic_totals(&self, now: Now) -> TrafficPeriod {
+    fn traffic_totals(&self, uplinks: Vec<UplinkStatus>) -> TrafficPeriod {
         let broker = self.broker.status();
-        let uplinks = self.uplink_status(now);
         let collections =
             self.broker.collections().filter_map(|(index, _)| self.broker.status_of_queue(index));
         TrafficPeriod {

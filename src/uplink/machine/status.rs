@@ -245,6 +245,9 @@ impl Machine {
             },
             entered: account.entered + tally.confirmed_unspooled,
             confirmed: tally.confirmed + tally.confirmed_unspooled,
+            last_confirmed_at_ms: tally
+                .confirmed_at
+                .map(|at| now.wall.0.saturating_sub(millis(now.mono.since(at)))),
             parked,
             dropped,
             looped: self.looped(),

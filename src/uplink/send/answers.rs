@@ -206,6 +206,7 @@ impl Sender {
             self.tally.confirmed += messages as u64;
         }
         self.confirmations.confirmed(context, parcel);
+        self.tally.confirmed_at = Some(now);
         self.tally.add_round_trip(now.since(parcel.since));
         self.line_window.confirmed(now, context.config, parcel);
         self.cuts.fruitless = 0;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gatewayd_base::time::Mono;
+
 use crate::terms::reason::Reason;
 
 /// A new sample makes up one part in this many of the mean round-trip time.
@@ -14,7 +16,9 @@ pub(crate) struct Tally {
     pub confirmed: u64,
     /// The confirmed messages of `connected_only`, which `confirmed` leaves out.
     pub confirmed_unspooled: u64,
-    /// Those of `connected_only` that the far end has refused.
+    /// When the far end last confirmed a message.
+    pub confirmed_at: Option<Mono>,
+    /// Messages of `connected_only` that the far end has refused.
     pub refused_unspooled: u64,
     /// Messages that were sent again.
     pub repeated: u64,

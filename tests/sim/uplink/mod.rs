@@ -20,6 +20,7 @@ mod escalation;
 mod fleet;
 mod full_centre;
 mod held_back;
+mod history;
 mod http;
 mod incidents;
 mod keys;
