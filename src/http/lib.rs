@@ -12,6 +12,7 @@ pub mod influx;
 mod inventory;
 mod messaging;
 pub mod metrics;
+pub mod negotiation;
 pub mod openapi;
 pub mod page;
 pub mod plant;

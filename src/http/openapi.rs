@@ -3,6 +3,7 @@
 use gatewayd_documents::{Document, Error, FollowedMessage, Incomplete, ReadingsNotices, Shape, is_optional};
 use serde_json::{Map, Value, json};
 
+use super::negotiation::is_compressible;
 use super::plant::PlantOperation;
 use super::routes::{Access, Answer, Kind, Operation, Parameter, Route, routes};
 use super::scope::Scope;
@@ -99,6 +100,18 @@ fn operation(route: &Route) -> Value {
         let description = "Present if a limit has cut the span or a counter was irregular or jumped: ReadingsNotices, as JSON";
         responses["200"]["headers"]["X-Notices"] =
             json!({ "description": description, "schema": { "type": "string" } });
+    }
+    if is_compressible(route) {
+        let description =
+            "Present if the answer is compressed, which the request's Accept-Encoding must allow";
+        responses["200"]["headers"]["Content-Encoding"] =
+            json!({ "description": description, "schema": { "type": "string", "enum": ["gzip"] } });
+    }
+    if route.operation == Operation::Page {
+        responses["200"]["headers"]["ETag"] =
+            json!({ "description": "The version of the page", "schema": { "type": "string" } });
+        responses
+            .insert("304".to_owned(), json!({ "description": "If-None-Match names the present version" }));
     }
     for (status, why) in route.errors {
         responses.insert(status.to_string(), failure(route, *status, why));

@@ -18,7 +18,7 @@ use crate::stores::collections::{figures_unless_stalled, is_stalled};
 use crate::{health, process};
 use gatewayd_documents as documents;
 use gatewayd_http::routes::{Call, Operation};
-use gatewayd_http::{Response, metrics, openapi, page};
+use gatewayd_http::{Response, metrics, openapi};
 
 /// Answers a request whose caller has the role that its route needs.
 pub(super) async fn answer(
@@ -35,7 +35,7 @@ pub(super) async fn answer(
         reloader.host.refresh().await;
     }
     let response = match call.route.operation {
-        Operation::Page => Response::of(200, page::MEDIA_TYPE, page::PAGE),
+        Operation::Page => return Ok(super::compression::page_unless_cached(request.headers())),
         Operation::Health => Response::text(200, "ok"),
         Operation::Readiness if is_stalled(core) => Response::text(503, "the collections are stalled"),
         Operation::Readiness if core.gateway().is_healthy() => Response::text(200, "ok"),

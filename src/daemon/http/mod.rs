@@ -9,6 +9,7 @@ mod body;
 mod caller;
 mod captions;
 mod collections;
+mod compression;
 pub(super) mod connections;
 mod devices;
 mod displays;
@@ -198,9 +199,11 @@ async fn answer(
         peer: source.actor(None).peer.to_owned(),
         ..caller
     };
+    let wants_gzip = compression::wants_gzip(request.headers());
     let answered = Box::pin(api::answer(state, &call, caller, request)).await;
-    let response = answered.unwrap_or_else(|error| whole(error.into_response()));
+    let mut response = answered.unwrap_or_else(|error| whole(error.into_response()));
     entry.status = Some(response.status().as_u16());
+    state.compressors.apply(route, wants_gzip, &mut response).await;
     if response.status() == StatusCode::FORBIDDEN {
         // The audit entry reports this denial with the client's address, so the gateway's own report is
         // discarded.

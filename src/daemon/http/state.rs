@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
+use super::compression::Compressors;
 use super::connections::HttpConnections;
 use super::devices::TileFaults;
 use super::error::ApiError;
@@ -31,6 +32,7 @@ pub(crate) struct HttpState {
     pub(super) backups: Backups,
     pub(super) request_limits: RequestLimits,
     pub(super) bodies: RequestBodies,
+    pub(super) compressors: Compressors,
     pub(super) tiles: Rc<TileCache>,
     pub(super) tile_faults: TileFaults,
     /// The reference is weak because the reloader owns the listeners, whose accept handler owns this state.
@@ -55,6 +57,7 @@ impl HttpState {
             ban_file,
             request_limits: RequestLimits::new(),
             bodies: RequestBodies::new(),
+            compressors: Compressors::new(),
             tiles: Rc::default(),
             tile_faults: TileFaults::default(),
             reloader: RefCell::default(),

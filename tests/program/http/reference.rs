@@ -27,6 +27,11 @@ parameters and JSON schemas, run `gatewayd openapi`.
 Each route needs the [role](security.md#roles) that the tables give. `user` means any login, subject to the ACL, and
 `public` needs no login. Once the gateway has users, log in with `curl -u NAME`.
 
+A client that sends `Accept-Encoding: gzip`, as `curl --compressed` does, gets most answers to `GET` compressed from
+1 KiB on. The exceptions are `tail`, InfluxDB's routes, and [answers that may hold a secret](security.md#secrets-and-payloads).
+Only two queries of readings are compressed at once, so check `Content-Encoding`. The console's page has an `ETag`, and
+`If-None-Match` gets the status 304 until the program changes the page.
+
 [The glossary](../glossary.md) explains the terms in the tables.
 
 ## Subcommands that call a route
