@@ -4,9 +4,9 @@ import { alarmPill } from "./alarms.js";
 import { get, Refusal } from "./api.js";
 import { editButton } from "./captions.js";
 import { Chart } from "./chart.js";
-import { chartAddress, Charted } from "./charted.js";
+import { Charted } from "./charted.js";
 import { DEVICE_COLUMNS, valueWithUnit, verdictPill } from "./devices.js";
-import { byId, dim, element, payloadText, prose, reason, swatch, topicText, update } from "./dom.js";
+import { byId, dim, element, payloadText, prose, reason, topicText, update } from "./dom.js";
 import { count, DAY, localTime, MINUTE, NONE, now, SECOND, withoutOverrides } from "./format.js";
 import { limitsText } from "./limits.js";
 import { clientLink, listed, pageLink, topicLink, uplinkLink } from "./links.js";
@@ -130,8 +130,9 @@ async function showChart(points) {
     lines.push({ ...(await series.line(span, timeStep(span, POINTS_MAX))), panel: lines.length });
   }
   if (shown !== charted) return;
-  const links = tiles.map((tile, at) => pageLink(chartAddress(tile, tile.main ? [tile.main] : [], { span: "1d" }), `chart ${shown[at].label}`, shown[at].label));
-  update(byId("device-legend"), links.map((link, at) => element("span", {}, swatch(at), link)));
+  const address = new URLSearchParams({ view: "readings", span: "1d" });
+  for (const series of shown) series.appendTo(address);
+  update(byId("device-legend"), [pageLink(`#${address}`, "in Charts", "Open in Charts")]);
   chart.show(lines, span);
 }
 

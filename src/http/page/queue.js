@@ -2,7 +2,7 @@
 
 import { findRow, get, meaning, roleButton } from "./api.js";
 import { Chart } from "./chart.js";
-import { byId, dim, element, pill, prose, swatch, update } from "./dom.js";
+import { byId, dim, element, pill, prose, reason, swatch, update } from "./dom.js";
 import { bytes, count, duration, localTime, NONE, now, SECOND, seconds, shortened, withoutOverrides, words } from "./format.js";
 import { kick, move, purge, removeSession } from "./jobs.js";
 import { clientLink, deviceLink, queueLink, uplinkLink } from "./links.js";
@@ -87,6 +87,7 @@ export function enterQueue(address) {
   const kind = ["queue", "stream", "session", "collection", "client"].find(one => one === address.get("kind")) ?? "";
   subject = { kind, name: address.get("name") ?? "", peer: address.get("peer") ?? undefined };
   byId("peeked").hidden = true;
+  queueChart.show([], queueChart.span);
   subscriptionTable.reset();
   bindingTable.reset();
 }
@@ -254,6 +255,6 @@ export async function showQueue(state) {
   await slowly(`queue ${Boolean(queue)}`, async () => {
     if (session) await subscriptionTable.load(["subscriptions"], { client: name }, "It has no subscriptions.", "operator");
     if (!byId("its-bindings").hidden) await bindingTable.load(["bindings"], { queue: name }, "Only its name leads to it.", "operator");
-    if (queue) await showHistory(shown);
+    if (queue) await showHistory(shown).catch(error => update(byId("queue-legend"), [new Text(reason(error))]));
   });
 }

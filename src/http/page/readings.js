@@ -342,5 +342,4 @@ byId("whole-page").onclick = () => attempt(() => {
 byId("zoom-out").onclick = () => readingsChart.zoom(2);
 byId("csv").onclick = () => savePoints(readingsChart.lines);
 byId("export").onclick = () => attempt(exportReadings);
-latestTable.show([], "Loading…");
 byId("save-use").onclick = () => saveUse(readingsChart.lines);

@@ -85,7 +85,13 @@ export function startSearch() {
   byId("search-button").onclick = openSearch;
   byId("search-close").onclick = () => dialog.close();
   dialog.onkeydown = handleKey;
-  results.onclick = ({ target }) => target instanceof Element && target.closest("a") ? dialog.close() : undefined;
+  results.onclick = ({ target }) => {
+    const link = target instanceof Element && target.closest("a");
+    if (!link) return;
+    dialog.close();
+    // The address of a topic stays after its details are closed, and the browser would then do nothing.
+    if (link.hash === location.hash) dispatchEvent(new HashChangeEvent("hashchange"));
+  };
   input.oninput = () => {
     clearTimeout(timer);
     byId("search-state").textContent = "Searching…";

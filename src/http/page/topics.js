@@ -5,7 +5,7 @@ import { Details } from "./details.js";
 import { button, byId, confirmed, dim, element, notify, onSubmit, opener, payloadText, pill, topicText, update } from "./dom.js";
 import { bytes, count, counted, localTime, NONE, seconds, shortened, total } from "./format.js";
 import { addressOf } from "./links.js";
-import { slowly } from "./refresh.js";
+import { refresh, slowly } from "./refresh.js";
 import { ageColumn, bytesColumn, countColumn, Figures, figuresOf, PAGE_ROWS, PagedTable, pageOf, position, textColumn } from "./table.js";
 
 /** Characters of a name or a payload in a list. */
@@ -20,6 +20,8 @@ const expanded = new Map();
 const offsets = new Map();
 /** The page of each level that is open now. @type {Map<string, {offset: number, length: number, total: number}>} */
 let pages = new Map();
+/** The details of this topic open at the first refresh, which comes after the login. */
+let addressedTopic = "";
 
 const treeTable = new PagedTable("tree", "TopicNode", [], [
   { label: "topic", member: "name", kind: "text", format: (_, node) => levelCell(node) },
@@ -80,6 +82,11 @@ async function unfold(nodes, rows, found) {
 }
 
 export async function showTree() {
+  if (addressedTopic) {
+    openTopic(addressedTopic);
+    addressedTopic = "";
+    refresh();
+  }
   const [rows, found] = [/** @type {Api.TopicNode[]} */ ([]), new Map()];
   await unfold(await treeTable.page(["topics", "tree"], {}), rows, found);
   pages = found;
@@ -127,8 +134,7 @@ function openTopic(topic) {
 
 /** The address may name a topic, whose details then open. @param {URLSearchParams} address */
 export function enterTree(address) {
-  const topic = address.get("name");
-  if (topic) openTopic(topic);
+  addressedTopic = address.get("name") ?? "";
 }
 
 /** @param {HTMLElement} place @param {Api.Topic | Api.RetainedMessage} message */
