@@ -59,10 +59,14 @@ function showAttention({ devices, queues, askedAtMs }) {
     return text ? attentionLine(queueLink(queue.kind, queue.name), pill("warn", `${queue.kind} stalled`), text) : [];
   });
   const lines = stalls.slice(0, STALLS_MAX);
+  /** @type {HTMLElement[]} */
   const more = stalls.length > STALLS_MAX ? [element("a", { href: addressOf("delivery") }, "more stalled queues")] : [];
   if (!(devices instanceof Refusal)) {
     const { faults, counts: { quiet }, unidentified } = devices;
-    lines.unshift(...devices.devices.map(device => attentionLine(deviceLink(device.name), verdictPill(device), device.cause)));
+    // The alarms above say already why these devices are silent.
+    const silent = devices.devices.filter(({ verdict }) => verdict === "silent");
+    more.push(...silent.map(({ name }) => element("span", {}, "the silent device ", deviceLink(name))));
+    lines.unshift(...devices.devices.filter(device => !silent.includes(device)).map(device => attentionLine(deviceLink(device.name), verdictPill(device), device.cause)));
     const unlisted = faults - devices.devices.length;
     if (unlisted > 0) more.push(element("a", { href: addressOf("devices", { verdict: "fault" }) }, `${counted(unlisted, "more device")} with a fault`));
     if (quiet) more.push(element("a", { href: addressOf("devices", { verdict: "quiet" }) }, counted(quiet, "quiet device")));

@@ -32,10 +32,11 @@ const ago = (time, nowMs) => `${duration(Math.max(1, Math.ceil((nowMs - time) / 
 
 /** What follows the name of an uplink. @param {Api.UplinkStatus} uplink @param {Api.Problem[]} problems @param {number} nowMs */
 export function uplinkPredicate(uplink, problems, nowMs) {
-  const { state, troubled, waiting_messages: waiting, entered, completeness: { until_ms: until } } = uplink;
+  const { state, troubled, waiting_messages: waiting, confirmed, completeness: { until_ms: until } } = uplink;
   const condition = ["running", "idle"].includes(state) ? (troubled ? "has a problem" : "") : `is ${state}`;
   const backlog = waiting > 0 ? `has ${counted(waiting, "message")} waiting` : "has nothing waiting";
-  let progress = until === null || entered === 0 ? backlog : `has everything until ${ago(until, nowMs)}`;
+  // "Everything" would suggest a delivery that has not happened.
+  let progress = until === null || confirmed === 0 ? backlog : `has everything until ${ago(until, nowMs)}`;
   if (hasGaps(uplink)) progress = waiting > 0 ? `lacks some messages, with ${count(waiting)} more waiting` : "lacks some messages";
   else if (isUnrouted(uplink, problems)) progress = "confirms messages that nobody there receives";
   return condition ? `${condition} and ${progress}` : progress;
@@ -50,12 +51,12 @@ export function uplinksClause({ uplinks, problems }, nowMs) {
   if (active.length === 0) return { text: uplinks.length > 0 ? "no uplink is enabled" : "no uplink is configured" };
   /** @param {Api.UplinkStatus} uplink */
   const rank = uplink => 4 * Number(uplink.troubled) + 2 * Number(hasGaps(uplink) || isUnrouted(uplink, problems)) + Number(!["running", "idle"].includes(uplink.state));
-  const [worst, ...others] = active.toSorted((a, b) => rank(b) - rank(a) || (b.oldest_age_ms ?? 0) - (a.oldest_age_ms ?? 0) || b.entered - a.entered);
+  const [worst, ...others] = active.toSorted((a, b) => rank(b) - rank(a) || (b.oldest_age_ms ?? 0) - (a.oldest_age_ms ?? 0));
   if (rank(worst) === 0 && others.length > 0) {
     const [untils, waiting] = [active.map(({ completeness }) => completeness.until_ms ?? NaN), total(active.map(one => one.waiting_messages))];
     const until = Math.min(...untils);
     const all = active.length === 2 ? "both uplinks" : `all ${active.length} uplinks`;
-    if (!Number.isNaN(until) && worst.entered > 0) return { text: `${all} have delivered everything until ${ago(until, nowMs)}` };
+    if (!Number.isNaN(until) && active.some(one => one.confirmed > 0)) return { text: `${all} have delivered everything until ${ago(until, nowMs)}` };
     return { text: waiting > 0 ? `the uplinks have ${counted(waiting, "message")} waiting` : `${all} have nothing waiting` };
   }
   const unwell = others.filter(uplink => rank(uplink) > 0).length;
