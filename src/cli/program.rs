@@ -28,7 +28,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// Does what the arguments of this process ask for.
 #[must_use]
 pub fn main() -> ExitCode {
-    measure_screen();
+    screen::measure();
     let (command, remote) = read_any_command(env::args_os());
     let is_root = rustix::process::geteuid().is_root();
     let files = Files { state_path: default_state_path(is_root, &|name| env::var_os(name)) };
@@ -60,10 +60,6 @@ pub fn main() -> ExitCode {
         drop(writeln!(io.err, "gatewayd: {error}"));
     }
     exit.unwrap_or(Exit::Failed).into()
-}
-
-fn measure_screen() {
-    screen::measure(env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()));
 }
 
 fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
@@ -149,7 +145,7 @@ fn repeated(
     loop {
         if clears {
             // The window may have been resized.
-            measure_screen();
+            screen::measure();
             io.out.write_all(b"\x1b[H\x1b[2J")?;
         }
         show(io)?;

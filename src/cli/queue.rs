@@ -22,8 +22,8 @@ use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::routes::{InventoryOperation, Operation, Route};
 
 const QUEUE_FIT: Fit = keep(
-    &["name", "state"],
-    &["ready", "in flight", "consumers", "dropped", "kind", "oldest", "fill percent"],
+    &["name", "ready", "state"],
+    &["in flight", "consumers", "dropped", "kind", "oldest", "fill percent"],
 );
 const CONSUMER_FIT: Fit = keep(&["queue", "client"], &["in flight", "held", "last acknowledged at"])
     .with_ages(&["last acknowledged at"]);

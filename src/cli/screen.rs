@@ -3,7 +3,7 @@
 //! A process has one standard output, so `program` describes the terminal once, and all renderers ask here. Without
 //! that call, as in a pipe or in the library, nothing is fitted and all times are exact.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io::{self, IsTerminal};
 
 use jiff::tz::TimeZone;
@@ -24,13 +24,15 @@ struct Screen {
 
 thread_local! {
     static SCREEN: Cell<Screen> = Cell::default();
+    /// The terms that this screen of output has explained.
+    static EXPLAINED: RefCell<Vec<&'static str>> = RefCell::default();
 }
 
-/// Measures the terminal, if standard output is one. A serial console reports no width, so `fallback_columns` counts there.
-pub(crate) fn measure(fallback_columns: Option<usize>) {
+/// Measures the terminal, if standard output is one. A serial console or a recording by `script` may report no width.
+pub(crate) fn measure() {
+    EXPLAINED.take();
     let size = rustix::termios::tcgetwinsize(io::stdout()).ok();
-    let widths = size.into_iter().flat_map(|size| [Some(size.ws_col.into()), fallback_columns]);
-    let columns = widths.flatten().find(|columns| *columns > 0);
+    let columns = size.map(|size| usize::from(size.ws_col)).filter(|columns| *columns > 0);
     SCREEN.set(Screen { is_terminal: io::stdout().is_terminal(), columns, ..SCREEN.get() });
 }
 
@@ -46,6 +48,15 @@ pub(crate) fn count_ages_from(now_ms: Option<i64>) {
 
 pub(crate) fn is_terminal() -> bool {
     SCREEN.get().is_terminal
+}
+
+/// Whether the caller should explain `term`. A terminal gets each explanation once.
+pub(crate) fn should_explain(term: &'static str) -> bool {
+    EXPLAINED.with_borrow_mut(|explained| {
+        let is_new = is_terminal() && !explained.contains(&term);
+        explained.extend(is_new.then_some(term));
+        is_new
+    })
 }
 
 /// Whether output may leave out details, because a person reads it and has not asked for everything.

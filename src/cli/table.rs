@@ -190,7 +190,10 @@ impl Table {
 
     /// What a terminal gets below the rows: the terms that need explaining, and how to see what is left out.
     fn notes(&self) -> String {
-        let terms = TERMS.iter().zip(self.has_terms).filter(|(_, is_used)| *is_used && screen::is_terminal());
+        let terms = TERMS
+            .iter()
+            .zip(self.has_terms)
+            .filter(|((term, _), is_used)| *is_used && screen::should_explain(term));
         let mut notes: String = terms.map(|((_, explanation), _)| format!("({explanation})\n")).collect();
         let omission = |column: &Column| match column.width {
             None => Some(column.name.clone()),

@@ -44,8 +44,8 @@ pub(super) const SESSION: Verb = group(
             Columns(
                 SESSION_COLUMNS,
                 keep(
-                    &["client"],
-                    &["connected", "ready", "dropped", "offline", "user name", "subscriptions"],
+                    &["client", "connected", "ready"],
+                    &["dropped", "offline", "user name", "subscriptions"],
                 ),
             ),
         )
@@ -79,7 +79,7 @@ pub(super) const TOPIC: Verb = group(
             Inventory(Topics),
             Columns(
                 TOPIC_COLUMNS,
-                keep(&["topic"], &["received at", "payload", "messages"]).with_ages(&["received at"]),
+                keep(&["topic", "received at"], &["payload", "messages"]).with_ages(&["received at"]),
             ),
         )
         .with(&[TOPICS])
@@ -125,7 +125,7 @@ pub(super) const RETAINED: Verb = group(
             Inventory(Retained),
             Columns(
                 RETAINED_COLUMNS,
-                keep(&["topic"], &["received at", "payload"]).with_ages(&["received at"]),
+                keep(&["topic", "received at"], &["payload"]).with_ages(&["received at"]),
             ),
         )
         .with(&[TOPICS])

@@ -94,7 +94,7 @@ pub(super) const CLIENT: Verb = group(
             Operation::Clients,
             Columns(
                 CLIENT_COLUMNS,
-                keep(&["client"], &["connection", "user name", "protocol", "connected at", "peer"])
+                keep(&["client", "connected at"], &["connection", "user name", "protocol", "peer"])
                     .with_ages(&["connected at"]),
             ),
         )
