@@ -67,6 +67,7 @@ pub(crate) fn job(command: &Command) -> Job<'_> {
                 Job::gateway(config.as_deref(), AskIfRunning, |target, io| match &request.point_topic {
                     Some(topic) => point::ask_by_topic(target, request, topic, io),
                     None if point::is_removal(request) => point::remove(target, request, io),
+                    None if point::sets_main_field(request) => point::set_main_field(target, request, io),
                     None if request.lacks_collection => collection::ask_the_only_one(target, request, io),
                     None => target.ask(request, io),
                 });
@@ -125,7 +126,7 @@ pub(crate) fn job(command: &Command) -> Job<'_> {
         }),
         Command::User { config, command } => {
             let task = AdminTask::User { config: config.clone(), command: command.clone() };
-            Job::admin(task, |io| user::user(config.as_deref(), command, io))
+            Job::admin(task, |io| change_user(config.as_deref(), command, io))
         }
         Command::Reported(command) => job(command).reported(),
 
@@ -161,6 +162,18 @@ pub(crate) fn job(command: &Command) -> Job<'_> {
         Command::Help(text) => Job::local(|io| io.out.write_all(text.as_bytes()).map(|()| Exit::Ok)),
         Command::Usage(text) => Job::local(|io| io.err.write_all(text.as_bytes()).map(|()| Exit::Usage)),
     }
+}
+
+/// `user add`, `user passwd` or `user rm`. `device add` may have switched access rules on, which deny a new user everything.
+fn change_user(named: Option<&Path>, command: &user::UserCommand, io: &mut Io<'_>) -> io::Result<Exit> {
+    let exit = user::user(named, command, io)?;
+    if exit == Exit::Ok && command.action == user::UserAction::Add && command.password_file.is_none() {
+        let rule = format!("topic write sensors/{}/#", command.name);
+        if let Some(warning) = setup::missing_rights(named, &command.name, &rule, io.files) {
+            writeln!(io.err, "{warning}")?;
+        }
+    }
+    Ok(exit)
 }
 
 fn compact(named: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {

@@ -164,6 +164,34 @@ pub(super) fn ask_by_topic(
     target.ask(&request.for_name(&point.id), io)
 }
 
+/// Whether this is `point set` for one topic, without a field.
+pub(super) fn sets_main_field(request: &ApiRequest) -> bool {
+    request.call().is_some_and(|call| {
+        call.route.operation == Plant(SetCaption)
+            && call.parameter("scope") == Some("point")
+            && call.parameter("field").is_none()
+            && call.parameter("topic").is_some_and(|topic| !topic.contains(['+', '#']))
+    })
+}
+
+/// Sends the request of [`sets_main_field`]. A device that has sent nothing yet has no main field, so its limits go to
+/// the field of the test reading of `device add`. If the device sends another field, a problem says so.
+pub(super) fn set_main_field(target: &Target, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
+    let mut errors = Vec::new();
+    let exit = target.ask(
+        request,
+        &mut Io { out: io.out, err: &mut errors, input: io.input, ask: None, files: io.files },
+    )?;
+    if !String::from_utf8_lossy(&errors).contains("no reading tells which field") {
+        return io.err.write_all(&errors).map(|()| exit);
+    }
+    writeln!(
+        io.err,
+        "note: the topic has no reading yet, so the limits are for the field `value`; --field names another"
+    )?;
+    target.ask(&ApiRequest { target: format!("{}&field=value", request.target), ..request.clone() }, io)
+}
+
 pub(super) fn is_removal(request: &ApiRequest) -> bool {
     request.call().is_some_and(|call| call.route.operation == Plant(RemoveCaption))
 }

@@ -15,7 +15,7 @@ use gatewayd_auth::{
 };
 use gatewayd_base::text::is_invisible;
 use gatewayd_config::{ClientCert, DefaultRole, UsernameFromCert};
-use gatewayd_host::admin::user::new_password;
+use gatewayd_host::admin::user::{self, UserAction, UserCommand};
 use gatewayd_host::files::folder_of;
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_host::tls::listed::{Device, Listed};
@@ -147,11 +147,17 @@ pub(super) fn add(
         // The rules are installed first, so that a power cut never leaves a login without its limits.
         acl = add_rules(change, acl, &users, name, rules)?;
         let password = if source == PasswordSource::Generator || change.is_dry_run {
-            // No other character needs quotes in a shell or escapes in a URL, and a leading hyphen looks like an option.
+            // Letters and digits need no quotes in a shell, and no escapes in a URL.
             generated.insert(URL_SAFE_NO_PAD.encode(random::<15>()?).replace(['-', '_'], "x")).clone()
         } else {
-            // Windows begins a file with a byte order mark, which no client will send.
-            new_password(name, source == PasswordSource::Input, io)?.trim_start_matches('\u{feff}').to_owned()
+            let command = UserCommand {
+                action: UserAction::Add,
+                name: name.to_owned(),
+                password_file: None,
+                password_stdin: source == PasswordSource::Input,
+                iterations: None,
+            };
+            user::password(&command, io)?
         };
         let hash = hash_password(password.as_bytes(), random::<SALT_BYTES>()?, ITERATIONS_DEFAULT);
         let text = marks::appended(&text, &format!("{}\n{name}:{hash}\n", login_comment(change)));

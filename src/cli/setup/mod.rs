@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 pub(crate) use certificates::CertificateAction;
 pub use certificates::{CertificateCommand, certificate};
 
+use crate::add::Failure;
 use gatewayd_auth::{Acl, Users, Whose, check_user_name};
 use gatewayd_base::time::Wall;
 use gatewayd_config::{Config, ConfigSource};
@@ -50,15 +51,6 @@ pub struct Setup {
     pub(crate) admin: String,
     pub(crate) password_stdin: bool,
     pub(crate) names: Vec<String>,
-}
-
-/// Why a verb of this module failed.
-struct Failure(Exit, String);
-
-impl From<String> for Failure {
-    fn from(why: String) -> Self {
-        Self(Exit::Failed, why)
-    }
 }
 
 /// Carries out `setup`.
@@ -157,7 +149,12 @@ fn keep_admin(named: Option<&Path>, admin: &str, files: &dyn ConfigSource) -> Re
 }
 
 /// A warning if there are access rules, and none of them is for `user`. `rule` is a line that would do.
-fn missing_rights(named: Option<&Path>, user: &str, rule: &str, files: &dyn ConfigSource) -> Option<String> {
+pub(crate) fn missing_rights(
+    named: Option<&Path>,
+    user: &str,
+    rule: &str,
+    files: &dyn ConfigSource,
+) -> Option<String> {
     let file = Config::load(named, files).ok()?.auth.acl_file?;
     let acl = Acl::parse(&files.read(&file).ok()?).ok()?;
     let applies = |whose: Whose<'_>| {
@@ -229,7 +226,7 @@ fn admins_table(config: &Config, admin: &str) -> String {
     format!("[auth]\nadmins = [{}]\n", admins.join(", "))
 }
 
-fn next_steps(config: Option<&Path>, names: &[String]) -> [String; 5] {
+fn next_steps(config: Option<&Path>, names: &[String]) -> [String; 6] {
     let program =
         config.map_or_else(|| "gatewayd".to_owned(), |file| format!("gatewayd --config {}", file.display()));
     let host = names.first().map_or("localhost", String::as_str);
@@ -238,6 +235,7 @@ fn next_steps(config: Option<&Path>, names: &[String]) -> [String; 5] {
         String::new(),
         "Next:".to_owned(),
         format!("  {program} reload            opens the listeners of a running gateway"),
+        format!("  {program} device add NAME   makes a login for a device, and reloads"),
         format!("  {program} cert device NAME  makes the files for a device"),
         format!("  The console is at https://{host}:8443/ for a browser that trusts ca.pem."),
     ]
