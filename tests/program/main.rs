@@ -32,6 +32,7 @@ mod queue_warnings;
 mod released;
 mod reload;
 mod rules;
+mod setup_commands;
 mod sites;
 mod starts;
 mod support;

@@ -1,0 +1,255 @@
+//! The first hour, and each situation in which a command has to hold back.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+
+use super::{append, done_with_input, field, log_in, read, set_up, snapshot, write};
+use crate::daemon::{Daemon, free_address, program, wait_until};
+use crate::support::http::Request;
+use crate::support::tool::Tool;
+use crate::support::verbs::{done, run};
+
+/// A running gateway with hand-written files, whose users `ann` and `meter` have the password `secret`.
+fn hand_written(extra: &str) -> Daemon {
+    let mut daemon = Daemon::new("hand-written", "");
+    let auth = daemon.write_users(&["ann", "meter"], "user meter\ntopic write sensors/#\n");
+    daemon.configure(&format!("{auth}admins = ['ann']\nfailed_delay = '0s'\n{extra}"));
+    daemon.start_listening();
+    daemon
+}
+
+fn send_readings(daemon: &Daemon, count: usize) {
+    let mut meter = log_in(daemon, "meter", "secret").unwrap();
+    (0..count).for_each(|value| meter.publish("sensors/meter", format!("{{\"value\": {value}}}")));
+}
+
+/// Runs a command that must fail with `exit` and leave all files alone. Returns its message.
+#[track_caller]
+fn refused(daemon: &Daemon, arguments: &[&str], exit: i32) -> String {
+    let before = snapshot(daemon);
+    let (code, out, err) = run(daemon, arguments);
+    assert_eq!((code, out.as_str()), (Some(exit), ""), "{err}");
+    assert_eq!(snapshot(daemon), before);
+    err
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(text.contains(part), "no {part:?} in:\n{text}"));
+}
+
+#[test]
+fn a_new_gateway_gets_a_sensor_an_alarm_and_a_worker_without_an_editor_or_a_restart() {
+    let daemon = Daemon::started("first-hour", "");
+    for kind in ["device", "worker"] {
+        assert_has(&refused(&daemon, &[kind, "add", "boiler"], 1), &["setup --admin NAME"]);
+    }
+    set_up(&daemon);
+    let device = done(&daemon, &["device", "add", "boiler"]);
+    assert_has(
+        &device,
+        &["also applies earlier edits in", "[listener]", "gateway/acl\n", "05-acl.toml\n", "reloaded\n"],
+    );
+    assert!(!device.contains("warning"), "{device}");
+    assert!(field(&device, "CA").ends_with("gateway/certs/ca.pem"));
+    assert_eq!(
+        fs::metadata(daemon.folder().join("gateway/acl")).unwrap().permissions().mode() & 0o777,
+        0o640
+    );
+    assert_has(
+        &done(&daemon, &["point", "set", "--topic", "sensors/boiler", "--high", "90"]),
+        &["for the field `value`"],
+    );
+    let worker = done(&daemon, &["worker", "add", "billing"]);
+    assert_has(&worker, &["amqps://billing:", "it fills up"]);
+
+    let mut boiler = log_in(&daemon, "boiler", field(&device, "password")).unwrap();
+    boiler.publish("sensors/pump", r#"{"value": 1}"#);
+    boiler.publish(field(&device, "topic"), r#"{"value": 95}"#);
+    wait_until("the alarm", || done(&daemon, &["alarm", "ls"]).contains("raised"));
+    let queued = done(&daemon, &["queue", "peek", "billing"]);
+    assert!(queued.contains("95") && !queued.contains("pump"), "{queued}");
+
+    let (files, again) = (snapshot(&daemon), done(&daemon, &["device", "add", "boiler", "--topic", "other"]));
+    assert_has(
+        &again,
+        &["no file needs a change", "password  unchanged", "does not let boiler publish to other"],
+    );
+    assert_has(
+        &done(&daemon, &["worker", "add", "billing"]),
+        &["no file needs a change", "billing:PASSWORD@"],
+    );
+    assert_eq!(snapshot(&daemon), files);
+}
+
+#[test]
+fn rm_restores_hand_written_files_and_keeps_waiting_messages_unless_told() {
+    let daemon = hand_written("");
+    fs::rename(daemon.folder().join("acl"), daemon.folder().join("shared-acl")).unwrap();
+    symlink("shared-acl", daemon.folder().join("acl")).unwrap();
+    fs::create_dir(daemon.folder().join("gateway.d")).unwrap();
+    let before = snapshot(&daemon);
+    let device = done_with_input(&daemon, &["device", "add", "boiler", "--password-stdin"], "my own\n");
+    assert_has(&device, &["can also open the console as a viewer", "clear text"]);
+    assert!(!device.contains("my own") && log_in(&daemon, "boiler", "my own").is_some());
+    done(&daemon, &["worker", "add", "billing", "--topic", "sensors/+"]);
+    send_readings(&daemon, 3);
+
+    assert_has(&refused(&daemon, &["worker", "rm", "billing"], 1), &["3 messages", "--drop-messages"]);
+    assert_has(&refused(&daemon, &["device", "rm", "meter"], 1), &["kept the login meter"]);
+    assert_has(&refused(&daemon, &["device", "rm", "billing"], 1), &["kept the login billing"]);
+    done(&daemon, &["device", "rm", "boiler"]);
+    assert!(log_in(&daemon, "boiler", "my own").is_none());
+    assert_has(
+        &done(&daemon, &["worker", "rm", "billing", "--drop-messages"]),
+        &["deleted queue billing with 3 messages"],
+    );
+    assert_eq!(snapshot(&daemon), before);
+}
+
+#[test]
+fn a_persons_edits_and_tables_are_kept() {
+    let daemon = hand_written("[queue.work]\ndeclare = true\n[queue.'bill*']\nmessages_max = 7\n");
+    assert_has(
+        &refused(&daemon, &["worker", "add", "work"], 1),
+        &["gateway.toml:", "queue.work exists already"],
+    );
+    done(&daemon, &["worker", "add", "billing"]);
+    let drop_in = "gateway.d/05-worker-billing.toml";
+    assert_has(&read(&daemon, drop_in), &["messages_max = 7\n"]);
+    append(&daemon, drop_in, "time_to_live = '1d'\n");
+    assert_has(&done(&daemon, &["worker", "add", "billing"]), &["no file needs a change"]);
+    assert_has(&refused(&daemon, &["worker", "rm", "billing"], 1), &["has been edited"]);
+
+    append(&daemon, "acl", "pattern deny sensors/%u/secret\n");
+    done(&daemon, &["device", "add", "boiler"]);
+    assert_has(&read(&daemon, "acl"), &["topic deny sensors/boiler/secret\n"]);
+    write(&daemon, "acl", &read(&daemon, "acl").replace("cmd/boiler", "orders/boiler"));
+    assert_has(&done(&daemon, &["device", "rm", "boiler"]), &["kept the rules of boiler"]);
+    assert_has(&read(&daemon, "acl"), &["topic read orders/boiler/#\n"]);
+}
+
+#[test]
+fn a_dry_run_shows_the_files_without_a_password() {
+    let daemon = Daemon::new("dry-run", "");
+    set_up(&daemon);
+    let before = snapshot(&daemon);
+    let shown = done(&daemon, &["worker", "add", "billing", "--dry-run"]);
+    assert_has(
+        &shown,
+        &[
+            "would write",
+            "+ [queue.billing]",
+            "+ user ann",
+            "+ queue configure|read billing",
+            "+ billing:(hidden)",
+        ],
+    );
+    assert!(!shown.contains("$7$") && snapshot(&daemon) == before, "{shown}");
+    assert_has(&refused(&daemon, &["device", "add", "boiler", "--wait"], 3), &["needs a running gateway"]);
+    assert_has(&done(&daemon, &["worker", "add", "billing"]), &["the gateway is not running"]);
+    assert_has(&done(&daemon, &["worker", "rm", "billing"]), &["queue billing stays"]);
+}
+
+#[test]
+fn waiting_edits_stop_a_command_only_if_they_would_drop_data() {
+    let uplink = format!("[uplink.cloud]\nurl = 'amqp://{}'\nsource = ['sensors/#']\n", free_address());
+    let daemon = hand_written("[queue.work]\nbind = [{ key = 'sensors.#' }]\n");
+    write(&daemon, "gateway.d/20-cloud.toml", &uplink);
+    done(&daemon, &["reload"]);
+    send_readings(&daemon, 6);
+
+    for (edit, says) in [
+        (String::new(), "uplink cloud has 6 waiting messages, and would be removed"),
+        (format!("{uplink}messages_max = 2\n"), "limits that they exceed"),
+        (format!("{uplink}[queue.work]\nmessages_max = 2\n"), "queue work has 6 messages"),
+        (format!("{uplink}[queue.default]\nmessages_max = 2\n"), "queue work has 6 messages"),
+    ] {
+        write(&daemon, "gateway.d/20-cloud.toml", &edit);
+        assert_has(&refused(&daemon, &["device", "add", "boiler"], 1), &[says, "nothing has changed"]);
+    }
+    write(
+        &daemon,
+        "gateway.d/20-cloud.toml",
+        &format!("{uplink}messages_max = 6\n[queue.work]\nmessages_max = 6\n"),
+    );
+    assert_has(
+        &done(&daemon, &["device", "add", "boiler"]),
+        &["also applies earlier edits in", "[queue]", "[uplink]"],
+    );
+    assert!(done(&daemon, &["status", "--check"]).contains("waiting 6"));
+}
+
+#[test]
+fn a_trial_keeps_the_commands_away() {
+    let daemon = hand_written("");
+    write(&daemon, "new.toml", &(read(&daemon, "gateway.toml") + "[log]\nlevel = 'debug'\n"));
+    done(&daemon, &["trial", "apply", daemon.folder().join("new.toml").to_str().unwrap(), "--settle", "0s"]);
+    assert_has(&refused(&daemon, &["device", "add", "boiler"], 1), &["a trial is under way"]);
+    done(&daemon, &["trial", "revert"]);
+    done(&daemon, &["device", "add", "boiler"]);
+}
+
+#[test]
+fn the_printed_topic_is_one_that_a_route_stores() {
+    let daemon = hand_written("[ingest.plant]\ntopics = ['plant/total']\n");
+    assert_has(&refused(&daemon, &["device", "add", "boiler"], 1), &["no route stores", "--topic"]);
+    assert_has(&refused(&daemon, &["device", "add", "boiler", "--topic", "a/#"], 2), &["write one topic"]);
+    assert_has(
+        &done(&daemon, &["device", "add", "pump", "--topic", "pumps/1"]),
+        &["no route stores pumps/1"],
+    );
+    assert_eq!(field(&done(&daemon, &["device", "add", "pump"]), "topic"), "pumps/1");
+    append(&daemon, "gateway.toml", "[ingest.halls]\ntopics = ['halls/+device/state/#']\n");
+    assert_eq!(field(&done(&daemon, &["device", "add", "boiler"]), "topic"), "halls/boiler/state");
+}
+
+#[test]
+fn wait_gives_the_verdict_on_the_first_attempt() {
+    let daemon = hand_written("");
+    let config = daemon.config().display().to_string();
+    for (name, topic, is_password_right, payload, verdict) in [
+        ("boiler", "sensors/boiler", true, r#"{"value": 1}"#, "ok"),
+        ("pump", "sensors/other", true, "1", "topic denied"),
+        ("fan", "sensors/fan", false, "1", "login refused"),
+    ] {
+        // A refusal from before the login existed must not end the wait.
+        assert!(log_in(&daemon, name, "early").is_none());
+        let command =
+            Tool::start(&daemon, program(), &["--config", &config, "device", "add", name, "--wait"]);
+        command.wait_for("waiting up to 10m");
+        let password = if is_password_right {
+            field(&command.output(), "password").to_owned()
+        } else {
+            "wrong".to_owned()
+        };
+        log_in(&daemon, name, &password).iter_mut().for_each(|device| device.publish(topic, payload));
+        let finished = command.finish();
+        assert_has(&finished.output, &[&format!("verdict     {verdict}")]);
+        assert_eq!(finished.status.success(), verdict == "ok");
+    }
+    let (exit, _, err) = run(&daemon, &["device", "add", "boiler", "--wait", "--timeout", "100ms"]);
+    assert!(exit == Some(1) && err.contains("no message from boiler"), "{err}");
+}
+
+#[test]
+fn user_add_gives_a_role_and_keeps_the_other_roles() {
+    let daemon = hand_written("default_role = 'none'\nviewers = ['meter']\n");
+    for (name, role) in [("carl", "operator"), ("dora \"d\"", "viewer"), ("emil", "admin")] {
+        done_with_input(&daemon, &["user", "add", name, "--role", role, "--password-stdin"], "secret");
+    }
+    let users = Request::get("/api/v1/users").login("emil:secret").send(&daemon).json();
+    let roles: Vec<_> = users.as_array().unwrap().iter().map(|user| user["role"].as_str().unwrap()).collect();
+    assert_eq!(roles, ["admin", "operator", "viewer", "admin", "viewer"], "{users}");
+    let without_role = done_with_input(&daemon, &["user", "add", "fred", "--password-stdin"], "secret");
+    assert_has(&without_role, &["gives fred no topic"]);
+    assert_has(&refused(&daemon, &["user", "add", "meter", "--role", "admin"], 1), &["exists already"]);
+}
+
+#[test]
+fn a_limit_from_before_the_first_reading_is_a_problem_if_the_device_sends_another_field() {
+    let daemon = hand_written("");
+    done(&daemon, &["point", "set", "--topic", "sensors/meter", "--high", "90"]);
+    log_in(&daemon, "meter", "secret").unwrap().publish("sensors/meter", r#"{"temperature": 95}"#);
+    wait_until("the problem", || done(&daemon, &["status", "--json"]).contains("tile_unwatched"));
+}
