@@ -29,7 +29,9 @@ def import_mosquitto(gateway):
     (gateway.folder / "gateway.d").mkdir()
     gateway.write()
     gateway.verb("import mosquitto --source mosquitto.conf --output gateway.d/10-mosquitto.toml")
-    (gateway.folder / "gateway.d/90-ports.toml").write_text(f'[listener.mqtt]\nbind = "{gateway.address("mqtt")}"\n')
+    # Mosquitto had no AMQP listener, so the import has switched that off.
+    tables = (f'[listener.{name}]\nenabled = true\nbind = "{gateway.address(name)}"\n' for name in ["mqtt", "amqp"])
+    (gateway.folder / "gateway.d/90-ports.toml").write_text("".join(tables))
 
 
 def flash_board(gateway):
