@@ -31,6 +31,8 @@ def test_a_browser_does_every_task_on_a_desktop_and_a_phone(gateway):
 
 def test_an_empty_gateway_offers_a_command_and_a_route_to_copy(gateway):
     gateway.start()
+    gateway.set("caption.boiler", topic="sensors/boiler").set("caption.boiler.high", value=90).set("queue.billing", declare=True)
+    gateway.set("uplink.cloud", url=f"amqp://{gateway.address('amqps')}").write()
     run("node", PROGRAMS / "page_first_visit.cjs", f"http://{gateway.address('http')}", "empty", cwd=ROOT, timeout=280)
 
 

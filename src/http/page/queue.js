@@ -74,7 +74,7 @@ const peekTable = new Table("peeked", "QueuedMessage", [
   countColumn("QoS", "assurance"),
   flagColumn("unacked", "in_flight"),
   momentColumn("received", "received_at_ms"),
-  { label: "dead letter", member: "reason", kind: "word", format: (reason, { original_queue: queue }) => reason && stacked(reason, `in ${shortened(queue ?? "", 40)}`) },
+  { label: "dead letter", member: "reason", kind: "word", format: (why, { original_queue: queue }) => why && stacked(why, `in ${shortened(queue ?? "", 40)}`) },
   { label: "properties, headers", member: "properties", kind: "text", format: (properties, { headers }) => stacked(pairs(properties), pairs(headers)) },
   { label: "", member: "sequence", kind: "word", format: (sequence, message) => (sequence && !message.in_flight && moveButton(`message ${sequence}`, sequence)) || null },
 ]);

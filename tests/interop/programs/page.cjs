@@ -12,7 +12,7 @@ const addressed = page => new URLSearchParams(new URL(page.url()).hash.slice(1))
 
 async function firstReading(page, sensor) {
   await see(page, "#welcome pre", "-u USER -P PASSWORD");
-  await go(page, "Readings");
+  await go(page, "Charts");
   await see(page, "#latest", "No readings yet");
   sensor.publish("sensors/0-first", 21.5);
   await charted(page, /0-first: 1 point/);
@@ -56,7 +56,7 @@ async function populate(sensor) {
 }
 
 async function readings(page, { sensor, from, to }) {
-  await go(page, "Readings");
+  await go(page, "Charts");
   await see(page, "#latest .position", "1–50 of 400");
   await press(page, `Chart sensors/${MARKUP} ${MARKUP}`);
   await charted(page, /onerror.*: 1 state/);
@@ -120,7 +120,7 @@ async function drag(page, from, to, y) {
 
 async function queues(page, { channel }) {
   for (const n of range(5)) channel.sendToQueue(`jobs ${MARKUP}`, Buffer.from(`job ${n} ${MARKUP}`));
-  await go(page, "Queues");
+  await go(page, "Delivery");
   // An empty clean session and the spool of an uplink are hidden until they are asked for.
   for (const name of ["plc-1234", "cloud"]) {
     await page.selectOption("#queue-list [aria-label=Kind]", "regular");
@@ -139,7 +139,7 @@ async function queues(page, { channel }) {
   await search(page, "#queue-list", "jobs");
   await see(page, "#queue-list .position", "1–1 of 1");
   await see(page, "#queue-list tbody", /dropping.*100 %/);
-  await page.focus("#queue-list td button");
+  await page.focus("#queue-list td a");
   await page.keyboard.press("Enter");
   await charted(page, /queued: \d+ point/);
   await see(page, "#its-bindings tbody", `orders ${MARKUP}urgent.${MARKUP}`);
@@ -151,12 +151,11 @@ async function queues(page, { channel }) {
     await press(page, answer);
   }
   await see(page, "#notice", "Purged 3 messages");
-  await page.keyboard.press("Escape");
 }
 
 async function clients(page) {
   const closed = once((await device(MARKUP)).socket, "close");
-  await go(page, "Clients");
+  await go(page, "Devices", "Clients");
   await see(page, "#client-list .position", "1–50 of 4,003");
   await inspect(page, "clients");
   await search(page, "#client-list", "sensor");
@@ -169,7 +168,7 @@ async function clients(page) {
 }
 
 async function topics(page) {
-  await go(page, "Topics", "Publish and follow");
+  await go(page, "Devices", "Topics", "Publish and follow");
   await page.fill("#filter", "test/#");
   await press(page, "Follow");
   await see(page, "#follow-state", "0 messages");
@@ -184,16 +183,16 @@ async function topics(page) {
 }
 
 async function health(page) {
-  await go(page, "Collections");
+  await go(page, "System", "Collections");
   await see(page, "#collection-list tbody", /readings400/);
   await inspect(page, "collections");
-  await go(page, "Uplinks");
+  await go(page, "Delivery");
   await press(page, "Pause cloud");
   await press(page, "Resume cloud");
   await see(page, "#uplink-list .pill", "down");
   await see(page, ".problem", "uplink cloud is down");
   await inspect(page, "uplinks");
-  await go(page, "Health");
+  await go(page, "System");
   await page.locator(".problem [aria-expanded]", { hasText: /jobs <img.* 2 lost/ }).click();
   await see(page, ".problem:first-child", /jobs <img.* 2 lost.*losses ack/);
   await see(page, "#doctor", "certificate own");
@@ -214,7 +213,7 @@ async function health(page) {
 
 async function taggedSeries(page) {
   await statusOf(page, "POST", "write?db=telegraf", "cpu,host=a idle=10\ncpu,host=b idle=90\n");
-  await go(page, "Readings");
+  await go(page, "Charts");
   await page.selectOption("[aria-label=Collection]", "telegraf");
   await press(page, "Chart influx/telegraf/cpu (host=b) idle");
   await page.hover("#chart canvas");
@@ -223,17 +222,17 @@ async function taggedSeries(page) {
 
 async function asViewer(page) {
   assert.equal(await page.textContent("#caller"), "vera · viewer");
-  await go(page, "Health");
+  await go(page, "System");
   await see(page, "#configuration", "Needs the role admin");
   await see(page, "button:disabled", "Reload");
   assert.equal(await statusOf(page, "DELETE", "api/v1/clients/sensor"), 403);
-  await go(page, "Access", "Users");
+  await go(page, "Devices", "Access", "Users");
   await see(page, "#user-list", "Needs the role admin");
-  await go(page, "Clients");
+  await go(page, "Devices", "Clients");
   await press(page, "Open client plc-1000");
   await see(page, "#its-subscriptions", "Needs the role operator");
   await see(page, "#queue button:disabled", "Remove session");
-  await press(page, "Close");
+  await page.goBack();
   await jobs.logout(page);
 }
 

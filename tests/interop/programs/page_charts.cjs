@@ -28,7 +28,7 @@ async function showDays(page, from, to) {
 }
 
 async function openTile(page, name) {
-  await go(page, "Plant");
+  await go(page, "Home");
   await tile(page, name).locator("h3 a").click();
 }
 

@@ -6,7 +6,7 @@ const [screen] = process.argv.slice(3);
 
 async function main(browser) {
   const page = await open(browser, screen, "ada");
-  await go(page, "Queues");
+  await go(page, "Delivery");
   await press(page, "Open queue dead");
   await press(page, "Peek dead");
   await see(page, '#peeked [data-label="dead letter"]', /rejected.*in work/);

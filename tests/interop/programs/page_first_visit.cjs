@@ -14,21 +14,33 @@ async function copied(page, object) {
 
 async function empty(pages) {
   for (const page of pages) {
-    await see(page, "#welcome", "on the gateway");
+    await see(page, "#welcome", /0 of 4 done.*device add boiler.*on the gateway.*point set.*worker add.*uplink add/);
     await inspect(page, "empty");
   }
 
   const command = await copied(pages[0], "command");
   execSync(command);
-  execSync(command.replace("sensors/hall", "plant/press"));
+  execSync(command.replace("sensors/boiler", "plant/press"));
   for (const page of pages) {
-    await seeTile(page, "sensors/hall", "21.5");
-    assert.ok(await page.isHidden("#welcome"));
+    await seeTile(page, "sensors/boiler", "21.5");
+    await see(page, "#welcome", /1 of 4 done.*Connect a device done/);
 
-    await go(page, "Health");
+    await go(page, "System");
     await see(page, "#doctor tr", /plant\/press are not stored.*\[ingest\./s);
     assert.match(await copied(page, "settings"), /^\[ingest\..*^topics = \["plant\//ms);
     await inspect(page, "suggested-route");
+  }
+
+  // The configuration file has got a limit, a queue and an uplink since the start.
+  await press(pages[0], "Reload configuration");
+  for (const page of pages) {
+    await go(page, "Home");
+    await see(page, "#welcome", "4 of 4 done");
+    await inspect(page, "checklist");
+    await press(page, "Hide the checklist");
+    await page.reload();
+    await seeTile(page, "sensors/boiler", "max 90");
+    assert.ok(await page.isHidden("#welcome"));
   }
 }
 
@@ -49,7 +61,7 @@ async function demo(pages) {
     await inspect(page, "demo-report");
     await press(page, "Close");
 
-    await go(page, "Readings");
+    await go(page, "Charts");
     await charted(page, /point/);
     const chiller = page.locator("#latest tr", { hasText: "meters/chiller" });
     assert.deepEqual([await chiller.count(), await chiller.locator(".chip").count()], [2, 5]);

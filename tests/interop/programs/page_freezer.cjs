@@ -48,7 +48,7 @@ async function unstoredTopics(page, report) {
 async function nameAndLimit(page, report) {
   for (const n of range(300).toReversed()) report(OLD, { at: Date.now() - n * 900_000, temperature: -20 + (n % 7) / 4, battery: 97 });
   await seeTile(page, OLD, "−20");
-  assert.equal(await page.locator("#views a:visible").count(), screen === "phone" ? 3 : 11);
+  assert.equal(await page.locator("#views a:visible").count(), 6);
   await press(page, `Edit ${OLD}`);
   await fill(page, { Name: NAME, Group: "Cold store", Unit: "°C", Decimals: "1", "Alarm above": "-10", "Alarm if no data for": "soon" });
   await press(page, "Save");
@@ -73,7 +73,7 @@ async function alarmAndNote(page, report) {
   assert.equal((await page.textContent(".alarm p")).match(/acknowledged by ada/g).length, 1);
   await press(page, `Chart ${OLD}`);
   await charted(page, /above -10 °C, 1 time in alarm/);
-  await go(page, "Plant");
+  await go(page, "Home");
 }
 
 async function meterChange(page) {
@@ -135,7 +135,7 @@ async function monthlyRecord(page) {
   if (process.env.PAGE_SCREENSHOTS) await page.pdf({ path: `${process.env.PAGE_SCREENSHOTS}/${screen}-record.pdf`, format: "A4" });
   await page.emulateMedia({ media: null });
   await press(page, "Close");
-  await go(page, "Plant");
+  await go(page, "Home");
 }
 
 async function wordsAndProbes(page, report) {
@@ -159,7 +159,7 @@ async function wordsAndProbes(page, report) {
   await seeTile(page, "Ice cream", /−19.2 °C(?!Alarm)/);
   await press(page, `Chart ${PROBES}`);
   await charted(page, /Dairy.*above 7 °C/);
-  await go(page, "Plant");
+  await go(page, "Home");
 }
 
 async function groupLimits(page, report) {
@@ -177,7 +177,7 @@ async function groupLimits(page, report) {
   await edit(page, NAME, { "Alarm above": "" });
   await seeTile(page, NAME, "−30 to −15 °C");
 
-  await go(page, "Plant", "Names and units");
+  await go(page, "Home", "Names and units");
   const toml = await saved(page, "Export as configuration");
   for (const text of [NAME, OLD, NEW, "-30", "Dairy", "-0.5", "ajar"]) assert.ok(toml.includes(text), `${text} is not in ${toml}`);
   await see(page, "#caption-list tbody", `replaces ${OLD}`);
@@ -188,7 +188,7 @@ async function groupLimits(page, report) {
   await press(page, "Remove Cold store");
   await press(page, "Remove");
   await see(page, "#alarm-count", /^1 alarm$/);
-  await go(page, "Plant");
+  await go(page, "Home");
 }
 
 /** Tabs share a login and a logout. The next user has no line in the access rules. */

@@ -5,7 +5,7 @@ const { charted, faults, go, inspect, open, see } = require("./page_tools.cjs");
 
 async function main(browser) {
   const page = await open(browser, "desktop", "ada", "ada");
-  await go(page, "Plant");
+  await go(page, "Home");
   await see(page, ".tile", "Incomplete");
   await inspect(page, "incomplete-tile");
 

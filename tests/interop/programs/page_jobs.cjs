@@ -62,7 +62,7 @@ exports.alarms = async (page, { sensor }) => {
   const report = () => sensor.publish(topic, JSON.stringify({ at: Date.now(), celsius: 9 }));
   const reports = setInterval(report, 300);
   await see(page, "#alarm-count", "1 alarm");
-  await go(page, "Overview");
+  await go(page, "Home", "Traffic");
   await see(page, "#newest-alarms tbody", `${topic}: celsius is 9`);
   await page.click("#alarm-count");
   await see(page, "#alarm-list tbody", /celsius is 9, above 8.*raisedwarm/);
@@ -93,7 +93,7 @@ exports.alarms = async (page, { sensor }) => {
 };
 
 exports.tree = async page => {
-  await go(page, "Topics");
+  await go(page, "Devices", "Topics");
   await see(page, "#tree tr", /^plant20,000 topics20,000/);
   await press(page, "Level plant");
   await press(page, "Next page of plant");
@@ -112,10 +112,10 @@ exports.retained = async (page, { sensor }) => {
   for (const n of range(60)) sensor.retain(`state/old/${n}`, "on");
   sensor.retain(`state/${MARKUP}`, `kept ${MARKUP}`);
   sensor.publish(`state/${MARKUP}`, "passing");
-  await go(page, "Topics");
+  await go(page, "Devices", "Topics");
   await search(page, "#tree", "state/ onerror");
   await see(page, "#tree tr", `${MARKUP}passing retained kept ${MARKUP}`);
-  await go(page, "Topics", "Retained");
+  await go(page, "Devices", "Topics", "Retained");
   await search(page, "#retained-list", "state/");
   await see(page, "#retained-list .position", "1–50 of 61");
   await inspect(page, "retained");
@@ -134,7 +134,7 @@ exports.retained = async (page, { sensor }) => {
 };
 
 exports.trace = async (page, { sensor }) => {
-  await go(page, "Topics", "Trace");
+  await go(page, "Devices", "Topics", "Trace");
   await page.fill("#traced", "sensors/#/wrong");
   await press(page, "Trace");
   await see(page, "#trace-steps > p", "topic");
@@ -154,7 +154,7 @@ exports.sessions = async page => {
   const name = `retired/${page.screen} ${MARKUP}`;
   const retired = await plant.persistentDevice(mqttAddress, name, "ada", "secret");
   await retired.subscribe(`orders/${MARKUP}/#`);
-  await go(page, "Clients");
+  await go(page, "Devices", "Clients");
   await search(page, "#client-list", "retired");
   await press(page, `Open client ${name}`);
   await see(page, "#its-connection", "MQTT 3.1.1");
@@ -163,18 +163,17 @@ exports.sessions = async page => {
   await see(page, "#its-session", "offline");
   await see(page, "#its-disconnect", /why\w+/);
   await inspect(page, "session");
-  await press(page, "Close");
   await statusOf(page, "POST", `api/v1/publish?topic=${encodeURIComponent(`orders/${MARKUP}/1`)}`, "open");
-  await go(page, "Clients", "Subscriptions");
+  await go(page, "Devices", "Clients", "Subscriptions");
   await see(page, "#subscription-list tbody", `${name}orders/`);
   await inspect(page, "subscriptions");
-  await go(page, "Clients", "Disconnects");
+  await go(page, "Devices", "Clients", "Disconnects");
   await see(page, "#disconnect-list tbody", name);
   await inspect(page, "disconnects");
-  await go(page, "Clients", "Errors");
+  await go(page, "Devices", "Clients", "Errors");
   // The browser rejects the self-signed certificate before it connects anyway.
   await see(page, "#error-list tbody", "handshake_failed");
-  await go(page, "Clients", "Sessions");
+  await go(page, "Devices", "Clients", "Sessions");
   await see(page, "#session-list .position", /1–50 of 4,00\d/);
   await see(page, "#session-list tr:first-child", /^retired.*offline for/);
   await inspect(page, "sessions");
@@ -186,24 +185,23 @@ exports.sessions = async page => {
 };
 
 exports.exchanges = async page => {
-  await go(page, "Queues", "Exchanges");
+  await go(page, "Delivery", "Exchanges");
   await see(page, "#exchange-list tr", `orders ${MARKUP}topic1`);
   await inspect(page, "exchanges");
   await press(page, `Open exchange orders ${MARKUP}`);
   await press(page, `Open queue jobs ${MARKUP}`, "#exchange");
   await see(page, "#its-queue", /ready0.*dropped[1-9]/);
-  await press(page, "Close");
-  await go(page, "Queues", "Bindings");
+  await go(page, "Delivery", "Bindings");
   await see(page, "#binding-list tbody", `orders ${MARKUP}jobs ${MARKUP}urgent.`);
   await inspect(page, "bindings");
 };
 
 exports.access = async page => {
   await assert.rejects(plant.device(mqttAddress, `stranger ${MARKUP}`, "nobody", "wrong"), /refused/);
-  await go(page, "Access");
+  await go(page, "Devices", "Access");
   await see(page, "#denial-list tr", `stranger ${MARKUP}`);
   await inspect(page, "denials");
-  await go(page, "Access", "Users");
+  await go(page, "Devices", "Access", "Users");
   await see(page, "#user-list tbody", /^adaadminyes4,00\dveravieweryes0$/);
   await inspect(page, "users");
 };
@@ -217,19 +215,17 @@ exports.uplinks = async (page, { webhook }) => {
   await press(page, "Test uplink cloud");
   await see(page, "#uplink-test tbody", /tcp failed/);
   await inspect(page, "uplink");
-  await press(page, "Close");
   await problem.locator("[aria-expanded=true]").click();
 
   webhook.refused = `odd ${MARKUP}`;
   await statusOf(page, "POST", "api/v1/publish?topic=hook/a", webhook.refused);
   const others = setInterval(() => statusOf(page, "POST", "api/v1/publish?topic=hook/b", "fine"), 300);
-  await go(page, "Uplinks");
+  await go(page, "Delivery");
   await press(page, "Open uplink hook");
-  await press(page, "Open parked messages");
+  await press(page, "Open 1 parked message");
   clearInterval(others);
   await press(page, "Peek hook.unroutable");
   await see(page, "#peeked code", webhook.refused);
-  await press(page, "Close");
   await press(page, "Open uplink hook");
   await press(page, "Test hook");
   await see(page, "#uplink-test tbody", /tcp passed/);
@@ -238,11 +234,10 @@ exports.uplinks = async (page, { webhook }) => {
   await press(page, "Resend parked hook");
   await arrived;
   await gone(page, "#uplink button", "Resend parked");
-  await press(page, "Close");
 };
 
 exports.overview = async (page, { channel }) => {
-  await go(page, "Overview");
+  await go(page, "Home", "Traffic");
   await see(page, "#path-devices", /received[1-9].*clients4,00\d.*topics20,\d{3}/);
   await see(page, "#path-collections", /readings\d+ readings/);
   await see(page, "#path-uplinks", /clouddown/);
@@ -252,7 +247,7 @@ exports.overview = async (page, { channel }) => {
   // The problem of a full queue has the button that empties it.
   await channel.assertQueue(`full ${page.screen}`, { maxLength: 1 });
   channel.sendToQueue(`full ${page.screen}`, Buffer.from("only"));
-  await go(page, "Health");
+  await go(page, "System");
   await page.locator(".problem [aria-expanded]", { hasText: `full ${page.screen}` }).click();
   await press(page, `Purge queue full ${page.screen}`);
   await press(page, "Purge");

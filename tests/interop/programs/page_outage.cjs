@@ -9,7 +9,7 @@ async function main(browser) {
   const page = await open(browser, screen, "ada");
   for (const number of range(30)) await statusOf(page, "POST", "api/v1/publish?topic=sensors/a", String(number));
   await see(page, ".problem", /uplink cloud is down.*dropped 10 messages/);
-  await go(page, "Health");
+  await go(page, "System");
   const incident = page.locator(".problem", { hasText: "cloud" });
   assert.equal(await incident.count(), 1);
   await incident.locator("[aria-expanded=false]").click();
@@ -19,14 +19,13 @@ async function main(browser) {
   await press(page, "Acknowledge cloud");
   await see(page, "#notice", "Acknowledged the loss of 10 messages.");
 
-  await go(page, "Queues");
+  await go(page, "Delivery");
   await page.locator("#queue-list").getByLabel("Kind").selectOption("messages");
   await press(page, "Open queue amq.uplink.cloud/1");
-  await see(page, "dialog button", "Peek");
+  await see(page, "#queue button", "Peek");
   assert.equal(await page.locator("button:visible", { hasText: "Purge" }).count(), 0);
-  await press(page, "Close");
 
-  await go(page, "Uplinks");
+  await go(page, "Delivery");
   await see(page, "#uplink-list", "backfill 0 of 10");
   await press(page, "Open uplink cloud");
   await see(page, '#uplink-missed [data-label="messages"]', "10");

@@ -56,19 +56,19 @@ async function tiles(page) {
   await tile(page, FREEZER).waitFor({ state: "detached" });
   await seeTile(page, "sensors/old", "Stale");
   await page.locator("#tile-states [aria-pressed=true]").click();
-  await go(page, "Overview");
+  await go(page, "Home", "Traffic");
   await see(page, "#path-devices", "received");
 }
 
 async function names(page) {
-  await go(page, "Plant", "Names and units");
+  await go(page, "Home", "Names and units");
   await press(page, "Name many series at once");
   await page.getByLabel("Topics", { exact: true }).fill("sensors/+");
   await page.getByLabel("Group", { exact: true }).last().fill("Cold store");
   for (const [label, text] of Object.entries({ Field: "temperature", Unit: "°C", Decimals: "1" })) await page.getByLabel(label, { exact: true }).fill(text);
   await keys(page, "Enter");
   await see(page, "#caption-list tbody", /sensors\/\+.*Cold store.*temperature in °C/);
-  await go(page, "Plant");
+  await go(page, "Home");
   for (const topic of ["sensors/old", FREEZER]) {
     await tile(page, topic).locator("a").focus();
     await keys(page, "Tab", "Enter");
@@ -98,7 +98,7 @@ async function names(page) {
 
 async function alarms(page, report) {
   report(FREEZER, Date.now(), { battery: 97, temperature: -9.26 });
-  await go(page, "Plant");
+  await go(page, "Home");
   await seeTile(page, NAME, /−9.3 °C.*Alarm: warm/);
   await see(page, ".alarm p", /Fish <img.* -9.3 °C/);
   await tile(page, NAME).locator('.dot[d*=" 3.0h"]').waitFor({ state: "attached" });
@@ -118,7 +118,7 @@ async function alarms(page, report) {
 }
 
 async function charts(page) {
-  await go(page, "Readings");
+  await go(page, "Charts");
   await page.fill("#span", "4d");
   await keys(page, "Enter");
   for (const label of ["sensors/hall temperature", "sensors/hall humidity", "=Meter kwh"]) await press(page, `Chart ${label}`);
@@ -144,7 +144,7 @@ async function charts(page) {
 /** Answers that the real gateway gives only when its flash fails, many sensors fall silent, or it hangs. */
 async function trouble(page) {
   await page.route("**/tiles?*", route => route.fulfill({ status: 503, json: { error: "the collections cannot be read" } }));
-  await go(page, "Plant");
+  await go(page, "Home");
   await see(page, "#no-tiles", "the collections cannot be read");
   await see(page, ".alarm p", "above -15 °C");
   await page.unrouteAll();
@@ -155,7 +155,7 @@ async function trouble(page) {
     await route.fulfill({ json: { ...json, alarms: { raised: 1, silent: 5, newest: range(5).map(() => silence) } } });
   });
   await go(page, "Alarms");
-  await go(page, "Plant");
+  await go(page, "Home");
   await see(page, "#plant-alarms", /above -15 °C.*no data.*3 more alarms/);
   await page.unrouteAll({ behavior: "wait" });
   await page.route("**/status", () => {});
@@ -165,13 +165,13 @@ async function trouble(page) {
 }
 
 async function drivers(page) {
-  await go(page, "Clients", "Drivers");
+  await go(page, "Devices", "Drivers");
   await see(page, "#driver-list tbody", /^press.*<b>\.sock.*down.*connection [1-9]/);
   await inspectBoth(page, "drivers");
 }
 
 async function polls(page) {
-  await go(page, "Clients", "Modbus polls");
+  await go(page, "Devices", "Modbus");
   await see(page, "#poll-list tbody", /^meters.*down.*0 of 1.*connection [1-9]/);
   await inspectBoth(page, "polls");
   await press(page, "Open poll meters");
@@ -181,7 +181,7 @@ async function polls(page) {
 }
 
 async function wall(page, browser) {
-  await go(page, "Plant", "Wall displays");
+  await go(page, "Home", "Wall displays");
   assert.equal(await statusOf(page, "POST", `api/v1/captions?${new URLSearchParams({ topic: "sensors/hall", name: "=Meter", group: "Hall" })}`), 200);
   await press(page, "New wall display");
   await page.getByLabel("Title of the display").fill(`Door ${MARKUP}`);
@@ -222,7 +222,7 @@ async function wall(page, browser) {
   assert.ok(await screen.isHidden("#wall-trouble"));
 
   const again = await open(browser, "phone", "ada");
-  await go(again, "Plant", "Wall displays");
+  await go(again, "Home", "Wall displays");
   await press(again, `Revoke Door ${MARKUP}`);
   await press(again, "Revoke");
   await see(screen, "#wall-trouble", "revoked");

@@ -11,7 +11,7 @@ const SCREENS = {
   phone: { viewport: { width: 390, height: 844 }, hasTouch: true, colorScheme: "dark" },
 };
 /** axe-core is slow, so it checks the other views only with PAGE_AXE=all. */
-const AXE_VIEWS = new Set(["empty", "suggested-route", "demo", "demo-limits", "demo-readings", "demo-alarms", "incident"]);
+const AXE_VIEWS = new Set(["empty", "suggested-route", "demo", "demo-limits", "demo-readings", "demo-alarms", "incident", "checklist"]);
 const faults = [];
 const device = name => plant.device(mqttAddress, name, "ada", "secret");
 const range = length => Array.from({ length }, (_, n) => n);
@@ -20,9 +20,9 @@ const see = (page, selector, hasText) => page.locator(`${selector}:visible`, { h
 const search = (page, list, words) => page.fill(`${list} [type=search]`, words);
 const charted = (page, pattern) => page.getByRole("img", { name: pattern }).waitFor();
 
-/** Presses a button. Dialogs stand last in the page, so one of theirs wins over its namesake behind it. */
+/** Presses a button, or a link to a page. Dialogs stand last in the page, so one of theirs wins over its namesake behind it. */
 const press = (page, name, within = "body") =>
-  page.locator(within).locator(`button[aria-label="${name}"]:visible, button:not([aria-label]):text-is("${name}"):visible`).last().click();
+  page.locator(within).locator(`:is(button, a)[aria-label="${name}"]:visible, button:not([aria-label]):text-is("${name}"):visible`).last().click();
 
 const tile = (page, name) => page.locator(".tile", { has: page.locator("h3", { hasText: name }) });
 const seeTile = (page, name, hasText) => tile(page, name).filter({ hasText }).waitFor();
@@ -33,11 +33,13 @@ async function saved(page, button) {
   return fs.readFileSync(await download.path(), "utf8");
 }
 
-async function go(page, heading, part) {
-  const link = page.locator("#views a", { hasText: heading });
-  if (await link.isHidden() && await page.isVisible("#more")) await page.click("#more");
-  await link.click();
-  if (part) await page.locator("#parts a", { hasText: part }).click();
+/** Follows a heading and the links below it, and waits until the view has loaded. */
+async function go(page, heading, ...parts) {
+  for (const [nav, hasText] of [["#views", heading], ...parts.map(part => ["#parts", part])]) {
+    await page.locator(`${nav} a`, { hasText }).click();
+    await see(page, `${nav} [aria-current]`, hasText);
+  }
+  await see(page, "#main[aria-busy=false]");
 }
 
 async function logIn(page, user, password) {
@@ -84,6 +86,7 @@ async function accessibilityFindings(page) {
 
 /** What holds in every view. */
 async function inspect(page, name) {
+  await page.locator("#loading").waitFor({ state: "hidden" });
   const fullPage = ["health", "readings", "overview", "trace", "plant", "limit", "panels", "bars", "demo", "demo-readings", "suggested-route"].includes(name);
   if (process.env.PAGE_SCREENSHOTS) await page.screenshot({ path: `${process.env.PAGE_SCREENSHOTS}/${page.screen}-${name}.png`, fullPage });
   const found = await page.evaluate(() => ({
@@ -97,6 +100,6 @@ async function inspect(page, name) {
 }
 
 module.exports = {
-  amqpAddress, charted, device, faults, go, inspect, logIn, MARKUP, mqttAddress, open, press, range, saved, SCREENS, search, see, seeTile,
+  accessibilityFindings, amqpAddress, charted, device, faults, go, inspect, logIn, MARKUP, mqttAddress, open, press, range, saved, SCREENS, search, see, seeTile,
   statusOf, tile, tokenOf, watched, webhookAddress,
 };

@@ -1,0 +1,74 @@
+// Home's sentence in chosen states, and in random ones against what each of its claims requires. See test_console_pages.py.
+import assert from "node:assert/strict";
+import { devicesClause, stallText, uplinksClause } from "../../../src/http/page/sentence.js";
+
+const NOW = 1_800_000_000_000;
+const SEEDS = 2000;
+
+function uplink({ until = NOW - 2000, missing = [], ...more } = {}) {
+  const usual = { name: "cloud", state: "running", troubled: false, waiting_messages: 0, confirmed: 9, parked_waiting: 0, missed: [], oldest_age_ms: null };
+  return { ...usual, completeness: { until_ms: until, missing }, ...more };
+}
+
+function said(uplinks, problems = []) {
+  const { name, text } = uplinksClause({ uplinks, problems }, NOW);
+  return [name, text].filter(Boolean).join(" ");
+}
+
+for (const [counts, isPartial, expected] of [
+  [{}, false, "No device is known yet"],
+  [{}, true, "There is no device that you may see"],
+  [{ ok: 1 }, false, "The only device reports"],
+  [{ silent: 1 }, false, "0 of 1 device reports"],
+  [{ ok: 3 }, true, "All 3 devices that you may see report"],
+  [{ ok: 296, silent: 3, login_refused: 1 }, false, "296 of 300 devices report"],
+  [{ ok: 1, unknown: 1200, quiet: 2 }, false, "1 of 1,203 devices reports (2 quiet, 1,200 not known yet)"],
+]) assert.equal(devicesClause(counts, isPartial), expected);
+
+const down = { state: "down", troubled: true, waiting_messages: 70, oldest_age_ms: 300_000, until: NOW - 300_000 };
+for (const [uplinks, expected] of [
+  [[], "no uplink is configured"],
+  [[uplink({ state: "disabled" })], "no uplink is enabled"],
+  [[uplink()], "cloud has everything until 2 s ago"],
+  [[uplink({ confirmed: 0 })], "cloud has nothing waiting"],
+  [[uplink({ until: null, waiting_messages: 4 })], "cloud has 4 messages waiting"],
+  [[uplink(down)], "cloud is down and has everything until 5 min ago"],
+  [[uplink({ ...down, state: "paused", troubled: false })], "cloud is paused and has everything until 5 min ago"],
+  [[uplink({ ...down, missing: [{}] })], "cloud is down and lacks some messages, with 70 more waiting"],
+  [[uplink(), uplink({ name: "mail", until: NOW - 9000 })], "both uplinks have delivered everything until 9 s ago"],
+  [[uplink({ parked_waiting: 1 }), uplink({ ...down, name: "mail" })], "mail is down and has everything until 5 min ago; 1 more uplink needs attention"],
+]) assert.equal(said(uplinks), expected);
+assert.equal(said([uplink()], [{ name: "uplink_unrouted", about: "cloud" }]), "cloud confirms messages that nobody there receives");
+
+const consumer = { user_name: "billing", client_identifier: "", peer: "10.0.0.2:5", in_flight: 5 };
+const hung = { kind: "queue", name: "jobs", ready: 7, in_flight: 5, oldest_ms: 90_000, out_per_s: 0, last_acknowledged_at_ms: NOW - 60_000, consumer_clients: [consumer] };
+assert.equal(stallText(hung, NOW), "12 messages wait, and none was acknowledged for 1 min. Its consumer (billing, 10.0.0.2:5) holds 5.");
+for (const change of [
+  { last_acknowledged_at_ms: NOW - 1000 }, { oldest_ms: 1000 }, { ready: 0, in_flight: 1 }, { consumer_clients: [] }, { out_per_s: 3 }, { kind: "stream" },
+  { name: "amq.uplink.cloud/1" },
+]) assert.equal(stallText({ ...hung, ...change }, NOW), null, JSON.stringify(change));
+
+for (let seed = 1; seed <= SEEDS; seed++) {
+  let random = seed * 7919;
+  const pick = (...choices) => choices[(random = (random * 48_271) % 2_147_483_647) % choices.length];
+  const uplinks = Array.from({ length: pick(1, 1, 2, 3) }, (_, at) => {
+    const state = pick("running", "running", "running", "idle", "connecting", "down", "blocked", "throttled", "paused", "removed", "disabled");
+    const ageMs = pick(0, 1500, 40_000);
+    return uplink({
+      name: `u${at}`, state, troubled: ["down", "blocked", "throttled", "removed"].includes(state) || pick(0, 0, 0, 0, 1) === 1,
+      until: pick(null, NOW - ageMs, NOW - ageMs), waiting_messages: ageMs && 3, oldest_age_ms: ageMs || null, confirmed: pick(0, 9, 9),
+      missing: pick([], [], [], [{}]), parked_waiting: pick(0, 0, 0, 0, 2),
+    });
+  });
+  const [text, enabled] = [said(uplinks), uplinks.filter(({ state }) => state !== "disabled")];
+  const check = (holds, claim) => assert.ok(holds, `seed ${seed}: ${claim}: ${text}`);
+  const subjects = /^u\d/u.test(text) ? enabled.filter(({ name }) => text.startsWith(name)) : enabled;
+  const seconds = /everything until (\d+) s ago/u.exec(text)?.[1];
+  for (const { completeness: { until_ms: until, missing }, parked_waiting: parked, waiting_messages: waiting } of subjects) {
+    if (seconds) check(until !== null && until >= NOW - seconds * 1000 && missing.length + parked === 0, "it claims too much");
+    if (text.includes("nothing waiting")) check(waiting === 0, "messages wait");
+  }
+  const unwell = enabled.filter(one => one.troubled || !["running", "idle"].includes(one.state) || one.completeness.missing.length + one.parked_waiting > 0);
+  const told = Number(/^u\d (?:is|has a problem|lacks)/u.test(text)) + Number(/(\d) more uplink/u.exec(text)?.[1] ?? 0);
+  check(told === unwell.length, `${unwell.length} uplinks are not well`);
+}
