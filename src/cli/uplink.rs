@@ -19,9 +19,11 @@ const LIST: Layout =
 
 pub(super) const UPLINK: Verb = group(
     "uplink",
-    "List, pause and test uplinks and bridges to remote servers",
+    "Add, list, pause and test uplinks and bridges to remote servers",
     &[
         ask("ls", Uplink(List), LIST).examples(&["gatewayd uplink ls"]),
+        crate::add::uplink::ADD,
+        crate::add::uplink::REMOVE,
         ask("pause", Uplink(Pause), UPLINKS).with(&[NAME]).examples(&["gatewayd uplink pause cloud"]),
         ask("resume", Uplink(Resume), UPLINKS).with(&[NAME]).examples(&["gatewayd uplink resume cloud"]),
         ask("flush", Uplink(Flush), UPLINKS)
@@ -42,7 +44,7 @@ pub(super) const REPLAY: Verb = ask("replay", Uplink(Replay), UPLINKS)
     .examples(&["gatewayd replay readings --uplink cloud --since 2d --until 1d"]);
 
 /// Renders an answer that is a list of uplinks, one uplink, or the steps of a test.
-fn text(answer: &[u8]) -> serde_json::Result<String> {
+pub(super) fn text(answer: &[u8]) -> serde_json::Result<String> {
     let answer: Value = serde_json::from_slice(answer)?;
     Ok(screen::fold(&match (answer.as_array(), answer["steps"].as_array()) {
         (Some(uplinks), _) if uplinks.is_empty() => {

@@ -11,6 +11,7 @@ mod files;
 mod login;
 mod marks;
 mod pending;
+pub(crate) mod uplink;
 pub(crate) mod user;
 pub(crate) mod worker;
 

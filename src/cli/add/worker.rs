@@ -146,7 +146,7 @@ fn running_queue(change: &Change<'_>, name: &str) -> Result<Option<Queue>, Failu
 }
 
 /// The filters of `--topic`, or else those of the routes.
-fn filters(config: &SiteConfig, given: Given<'_>) -> Result<Vec<String>, Failure> {
+pub(super) fn filters(config: &SiteConfig, given: Given<'_>) -> Result<Vec<String>, Failure> {
     let mut filters = given.words("topic");
     let is_plain = |filter: &String| {
         TopicFilter::parse(filter).is_ok()
@@ -170,7 +170,7 @@ fn filters(config: &SiteConfig, given: Given<'_>) -> Result<Vec<String>, Failure
     if filters.is_empty() {
         return Err(Failure(
             Exit::Usage,
-            "no route stores a topic, so name the worker's topics with --topic".to_owned(),
+            "no route stores a topic, so name the topics with --topic".to_owned(),
         ));
     }
     Ok(filters)

@@ -1,0 +1,361 @@
+//! `uplink add` and `uplink rm`: an uplink to an AMQP or MQTT broker, with its password and its CA.
+//!
+//! `settings` checks the arguments and makes the drop-in's text, and `rabbitmq` makes the commands for the remote
+//! server. The gateway's ID stays as it is, because a new ID would need a restart.
+
+mod rabbitmq;
+mod settings;
+
+use std::path::{Path, PathBuf};
+
+use super::files::Secrecy;
+use super::{Change, DROP_MESSAGES, DRY_RUN, Failure, command, pending, print_lines};
+use crate::argument::{Kind, option, word};
+use crate::printer::unreadable_answer;
+use crate::target::Target;
+use crate::verb::{Given, Verb, local_any};
+use gatewayd_config::form::NAME;
+use gatewayd_config::key_path;
+use gatewayd_documents::{Document, Loss, Purged, UplinkStatus, UplinkTest};
+use gatewayd_host::admin::user::known_password;
+use gatewayd_host::files::refusal;
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::tls::listed::Listed;
+use gatewayd_http::routes::{Operation, Route};
+use gatewayd_http::uplinks::UplinkOperation::Test;
+use rabbitmq::Missing;
+use settings::NewUplink;
+
+pub(crate) const ADD: Verb = local_any(
+    "add",
+    "Test a remote broker, and add an uplink to it with the recommended settings",
+    |given| command(given, add),
+)
+.with(&[
+    word("NAME", "Name of the uplink, such as cloud"),
+    word("URL", "The remote broker, as amqps://USER@HOST or mqtts://USER@HOST, without a password"),
+    option(
+        "ca",
+        Kind::Path,
+        "Trust these CA certificates, of which the gateway keeps a copy [default: the system's]",
+    ),
+    option(
+        "topic",
+        Kind::List,
+        "Topic filter to forward; repeat it for several [default: the stored topics]",
+    ),
+    option("metered", Kind::Flag, "Send compressed batches of a minute, which the consumer must unpack"),
+    option("report", Kind::Text, "Send a status report at this interval, such as 5m [default: none]"),
+    option(
+        "protocol",
+        Kind::Choice(&["amqp091", "amqp10", "mqtt5", "mqtt311"]),
+        "Version of the protocol [default: amqp091 or mqtt5]",
+    ),
+    option("insecure", Kind::Flag, "Allow a password on a connection without TLS"),
+    option("no-test", Kind::Flag, "Do not test the remote broker, as on a site that is still offline"),
+    option("password-stdin", Kind::Flag, "Read the remote user's password from standard input"),
+    option("ask-password", Kind::Flag, "Ask for the password even if an earlier run has saved it"),
+    DRY_RUN,
+])
+.examples(&[
+    "gatewayd uplink add cloud amqps://north@rabbit.example.com --ca server.pem",
+    "gatewayd uplink add central mqtts://north@central.example.com --metered --report 1h",
+]);
+
+pub(crate) const REMOVE: Verb =
+    local_any("rm", "Remove the uplink and the files that uplink add wrote", |given| command(given, remove))
+        .with(&[word("NAME", "The name that uplink add was given"), DROP_MESSAGES, DRY_RUN])
+        .examples(&["gatewayd uplink rm cloud", "gatewayd uplink rm cloud --drop-messages"]);
+
+const MINOR_LOSSES: &str =
+    "# `gatewayd uplink add` wrote this file. It applies to the whole gateway, so `uplink rm` keeps it.
+[health]
+# Only serious losses are critical. A drop that a backfill can make up for is a warning, which ends by itself.
+minor_losses = \"warning\"
+";
+
+/// The files of one uplink. The password and the CA come with the TOML string by which the drop-in names them.
+struct UplinkFiles {
+    drop_in: PathBuf,
+    password: (PathBuf, String),
+    ca: (PathBuf, String),
+    /// An earlier run of `uplink add` has written the drop-in.
+    is_written: bool,
+}
+
+impl UplinkFiles {
+    fn of(change: &Change<'_>, name: &str) -> Result<Self, Failure> {
+        let drop_in = change.drop_in(&format!("uplink-{name}"));
+        let [password, ca] =
+            ["password", "pem"].map(|extension| change.own_file(&format!("uplink-{name}.{extension}")));
+        Ok(Self { is_written: change.has_written(&drop_in)?, drop_in, password, ca })
+    }
+
+    /// Whether an earlier run has written this password or CA. A file that the drop-in does not name is a person's.
+    fn owns(&self, change: &Change<'_>, (path, _): &(PathBuf, String)) -> Result<bool, Failure> {
+        let text = change.files.text(&self.drop_in)?.filter(|_| self.is_written).unwrap_or_default();
+        Ok(text.contains(&format!("/{}\"", path.file_name().unwrap_or_default().display())))
+    }
+}
+
+fn checked_name(given: Given<'_>) -> Result<String, Failure> {
+    let name = given.word("NAME");
+    NAME.1(&name).map_err(|why| Failure(Exit::Usage, format!("{name:?} {why}")))
+}
+
+/// Where a file has a table for an uplink or a bridge of this name.
+fn place_of_table(change: &Change<'_>, name: &str) -> Option<String> {
+    ["uplink", "bridge"].into_iter().find_map(|section| change.place_of(&key_path(&[section, name])))
+}
+
+fn running_uplink<'c>(change: &'c Change<'_>, name: &str) -> Option<&'c UplinkStatus> {
+    change.status.as_ref()?.uplinks.iter().find(|uplink| uplink.name == name)
+}
+
+fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+    let name = checked_name(given)?;
+    let mut change = Change::open("uplink", &name, given, target, io.files)?;
+    let filters = super::worker::filters(&change.config, given)?;
+    let uplink = NewUplink::new(given, filters).map_err(|why| Failure(Exit::Usage, why))?;
+    let files = UplinkFiles::of(&change, &name)?;
+
+    if change.is_edited(&files.drop_in)? {
+        let path = files.drop_in.display();
+        return Err(format!(
+            "{path} has been edited, so make your change in that file too\nnothing has changed"
+        )
+        .into());
+    }
+    let taken =
+        place_of_table(&change, &name).or_else(|| change.place_of(&key_path(&["tls", &uplink.tls_table()])));
+    if let Some(place) = taken.filter(|_| !files.is_written) {
+        return Err(format!("{place} exists already; choose another name\nnothing has changed").into());
+    }
+
+    // A saved password must not reach another server than the one that it was given for.
+    let is_same_login = change.config.all_uplinks().any(|old| old.name == name && uplink.has_login_of(old));
+    let ca = given.value::<PathBuf>("ca").map(|file| read_ca(&file, io)).transpose()?;
+    let has_ca = plan_file(&mut change, &files, &files.ca, ca, is_same_login)?;
+
+    let wants_known_password = given.flag("password-stdin") || given.flag("ask-password");
+    let keeps_password = is_same_login && !wants_known_password && files.owns(&change, &files.password)?;
+    let password = match uplink.url.user.as_ref().filter(|_| !keeps_password) {
+        None => None,
+        Some(_) if change.is_dry_run => Some("not asked for".to_owned()),
+        Some(user) => {
+            Some(known_password(&format!("{user} at {}", uplink.url.host), given.flag("password-stdin"), io)?)
+        }
+    };
+    let password = password.map(|text| format!("{text}\n").into_bytes());
+    let has_password = plan_file(&mut change, &files, &files.password, password, keeps_password)?;
+
+    let text = uplink.text(has_password.then_some(&files.password.1), has_ca.then_some(&files.ca.1));
+    change.write_drop_in(&files.drop_in, &text)?;
+    if !files.is_written {
+        plan_minor_losses(&mut change)?;
+    }
+
+    let is_tested = !given.flag("no-test") && !change.is_dry_run && change.status.is_some();
+    if !is_tested && !change.is_dry_run {
+        let test = change.command_line(&["uplink", "test", &name]);
+        change.notes.push(format!(
+            "note: the remote broker was not tested; `{test}` does that once the gateway runs and is online"
+        ));
+    }
+    change.apply_tested(io, &mut |change, io| if is_tested { test(change, &uplink, io) } else { Ok(()) })?;
+    print_lines(&consumer_instructions(&change, &uplink), io)
+}
+
+fn read_ca(file: &Path, io: &Io<'_>) -> Result<Vec<u8>, Failure> {
+    let content = io
+        .files
+        .read(file)
+        .map_err(|error| Failure(Exit::Usage, format!("--ca: {}", refusal(file, "read", &error))))?;
+    let why = if Listed::read(file, io.files).is_empty() {
+        "has no certificate in PEM format"
+    } else if String::from_utf8_lossy(&content).contains("PRIVATE KEY-----") {
+        "also has a private key, which must not be copied; give a file with only the certificate"
+    } else {
+        return Ok(content);
+    };
+    Err(Failure(Exit::Usage, format!("--ca: {} {why}", file.display())))
+}
+
+/// Plans the password or the CA. Without new `content`, the file of an earlier run stays only if `keeps_old`.
+/// Returns whether the uplink has the file afterwards.
+fn plan_file(
+    change: &mut Change<'_>,
+    files: &UplinkFiles,
+    file: &(PathBuf, String),
+    content: Option<Vec<u8>>,
+    keeps_old: bool,
+) -> Result<bool, Failure> {
+    let (path, is_own) = (&file.0, files.owns(change, file)?);
+    if content.is_none() && (keeps_old || !is_own) {
+        return Ok(is_own);
+    }
+    if !is_own && path.symlink_metadata().is_ok() {
+        return Err(format!(
+            "{} exists already; move it away, or choose another name\nnothing has changed",
+            path.display()
+        )
+        .into());
+    }
+    let has_file = content.is_some();
+    change.files.set(
+        path,
+        content,
+        if *file == files.password { Secrecy::Secret } else { Secrecy::Public },
+    )?;
+    Ok(has_file)
+}
+
+/// `minor_losses` also applies to earlier drops, so it must not silence a loss that nobody has acknowledged.
+fn plan_minor_losses(change: &mut Change<'_>) -> Result<(), Failure> {
+    let file = change.drop_in("losses");
+    if change.place_of("health.minor_losses").is_some() || file.symlink_metadata().is_ok() {
+        return Ok(());
+    }
+    let obstacle = if change.status.is_none() {
+        "a stopped gateway cannot say whether it has unacknowledged losses"
+    } else if change.get::<Vec<Loss>>(Operation::Losses, &[], &[])?.iter().any(|loss| loss.unacknowledged > 0)
+    {
+        "it could hide the losses that are not acknowledged yet"
+    } else {
+        return Ok(change.files.set(&file, Some(MINOR_LOSSES.into()), Secrecy::Public)?);
+    };
+    change.notes.push(format!(
+        "note: the recommended health.minor_losses = \"warning\" was not set, because {obstacle}"
+    ));
+    Ok(())
+}
+
+/// Has the gateway run `uplink test --saved`, so that the test has the gateway's own rights and view of the network.
+fn test(change: &Change<'_>, uplink: &NewUplink, io: &mut Io<'_>) -> Result<(), Failure> {
+    let route = Route::of(Operation::Uplink(Test));
+    let parameters = [("saved", true.to_string()), ("send", uplink.can_send_test().to_string())];
+    let body = match change.target.send(route.method, &route.target(&[&uplink.name], &parameters), &[]) {
+        Ok((200 | 424, body)) => body,
+        answer => {
+            let (why, exit) = change.target.failure(answer);
+            return Err(Failure(exit, why));
+        }
+    };
+    let unreadable = |error| unreadable_answer(&error);
+    let mut test: UplinkTest = serde_json::from_str(&body).map_err(unreadable)?;
+    // That note says that the uplink is not loaded yet.
+    test.steps.retain(|step| step.step != "settings");
+    write!(io.out, "{}", crate::uplink::text(test.to_json().as_bytes()).map_err(unreadable)?)?;
+
+    let Some(error) = test.error else { return Ok(()) };
+    let missing =
+        test.steps.iter().find(|step| !step.ok).and_then(Missing::of).filter(|_| uplink.may_be_rabbitmq());
+    Err(match missing {
+        Some(missing) => format!(
+            "{error}\n\nIf the remote broker is RabbitMQ, run this on its server, and then repeat your command:\n\n{}\n",
+            rabbitmq::commands(uplink, missing)
+        ),
+        None => format!("{error}\nif the remote broker is not ready yet, --no-test adds the uplink all the same"),
+    }
+    .into())
+}
+
+/// Says what the remote side must bind or subscribe to. The test cannot show that for batches and reports.
+fn consumer_instructions(change: &Change<'_>, uplink: &NewUplink) -> Vec<String> {
+    let needed = if uplink.is_mqtt() {
+        let gateway_id = change.status.as_ref().map_or("+", |status| &status.id);
+        Some(format!("subscribe to {}", uplink.remote_filters(gateway_id).join(", ")))
+    } else {
+        let keys = rabbitmq::binding_keys(uplink).join(", ");
+        uplink.may_be_rabbitmq().then(|| format!("bind a queue to amq.topic with {keys}"))
+    };
+    let mut lines = Vec::new();
+    lines.extend(needed.map(|needed| {
+        format!("\nAt the remote broker, {needed}\nThe topic that ends in `loss` has the reports of dropped messages.")
+    }));
+    if uplink.is_metered {
+        lines.push("Each batch is compressed with gzip, and has a line of JSON for each message, with its id, topic, time and".to_owned());
+        lines.push(
+            "payload. Another gatewayd unpacks batches by itself. No batch was sent as a test.".to_owned(),
+        );
+        if uplink.may_be_rabbitmq() {
+            lines.push("\nIf the remote broker is RabbitMQ, run this on its server:\n".to_owned());
+            lines.push(rabbitmq::commands(uplink, Missing::Queue));
+        }
+    }
+    lines.iter().flat_map(|text| text.split('\n')).map(str::to_owned).collect()
+}
+
+fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+    let name = checked_name(given)?;
+    let mut change = Change::open("uplink", &name, given, target, io.files)?;
+    let files = UplinkFiles::of(&change, &name)?;
+    let drops_messages = given.flag("drop-messages");
+
+    let obstacle = if !files.is_written {
+        Some(match place_of_table(&change, &name) {
+            Some(place) => {
+                format!("{place} was not written by `uplink add`; remove that table yourself, and reload")
+            }
+            None => format!("`uplink add` has written no uplink {name}"),
+        })
+    } else if drops_messages {
+        None
+    } else if change.status.is_none() {
+        Some(
+            "a stopped gateway cannot say whether messages wait; start it, or add --drop-messages".to_owned(),
+        )
+    } else {
+        // Readings that only a backfill would still send count as waiting too.
+        let waiting = running_uplink(&change, &name).map(|uplink| {
+            uplink.waiting_messages.max(uplink.completeness.owed_messages) + uplink.parked_waiting
+        });
+        waiting.filter(|count| *count > 0).map(|count| {
+            let plural = if count == 1 { "" } else { "s" };
+            format!("uplink {name} has {count} message{plural} that the remote broker lacks; let it send them, or add --drop-messages")
+        })
+    };
+    if let Some(why) = obstacle {
+        return Err(format!("{why}\nnothing has changed").into());
+    }
+
+    // The drop-in goes first, so that a power cut never leaves a setting that names a missing file.
+    let owned = [(&files.password, Secrecy::Secret), (&files.ca, Secrecy::Public)];
+    let owned = owned
+        .map(|(file, secrecy)| files.owns(&change, file).map(|is_own| is_own.then_some((&file.0, secrecy))));
+    change.remove_drop_in(&files.drop_in)?;
+    for file in owned {
+        if let Some((path, secrecy)) = file? {
+            change.files.set(path, None, secrecy)?;
+        }
+    }
+    change.apply(io)?;
+
+    let line = match running_uplink(&change, &name) {
+        _ if change.is_dry_run => return Ok(()),
+        None if change.status.is_none() => {
+            "the gateway drops the uplink's messages a week after its next start".to_owned()
+        }
+        Some(uplink) if uplink.state != "removed" => {
+            format!("uplink {name} stays, because another file has a table for it")
+        }
+        Some(_) if drops_messages => format!("messages dropped: {}", purge(&change, &name)?),
+        _ => return Ok(()),
+    };
+    print_lines(&[line], io)
+}
+
+/// Empties the spool and the queue of parked messages. Returns the number of messages.
+fn purge(change: &Change<'_>, name: &str) -> Result<usize, Failure> {
+    let (spool, parked) = (format!("amq.uplink.{name}/"), format!("{name}.unroutable"));
+    let mut count = 0;
+    for queue in pending::queues(change, Some(name))? {
+        if queue.kind != "session"
+            && queue.ready > 0
+            && (queue.name.starts_with(&spool) || queue.name == parked)
+        {
+            count += change.get::<Purged>(Operation::PurgeQueue, &[&queue.name], &[])?.purged;
+        }
+    }
+    Ok(count)
+}
