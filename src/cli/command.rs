@@ -22,8 +22,8 @@ pub(crate) enum AnyCommand {
     Released(Box<Command>),
     Trial(TrialCommand),
     Change(crate::add::ChangeCommand),
-    Publish(crate::publish::Publish),
-    ShowQueue(crate::queue::ShowQueue),
+    Publish(Publish),
+    ShowQueue(ShowQueue),
     /// This machine takes back the state that it has handed over.
     CancelTransfer {
         config: Option<PathBuf>,
@@ -36,6 +36,26 @@ pub(crate) enum AnyCommand {
         config: Option<PathBuf>,
         name: String,
     },
+}
+
+/// The arguments of `publish`.
+#[derive(Debug)]
+pub(crate) struct Publish {
+    pub config: Option<PathBuf>,
+    pub parameters: Parameters,
+    /// `None` stands for standard input.
+    pub payload: Option<String>,
+    pub json: bool,
+}
+
+/// The arguments of `queue show`.
+#[derive(Debug)]
+pub(crate) struct ShowQueue {
+    pub config: Option<PathBuf>,
+    pub name: String,
+    pub kind: Option<String>,
+    pub zone: Option<TimeZone>,
+    pub json: bool,
 }
 
 /// `trial apply`, `trial confirm` or `trial revert`.

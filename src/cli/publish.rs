@@ -1,13 +1,11 @@
 //! `publish`: one message from the command line.
 
 use std::io::{self, Read};
-use std::path::PathBuf;
 
 use crate::argument::{Kind, parameter, word};
-use crate::command::AnyCommand;
+use crate::command::{AnyCommand, Publish};
 use crate::discovery::OnInvalidConfig::AskIfRunning;
 use crate::job::Job;
-use crate::request::Parameters;
 use crate::target::Target;
 use crate::verb::{Given, Verb, routed_any};
 use gatewayd_documents::Published;
@@ -24,15 +22,6 @@ pub(super) const PUBLISH: Verb = routed_any("publish", Operation::Publish, read)
         "gatewayd publish sensors/hall/temp 21.5",
         "gatewayd publish config/plc-7 - --retain < plc-7.json",
     ]);
-
-#[derive(Debug)]
-pub(crate) struct Publish {
-    config: Option<PathBuf>,
-    parameters: Parameters,
-    /// `None` stands for standard input.
-    payload: Option<String>,
-    pub json: bool,
-}
 
 fn read(given: Given<'_>) -> AnyCommand {
     AnyCommand::Publish(Publish {

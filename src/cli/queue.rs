@@ -1,12 +1,11 @@
 //! `queue ls` and `queue show`.
 
 use std::io;
-use std::path::PathBuf;
 
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use crate::command::{AnyCommand, Command};
+use crate::command::{AnyCommand, Command, ShowQueue};
 use crate::discovery::OnInvalidConfig::AskIfRunning;
 use crate::document::render_document;
 use crate::fit::{Fit, keep};
@@ -99,16 +98,6 @@ fn queues_and_consumers(
         render_table(&rows, CONSUMER_COLUMNS, CONSUMER_FIT, zone, &mut text);
     }
     Ok(text)
-}
-
-/// The arguments of `queue show`.
-#[derive(Debug)]
-pub(crate) struct ShowQueue {
-    config: Option<PathBuf>,
-    name: String,
-    kind: Option<String>,
-    zone: Option<TimeZone>,
-    pub json: bool,
 }
 
 pub(super) fn read_show(given: Given<'_>) -> AnyCommand {
