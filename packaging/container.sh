@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # A Debian 12 with a running systemd, in a container of systemd-nspawn, for the tests in this folder. Sourcing this file
 # unpacks it in $tree, and `boot` starts it. It has a network of its own, with nothing but loopback.
+# A test that needs further Debian packages lists them in $more_packages first, separated by commas.
 . "$(dirname "${BASH_SOURCE[0]}")/../cross/targets.sh"
 
 ((EUID == 0)) || fail "systemd-nspawn needs root"
@@ -81,7 +82,7 @@ restarted() { [[ $(property NRestarts) == "$1" ]] && healthy; }
 installed() { [[ $(inside dpkg-query -W -f '${db:Status-Abbrev}${Version}' gatewayd) == "ii $1" ]]; }
 dpkg_inside() { inside env DEBIAN_FRONTEND=noninteractive dpkg --force-confdef --force-confold "$@" >>"$folder/dpkg" 2>&1 || { cat "$folder/dpkg"; fail "dpkg $*"; }; }
 
-debian_packages=systemd,systemd-sysv,dbus,init-system-helpers,iproute2,socat
+debian_packages=systemd,systemd-sysv,dbus,init-system-helpers,iproute2,socat${more_packages:+,$more_packages}
 tar=$cross_dir/debian12-$(sha256sum <<<"$debian_packages" | cut -c-12).tar
 if [[ ! -f $tar ]]; then
     mkdir -p "$cross_dir"

@@ -166,6 +166,7 @@ part_package() {
     local previous
     step as_root packaging/test-units "$shipped"
     step as_root packaging/test-in-systemd dist/gatewayd_*_amd64.deb
+    step as_root packaging/test-getting-started dist/gatewayd_*_amd64.deb
     step drivers/opcua/check package dist/gatewayd_*_amd64.deb
     previous=$(packaging/build-previous)
     step as_root packaging/test-upgrade "$previous" dist/gatewayd_*_amd64.deb
@@ -248,7 +249,8 @@ describe_part() {
         ubifs) sources+=(tests/ubifs) ;;
         container) sources+=(packaging/{Containerfile,test-container}) ;;
         package)
-            sources+=(drivers/opcua packaging tests/previous/commit LICENSE) pages=(CHANGELOG.md docs/upgrade.md)
+            sources+=(drivers/opcua packaging tests/previous/commit tests/interop/programs/transcript.py LICENSE)
+            pages=(CHANGELOG.md docs/upgrade.md docs/guides/getting-started.md)
             tested=('dist/gatewayd_*_amd64.deb') builds=(deb-amd64)
             ;;
         board-images) sources+=('tests/board/pi_*' tests/board/qemu_board.py) ;;

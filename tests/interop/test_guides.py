@@ -15,7 +15,7 @@ from test_manual import blocks
 from test_setup import etc, on_a_machine_of_its_own  # noqa: F401
 
 SUDO = """case "$1 $2 $3" in
-    "gatewayd user add" | "gatewayd setup "* | "gatewayd transfer "*) echo "the password" | "$@" --password-stdin ;;
+    "gatewayd "*" add" | "gatewayd setup "* | "gatewayd transfer "*) echo "the password" | "$@" --password-stdin ;;
     "nano "*) echo "the password" >"$2" ;;
     "apt install "*) ;;
     *) "$@" ;;
@@ -206,14 +206,23 @@ def provide_rabbitmq(network=""):
 
 
 def getting_started():
-    """The link stands in for the reader's copy of the server's certificate."""
+    """The link stands in for the reader's copy of the server's certificate.
+
+    Mosquitto's user keeps `device add` from creating an ACL file, so the reader writes the file that the other guides need.
+    """
+    rules = "user ann\ntopic readwrite #\nqueue configure|write|read *\nuser boiler\ntopic sensors/boiler/#\ntopic read cmd/boiler/#\n"
     provide_rabbitmq(at("rabbit"))
     return f"""
         {connect("rabbit")}
         mkdir /var/lib/rabbitmq
         ln -s /etc/rabbitmq/server.pem
+        pid=$(cat /run/gatewayd.pid)
         {typed("getting-started", "--sh")}
+        test "$(cat /run/gatewayd.pid)" = $pid
         {at("rabbit")} {PEERS} check_outage
+        printf %s {shlex.quote(rules)} | install -m 0640 /dev/stdin /etc/gateway/acl
+        echo 'auth.acl_file = "/etc/gateway/acl"' >/etc/gateway.d/60-acl.toml
+        gatewayd reload
         {TYPE("docs/reference/install.md")}
     """
 
@@ -244,8 +253,8 @@ def store_readings_in_sql():
         {at("rabbit")} {start} >consumer.txt & consumer=$!
         until test -s consumer.txt; do kill -0 $consumer; sleep 0.05; done
         {saved("store-readings-in-sql")}{publish}
-        until {query.strip()} | grep -Fx 'north|sensors/boiler|66.5'; do kill -0 $consumer; sleep 0.2; done
-        {complete.strip()} | grep -x 'north/cloud: installed later'
+        until {query.strip()} | grep -x 'gw-[0-9a-f]*|sensors/boiler|66.5'; do kill -0 $consumer; sleep 0.2; done
+        {complete.strip()} | grep -x 'gw-[0-9a-f]*/cloud: installed later'
         kill $consumer
     """.replace("/usr/local/bin", str(Path.cwd()))
 
@@ -301,7 +310,8 @@ def many_gateways():
     """test_fleet.py types it on several machines. Here a site's settings are checked beside all the others."""
     return """
         cp "$0/examples/fleet/site.toml" /etc/gateway.d/50-fleet.toml
-        cp -p /etc/gateway/rabbit.password /etc/gateway/central.password
+        cp -p /etc/gateway/uplink-cloud.password /etc/gateway/central.password
+        cp -p /etc/gateway/uplink-cloud.pem /etc/gateway/rabbit.pem
         gatewayd check-config
         rm /etc/gateway.d/50-fleet.toml
     """
@@ -402,6 +412,17 @@ def test_getting_started_gives_a_new_gateway_its_first_users(machine, next_step)
         test "$(gatewayd queue ls | cut -d' ' -f1 | xargs)" = 'name readings'
         gatewayd status --check
     """)
+
+
+def test_getting_started_takes_twelve_commands_and_no_editor_or_restart():
+    """The count includes the commands that stand in for the sensor and the worker. The `sh` blocks are the server's."""
+    page = "docs/guides/getting-started.md"
+    typed_lines = re.findall(r"^\$ (.*)", "".join(blocks(page, "console")), re.M)
+    on_gateway = [line for line in typed_lines if not line.startswith(("sudo apt install", "sudo rabbitmqctl"))]
+    assert len(on_gateway) <= 12, on_gateway
+    assert not re.search(r"systemctl|reload|nano|tee|sed", "\n".join(on_gateway))
+    assert not any(block.startswith("# ") for language in ["toml", "text"] for block in blocks(page, language))
+    assert all("gatewayd" not in block for block in blocks(page, "sh"))
 
 
 def test_the_guides_avoid_the_terms_of_the_reference():

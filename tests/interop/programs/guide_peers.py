@@ -31,19 +31,11 @@ def rabbitmq():
 
 
 def check_outage():
-    """Every reading has arrived, those that the spool had no room for by the backfill, and the drop was reported."""
-    missing = {65.5, *(float(f"60.{n:03}") for n in range(1, 501))}
-    replayed = reports = 0
-    for delivery, properties, body in rabbitmq().consume("readings", auto_ack=True, inactivity_timeout=60):
-        assert delivery, missing
-        if "x-loss" in properties.headers:
-            reports += 1
-        else:
-            missing.discard(json.loads(body)["value"])
-            replayed += "x-replayed" in properties.headers
-        if not missing:
-            break
-    assert reports and replayed >= 400, (reports, replayed)
+    """The queue has the test message of `uplink add`, and every reading of the outage."""
+    channel = rabbitmq()
+    test, *readings = (json.loads(channel.basic_get("readings", auto_ack=True)[2]) for _ in range(501))
+    assert "test of uplink cloud" in str(test), test
+    assert sorted(reading["value"] for reading in readings) == [float(f"60.{n:03}") for n in range(1, 501)]
 
 
 def declare_commands():

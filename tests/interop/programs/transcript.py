@@ -22,7 +22,7 @@ sleep() {
 }
 """
 # These show the result of work in the background, so a person would repeat them until it is there.
-PROGRESS = re.compile(r"sudo gatewayd (status|uplink ls|alarm ls|queue peek)\b")
+PROGRESS = re.compile(r"sudo (gatewayd (status|uplink ls|alarm ls|queue peek)|rabbitmqctl list_queues)\b")
 STEP_TIMEOUT_S = 100
 
 
