@@ -64,6 +64,7 @@ mod trace;
 mod transfer;
 mod trial;
 mod uplink;
+mod uplink_steps;
 mod verb;
 mod verbs;
 

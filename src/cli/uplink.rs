@@ -6,6 +6,7 @@ use serde_json::Value;
 use crate::argument::{Argument, COLLECTION, word};
 use crate::printer::Layout;
 use crate::screen;
+use crate::uplink_steps::step_text;
 use crate::verb::{Verb, ask, group};
 use gatewayd_documents::{Document, UplinkStatus};
 use gatewayd_host::display::printable;
@@ -44,7 +45,7 @@ pub(super) const REPLAY: Verb = ask("replay", Uplink(Replay), UPLINKS)
     .examples(&["gatewayd replay readings --uplink cloud --since 2d --until 1d"]);
 
 /// Renders an answer that is a list of uplinks, one uplink, or the steps of a test.
-pub(super) fn text(answer: &[u8]) -> serde_json::Result<String> {
+fn text(answer: &[u8]) -> serde_json::Result<String> {
     let answer: Value = serde_json::from_slice(answer)?;
     Ok(screen::fold(&match (answer.as_array(), answer["steps"].as_array()) {
         (Some(uplinks), _) if uplinks.is_empty() => {
@@ -70,15 +71,4 @@ fn uplink_text(uplink: &Value) -> String {
     let notes = uplink["backfill"]["notes"].as_array().into_iter().flatten().filter_map(Value::as_str);
     lines.chain(notes).filter(|line| !line.is_empty()).map(printable).collect::<Vec<_>>().join("\n    ")
         + "\n"
-}
-
-fn step_text(step: &Value) -> String {
-    let [url, name, detail] =
-        ["url", "step", "detail"].map(|member| printable(step[member].as_str().unwrap_or_default()));
-    if name == "settings" {
-        return format!("note: {detail}\n");
-    }
-    let head = if name == "name" { format!("{url}\n") } else { String::new() };
-    let result = if step["ok"] == true { "ok" } else { "FAILED" };
-    format!("{head}  {result:6}  {name:8}  {:>5} ms  {detail}\n", step["took_ms"].to_string())
 }

@@ -12,7 +12,9 @@ use super::files::Secrecy;
 use super::{Change, DROP_MESSAGES, DRY_RUN, Failure, command, pending, print_lines};
 use crate::argument::{Kind, option, word};
 use crate::printer::unreadable_answer;
+use crate::screen;
 use crate::target::Target;
+use crate::uplink_steps::step_text;
 use crate::verb::{Given, Verb, local_any};
 use gatewayd_config::form::NAME;
 use gatewayd_config::key_path;
@@ -241,11 +243,11 @@ fn test(change: &Change<'_>, uplink: &NewUplink, io: &mut Io<'_>) -> Result<(), 
             return Err(Failure(exit, why));
         }
     };
-    let unreadable = |error| unreadable_answer(&error);
-    let mut test: UplinkTest = serde_json::from_str(&body).map_err(unreadable)?;
+    let mut test: UplinkTest = serde_json::from_str(&body).map_err(|error| unreadable_answer(&error))?;
     // That note says that the uplink is not loaded yet.
     test.steps.retain(|step| step.step != "settings");
-    write!(io.out, "{}", crate::uplink::text(test.to_json().as_bytes()).map_err(unreadable)?)?;
+    let steps: String = test.steps.iter().map(|step| step_text(&step.to_value())).collect();
+    write!(io.out, "{}", screen::fold(&steps))?;
 
     let Some(error) = test.error else { return Ok(()) };
     let missing =
