@@ -65,7 +65,7 @@ function showAttention({ devices, queues, askedAtMs }) {
     const { faults, counts: { quiet }, unidentified } = devices;
     // The alarms above say already why these devices are silent.
     const silent = devices.devices.filter(({ verdict }) => verdict === "silent");
-    more.push(...silent.map(({ name }) => element("span", {}, "the silent device ", deviceLink(name))));
+    if (silent.length > 0) more.push(element("span", {}, `the silent device${silent.length > 1 ? "s" : ""} `, listed(silent.map(({ name }) => deviceLink(name)))));
     lines.unshift(...devices.devices.filter(device => !silent.includes(device)).map(device => attentionLine(deviceLink(device.name), verdictPill(device), device.cause)));
     const unlisted = faults - devices.devices.length;
     if (unlisted > 0) more.push(element("a", { href: addressOf("devices", { verdict: "fault" }) }, `${counted(unlisted, "more device")} with a fault`));
@@ -76,11 +76,8 @@ function showAttention({ devices, queues, askedAtMs }) {
   keepingFocus(byId("attention"), () => update(byId("attention"), lines));
 }
 
-/** @param {Node[]} named @param {number} all @param {string} whenNone */
-function namedList(named, all, whenNone) {
-  if (all === 0) return [dim(whenNone)];
-  return all > named.length ? [...named, dim(`and ${count(all - named.length)} more`)] : named;
-}
+/** @param {Node[]} named @param {number} all */
+const namedList = (named, all) => (all > named.length ? [...named, dim(`and ${count(all - named.length)} more`)] : named);
 
 /** @param {Api.Status} state @param {Lists} lists */
 function showFlow(state, { devices, queues, queueCount }) {
@@ -91,15 +88,16 @@ function showFlow(state, { devices, queues, queueCount }) {
   const stored = `${counted(total(collections.map(one => one.readings)), "reading")} in ${counted(collections.length, "collection")}`;
   update(byId("flow-store"), [collections.length > 0 ? element("span", {}, stored) : dim("no collection"), ...(store === "working" ? [] : [pill("bad", "not storing")])]);
 
-  const workers = queues.slice(0, NAMED_MAX).map(({ kind, name, ready, in_flight: held, consumers, connected }) => {
+  // Most sessions are those of devices, so a session is named only while it has a backlog.
+  const workers = queues.filter(({ kind, ready }) => kind !== "session" || ready > 0).slice(0, NAMED_MAX).map(({ kind, name, ready, in_flight: held, consumers, connected }) => {
     const backlog = kind === "stream" ? `${count(ready)} kept` : `${count(ready + held)} waiting${consumers > 0 || connected ? "" : ", no consumer"}`;
     return element("span", {}, queueLink(kind, name, shortened(withoutOverrides(name), 40)), " ", dim(backlog));
   });
-  update(byId("flow-workers"), namedList(workers, queueCount, "no queue"));
+  update(byId("flow-workers"), workers.length > 0 ? namedList(workers, queueCount) : [dim(queueCount > 0 ? `no backlog in ${counted(queueCount, "session")}` : "no queue")]);
 
   const uplinks = state.uplinks.toSorted((a, b) => Number(b.troubled) - Number(a.troubled)).slice(0, NAMED_MAX).map(uplink =>
     element("span", {}, uplinkLink(uplink.name), " ", uplinkPill(uplink), uplink.waiting_messages > 0 ? dim(` ${count(uplink.waiting_messages)} waiting`) : null));
-  update(byId("flow-uplinks"), namedList(uplinks, state.uplinks.length, "no uplink"));
+  update(byId("flow-uplinks"), uplinks.length > 0 ? namedList(uplinks, state.uplinks.length) : [dim("no uplink")]);
 }
 
 /** @param {Api.Status} state @param {Lists} lists @param {boolean} hidesTiles the access rules hide some tiles from the user */

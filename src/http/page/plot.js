@@ -16,7 +16,7 @@ import { gapMs, rangeOf, runsOf, timeTicks, valueTicks } from "./scales.js";
  * @typedef {{
  *   label: string, isState: boolean, points: Point[], panel?: number, period?: Period | null,
  *   unit?: string | null, decimals?: number | null, limits?: Limit[], episodes?: Episode[], gaps?: Gap[], cuts?: Gap[], notes?: string[],
- *   words?: Map<string, string>, times?: string[],
+ *   words?: Map<string, string>, times?: string[], startsAtZero?: boolean,
  * }} Line
  */
 
@@ -95,7 +95,8 @@ export class Plot {
     this.#panels = grouped.map((own, at) => {
       const limits = own.flatMap(line => line.limits ?? []).map(({ value }) => ({ time: 0, value }));
       const parts = Math.min(6, Math.max(2, Math.floor((each - TITLE_HEIGHT) / TICK_HEIGHT)));
-      const ticks = valueTicks(rangeOf([...own.flatMap(line => line.points), ...limits]), parts);
+      const zero = own.some(line => line.startsAtZero) ? [{ time: 0, value: 0 }] : [];
+      const ticks = valueTicks(rangeOf([...own.flatMap(line => line.points), ...limits, ...zero]), parts);
       return { lines: own, ticks, top: at * each + (this.#hasTitles ? TITLE_HEIGHT : PANEL_GAP), bottom: (at + 1) * each - PANEL_GAP };
     });
     pen.font = "12px system-ui, sans-serif";

@@ -30,6 +30,9 @@ const openKeys = new Set();
 /** A problem stays the same while the figures in its sentence change. @param {Api.Problem} problem */
 const keyOf = ({ name, about, what }) => `${name} ${about} ${what.replaceAll(/\d+/gu, "")}`;
 
+/** Leaves out a link to the page that is open. @param {HTMLAnchorElement | null} link */
+const unlessHere = link => (link?.hash === location.hash ? null : link);
+
 /** The link to the page of the queue or the uplink that has the problem. @param {Api.Problem} problem */
 function subjectLink({ name, subject, about }) {
   if (["", "*"].includes(about)) return null;
@@ -51,7 +54,7 @@ function problemLine(problem) {
   });
   const heading = button({ class: "link", "aria-expanded": String(isOpen), "data-key": key }, toggle, sentence);
   const cure = isOpen ? element("span", { class: "dim" }, `Since ${new Date(since).toLocaleString()}: `, prose(advice)) : null;
-  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, cure, subjectLink(problem), ...buttons);
+  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, cure, unlessHere(subjectLink(problem)), ...buttons);
 }
 
 /** @param {Api.Incident} incident */
@@ -68,7 +71,7 @@ function incidentLine({ uplink, critical, what, spool, advice, remedies, since_m
   // Acknowledging ends the suggestion of a replay, so it is offered only beside that advice.
   const losses = remedies.filter(({ action }) => action === "acknowledge_losses").map(({ name }) => name);
   if (isOpen && losses.length > 0) buttons.push(roleButton("operator", "Acknowledge", uplink, () => acknowledgeLosses(...losses)));
-  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, details, uplinkLink(uplink, "Open"), ...buttons);
+  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, details, unlessHere(uplinkLink(uplink, "Open")), ...buttons);
 }
 
 /** A loss that is not serious comes after the other problems of its severity. @param {Api.Problem} problem */

@@ -3,7 +3,7 @@
 import { findRow, get, meaning, roleButton } from "./api.js";
 import { Chart } from "./chart.js";
 import { byId, dim, element, pill, prose, reason, swatch, update } from "./dom.js";
-import { bytes, count, duration, localTime, NONE, now, SECOND, seconds, shortened, withoutOverrides, words } from "./format.js";
+import { bytes, count, duration, localTime, MINUTE, NONE, now, SECOND, seconds, shortened, withoutOverrides, words } from "./format.js";
 import { kick, move, purge, removeSession } from "./jobs.js";
 import { clientLink, deviceLink, queueLink, uplinkLink } from "./links.js";
 import { slowly } from "./refresh.js";
@@ -188,8 +188,9 @@ async function showHistory({ kind, name }) {
   /** @type {Api.QueueMinute[]} */
   const minutes = await get(["queues", name, "history"], { kind });
   const members = /** @type {const} */ ([["queued", "messages"], ["in/min", "entered"], ["out/min", "left"]]);
+  // The figures of a minute are those at its end.
   const lines = members.map(([label, member]) =>
-    ({ label, isState: false, points: minutes.map(minute => ({ time: minute.start_at_ms, value: minute[member] })) }));
+    ({ label, isState: false, startsAtZero: true, points: minutes.map(minute => ({ time: Math.min(minute.start_at_ms + MINUTE, now()), value: minute[member] })) }));
   update(byId("queue-legend"), members.map(([label, member], at) => element("span", { title: meaning("QueueMinute", member) }, swatch(at), label)));
   queueChart.show(lines, { from: Math.min(minutes[0].start_at_ms, now() - SECOND), to: now() });
 }

@@ -102,7 +102,7 @@ async function showBacklog({ name, oldest_age_ms: oldestMs }) {
   /** @type {Api.BacklogStep[]} */
   const steps = await get(["uplinks", name, "history"], { span });
   const points = steps.map(step => ({ time: step.at_ms, value: step.messages }));
-  backlogChart.show([{ label: "waiting messages", isState: false, points }], { from: Math.min(points[0]?.time ?? Infinity, now() - MINUTE), to: now() });
+  backlogChart.show([{ label: "waiting messages", isState: false, startsAtZero: true, points }], { from: Math.min(points[0]?.time ?? Infinity, now() - MINUTE), to: now() });
 }
 
 /** @param {Api.Status} state */
