@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::ArgMatches;
 use jiff::tz::TimeZone;
 
 use crate::import::readings::ReadingsImport;
@@ -21,7 +22,7 @@ use gatewayd_host::admin::user::UserCommand;
 pub(crate) enum AnyCommand {
     Released(Box<Command>),
     Trial(TrialCommand),
-    Change(crate::add::ChangeCommand),
+    Change(ChangeCommand),
     Publish(Publish),
     ShowQueue(ShowQueue),
     /// This machine takes back the state that it has handed over.
@@ -56,6 +57,15 @@ pub(crate) struct ShowQueue {
     pub kind: Option<String>,
     pub zone: Option<TimeZone>,
     pub json: bool,
+}
+
+/// A subcommand that writes configuration files. It reads its arguments when it runs.
+#[derive(Debug)]
+pub(crate) struct ChangeCommand {
+    /// Its two words, such as `device` and `add`.
+    pub words: [&'static str; 2],
+    pub config: Option<PathBuf>,
+    pub matches: ArgMatches,
 }
 
 /// `trial apply`, `trial confirm` or `trial revert`.

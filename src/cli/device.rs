@@ -3,41 +3,19 @@
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use crate::argument::word;
 use crate::fit::keep;
 use crate::local_time;
 use crate::plant::{table, value_text};
-use crate::printer::Layout::{Text, TextInZone};
 use crate::screen;
-use crate::verb::{Verb, ask, group};
 use gatewayd_base::text::shortened;
 use gatewayd_documents::{Device, DeviceDetails, Devices, Tile};
 use gatewayd_host::display::{about_time, printable};
-use gatewayd_http::devices::DeviceOperation::{List, Show};
-use gatewayd_http::routes::Operation;
 
 const LINE_COLUMNS: usize = 80;
 /// The width of the labels in `device show`.
 const LABEL_COLUMNS: usize = 12;
 const VALUE_CHARS_MAX: usize = 16;
 const REFUSALS_HIDDEN: &str = "refused logins and denied topics are left out: they need the role operator";
-
-pub(super) const DEVICE: Verb = group(
-    "device",
-    "Add and list devices, and find out why one is missing",
-    &[
-        ask("ls", Operation::Device(List), Text(list_text)).examples(&[
-            "gatewayd device ls",
-            "gatewayd device ls --verdict fault",
-            "gatewayd device ls --search freezer",
-        ]),
-        ask("show", Operation::Device(Show), TextInZone(details_text))
-            .with(&[word("NAME", "A device, user, client identifier, topic, point, poll or driver")])
-            .examples(&["gatewayd device show boiler", "gatewayd device show 'Fish freezer'"]),
-        crate::add::device::ADD,
-        crate::add::device::REMOVE,
-    ],
-);
 
 fn words(name: &str) -> String {
     name.replace('_', " ")
@@ -70,7 +48,7 @@ fn device_table(devices: &[Device], now_ms: i64) -> String {
     )
 }
 
-fn list_text(answer: &[u8]) -> serde_json::Result<String> {
+pub(crate) fn list_text(answer: &[u8]) -> serde_json::Result<String> {
     let Devices { now_ms, total, counts, faults, unidentified, refusals_hidden, devices } =
         serde_json::from_slice(answer)?;
     let mut notes: Vec<String> = Vec::new();

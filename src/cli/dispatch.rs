@@ -5,9 +5,10 @@ use std::io;
 use std::path::Path;
 
 use crate::backup::backup;
-use crate::command::{AnyCommand, Command};
+use crate::command::{AnyCommand, ChangeCommand, Command};
 use crate::discovery::OnInvalidConfig::{AskIfRunning, Fail, FailUnchanged, UseDefaults};
 use crate::export::export;
+use crate::failure::Failure;
 use crate::import::mosquitto_db::import_mosquitto_db;
 use crate::import::{import_mosquitto, import_rabbitmq};
 use crate::job::Job;
@@ -16,11 +17,15 @@ use crate::setup::{self, CertificateCommand};
 use crate::storage::{self, StorageCommand};
 use crate::target::{StatusCheck, Target};
 use crate::transfer::{self, Pack, Unpack};
-use crate::{collection, demo, manual, point, profile};
+use crate::verb::{Given, Verb};
+use crate::verbs::VERBS;
+use crate::{add, collection, demo, manual, point, profile};
+use gatewayd_base::invariant::Sure;
 use gatewayd_config::Config;
 use gatewayd_host::admin::{AdminTask, acl_test, check_config, ingest_test, user};
 use gatewayd_host::client::Client;
 use gatewayd_host::clock::Clock;
+use gatewayd_host::display::printable;
 use gatewayd_host::doctor::Examples;
 use gatewayd_host::terminal::{Exit, Io};
 
@@ -33,7 +38,10 @@ pub(crate) fn any_job(command: &AnyCommand) -> Job<'_> {
     match command {
         AnyCommand::Released(command) => job(command),
         AnyCommand::Trial(trial) => trial.job(),
-        AnyCommand::Change(change) => change.job(),
+        AnyCommand::Change(change) => Job::gateway(change.config.as_deref(), FailUnchanged, |target, io| {
+            change_files(change, target, io)
+        })
+        .no_url("this subcommand writes the gateway's files: run it on that machine, without --url"),
         AnyCommand::Publish(publish) => publish.job(),
         AnyCommand::ShowQueue(show) => show.job(),
         AnyCommand::ListProfiles { config, json } => {
@@ -162,6 +170,27 @@ pub(crate) fn job(command: &Command) -> Job<'_> {
         Command::Help(text) => Job::local(|io| io.out.write_all(text.as_bytes()).map(|()| Exit::Ok)),
         Command::Usage(text) => Job::local(|io| io.err.write_all(text.as_bytes()).map(|()| Exit::Usage)),
     }
+}
+
+/// `add` or `rm` of a device, a worker or an uplink, or `user add --role`.
+fn change_files(command: &ChangeCommand, target: &Target, io: &mut Io<'_>) -> io::Result<Exit> {
+    let run = match command.words {
+        ["device", "add"] => add::device::add,
+        ["device", _] => add::device::remove,
+        ["worker", "add"] => add::worker::add,
+        ["worker", _] => add::worker::remove,
+        ["uplink", "add"] => add::uplink::add,
+        ["uplink", _] => add::uplink::remove,
+        _ => add::user::add,
+    };
+    let [subject, step] = command.words;
+    let mut steps = VERBS.iter().filter(|verb| verb.name == subject).flat_map(Verb::verbs);
+    let Some(verb) = steps.find(|verb| verb.name == step).sure("the words come from this table") else {
+        return Ok(Exit::Usage);
+    };
+    let given = Given { verb, matches: &command.matches, default_name: None };
+    let Err(Failure(exit, why)) = run(given, target, io) else { return Ok(Exit::Ok) };
+    why.lines().try_for_each(|line| writeln!(io.err, "{}", printable(line))).map(|()| exit)
 }
 
 /// `user add`, `user passwd` or `user rm`. `device add` may have switched access rules on, which deny a new user everything.

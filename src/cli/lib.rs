@@ -20,6 +20,7 @@ mod dispatch;
 mod document;
 mod driver;
 mod export;
+mod failure;
 mod fit;
 mod import;
 mod job;

@@ -343,6 +343,11 @@ fn grouping_of_output() -> Grouping {
     if io::stdout().is_terminal() { Grouping::Incidents } else { Grouping::Problems }
 }
 
+/// Whether the person at the terminal has fewer rights than this process.
+pub(crate) fn runs_under_sudo() -> bool {
+    env::var_os("SUDO_USER").is_some()
+}
+
 fn path(operation: Operation) -> &'static str {
     Route::of(operation).path
 }

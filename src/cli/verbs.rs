@@ -3,6 +3,7 @@
 //! file of their own.
 
 mod access;
+mod devices;
 mod gateway;
 mod import;
 mod inventory;
@@ -59,7 +60,7 @@ pub(super) static VERBS: &[Verb] = &[
     gateway::CHECK_CONFIG,
     gateway::STATUS,
     gateway::DOCTOR,
-    crate::device::DEVICE,
+    devices::DEVICE,
     gateway::LOG,
     gateway::SUPPORT,
     crate::publish::PUBLISH,

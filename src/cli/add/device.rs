@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, no_listener};
 use super::login::{self, ASK_PASSWORD, Login, PASSWORD_STDIN, PasswordSource};
 use super::{Change, DRY_RUN, Failure, command, print_lines};
 use crate::argument::{Kind, option, word};
@@ -27,31 +27,32 @@ const DECODING_TIME: Duration = Duration::from_millis(500);
 const TIMEOUT_DEFAULT: Duration = MINUTE.saturating_mul(10);
 
 pub(crate) const ADD: Verb =
-    local_any("add", "Add a login for a device, with rights to its own topics", |given| command(given, add))
-        .with(&[
-            word("NAME", "Name of the device, which is its user name too"),
-            option("topic", Kind::Text, "The device's topic [default: a stored topic, such as sensors/NAME]"),
-            option("wait", Kind::Flag, "Wait for the first message, and show the device's verdict"),
-            option("timeout", Kind::Text, "How long --wait waits [default: 10m]"),
-            ASK_PASSWORD,
-            PASSWORD_STDIN,
-            DRY_RUN,
-        ])
-        .examples(&[
-            "gatewayd device add boiler",
-            "gatewayd device add pump --topic sensors/cellar/pump --wait",
-        ]);
+    local_any("add", "Add a login for a device, with rights to its own topics", |given| {
+        command("device", given)
+    })
+    .with(&[
+        word("NAME", "Name of the device, which is its user name too"),
+        option("topic", Kind::Text, "The device's topic [default: a stored topic, such as sensors/NAME]"),
+        option("wait", Kind::Flag, "Wait for the first message, and show the device's verdict"),
+        option("timeout", Kind::Text, "How long --wait waits [default: 10m]"),
+        ASK_PASSWORD,
+        PASSWORD_STDIN,
+        DRY_RUN,
+    ])
+    .examples(&["gatewayd device add boiler", "gatewayd device add pump --topic sensors/cellar/pump --wait"]);
 
 pub(crate) const REMOVE: Verb =
-    local_any("rm", "Remove the login and the rights that device add wrote", |given| command(given, remove))
-        .with(&[word("NAME", "The name that device add was given"), DRY_RUN])
-        .examples(&["gatewayd device rm boiler"]);
+    local_any("rm", "Remove the login and the rights that device add wrote", |given| {
+        command("device", given)
+    })
+    .with(&[word("NAME", "The name that device add was given"), DRY_RUN])
+    .examples(&["gatewayd device rm boiler"]);
 
 fn checked_name(given: Given<'_>) -> Result<String, Failure> {
     login::checked_name(given, &['/', '+', '#'], "it becomes one level of a topic")
 }
 
-fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+pub(crate) fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
     let name = checked_name(given)?;
     let timeout = given.text("timeout").map_or(Ok(TIMEOUT_DEFAULT), |text| {
         parse_duration(text).map_err(|why| Failure(Exit::Usage, format!("--timeout: `{text}` {why}")))
@@ -97,7 +98,7 @@ fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure
     if waits { wait(&change, &name, timeout, io) } else { Ok(()) }
 }
 
-fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+pub(crate) fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
     let name = checked_name(given)?;
     let mut change = Change::open("device", &name, given, target, io.files)?;
     if !login::remove(&mut change, &name)? {
@@ -159,7 +160,7 @@ fn instructions(change: &Change<'_>, name: &str, topic: &str, login: &Login) -> 
             lines.extend([format!("host      {}", endpoint.host), format!("port      {}", endpoint.port)]);
             lines.extend(endpoint.security_lines());
         }
-        None => lines.push("port      none: no MQTT listener accepts a password".to_owned()),
+        None => lines.push(no_listener("port", ListenerProtocol::Mqtt)),
     }
     lines.extend([
         format!("user      {name}"),

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use super::Change;
+use crate::target::runs_under_sudo;
 use gatewayd_base::text::shell_word;
 use gatewayd_config::{Bind, ClientCert, ListenerProtocol, TlsFiles};
 use gatewayd_host::ca::machine;
@@ -76,11 +77,19 @@ impl Endpoint {
             return Default::default();
         };
         // The caller of sudo cannot read the CA's folder. The test itself must not run under sudo, which logs its arguments.
-        if std::env::var_os("SUDO_USER").is_some() {
+        if runs_under_sudo() {
             return (format!("sudo cat {file} >gateway-ca.pem && "), format!(" {option} gateway-ca.pem"));
         }
         (String::new(), format!(" {option} {file}"))
     }
+}
+
+/// The line that stands in place of an address if [`Endpoint::find`] has found no listener.
+pub(super) fn no_listener(label: &str, protocol: ListenerProtocol) -> String {
+    let (kind, name) = (protocol.name(), protocol.name().to_uppercase());
+    format!(
+        "{label:10}none: no {name} listener accepts a password; add or enable a [listener.NAME] with kind = \"{kind}\""
+    )
 }
 
 /// `host:port` as a URL has it.

@@ -1,6 +1,6 @@
 //! `worker add` and `worker rm`: a durable queue with its bindings, and a login that may read it.
 
-use super::endpoint::{Endpoint, authority_of_url};
+use super::endpoint::{Endpoint, authority_of_url, no_listener};
 use super::login::{self, ASK_PASSWORD, Login, PASSWORD_STDIN, PasswordSource};
 use super::{Change, DROP_MESSAGES, DRY_RUN, Failure, command, pending, print_lines};
 use crate::argument::{Kind, option, word};
@@ -22,24 +22,23 @@ pub(crate) const WORKER: Verb = group(
     "worker",
     "Add and remove programs that read messages from a queue",
     &[
-        local_any("add", "Add a durable queue, and a login that may read it", |given| command(given, add))
-            .with(&[
-                word("NAME", "Name of the worker, which its user and its queue get too"),
-                option(
-                    "topic",
-                    Kind::List,
-                    "Topic filter of the messages; repeat it for several [default: the stored topics]",
-                ),
-                ASK_PASSWORD,
-                PASSWORD_STDIN,
-                DRY_RUN,
-            ])
-            .examples(&[
-                "gatewayd worker add billing",
-                "gatewayd worker add meters --topic 'sensors/+/energy'",
-            ]),
+        local_any("add", "Add a durable queue, and a login that may read it", |given| {
+            command("worker", given)
+        })
+        .with(&[
+            word("NAME", "Name of the worker, which its user and its queue get too"),
+            option(
+                "topic",
+                Kind::List,
+                "Topic filter of the messages; repeat it for several [default: the stored topics]",
+            ),
+            ASK_PASSWORD,
+            PASSWORD_STDIN,
+            DRY_RUN,
+        ])
+        .examples(&["gatewayd worker add billing", "gatewayd worker add meters --topic 'sensors/+/energy'"]),
         local_any("rm", "Remove the queue and the login that worker add made", |given| {
-            command(given, remove)
+            command("worker", given)
         })
         .with(&[word("NAME", "The name that worker add was given"), DROP_MESSAGES, DRY_RUN])
         .examples(&["gatewayd worker rm billing", "gatewayd worker rm billing --drop-messages"]),
@@ -57,7 +56,7 @@ fn checked_name(given: Given<'_>) -> Result<String, Failure> {
     Ok(name)
 }
 
-fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+pub(crate) fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
     let name = checked_name(given)?;
     let mut change = Change::open("worker", &name, given, target, io.files)?;
     let drop_in = change.drop_in(&format!("worker-{name}"));
@@ -99,7 +98,7 @@ fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure
     if change.is_dry_run { Ok(()) } else { print_lines(&instructions(&change, &name, &login), io) }
 }
 
-fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+pub(crate) fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
     let name = checked_name(given)?;
     let mut change = Change::open("worker", &name, given, target, io.files)?;
     let drop_in = change.drop_in(&format!("worker-{name}"));
@@ -220,11 +219,7 @@ fn instructions(change: &Change<'_>, name: &str, login: &Login) -> Vec<String> {
         format!("queue     {name}"),
     ];
     let Some(endpoint) = Endpoint::find(change, ListenerProtocol::Amqp) else {
-        return [
-            &[String::new(), "URL       none: no AMQP listener accepts a password".to_owned()],
-            &account[..],
-        ]
-        .concat();
+        return [&[String::new(), no_listener("URL", ListenerProtocol::Amqp)], &account[..]].concat();
     };
     let scheme = if endpoint.ca.is_some() { "amqps" } else { "amqp" };
     let password = login.generated.as_deref().unwrap_or("PASSWORD");

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 pub(crate) use certificates::CertificateAction;
 pub use certificates::{CertificateCommand, certificate};
 
-use crate::add::Failure;
+use crate::failure::Failure;
 use gatewayd_auth::{Acl, Users, Whose, check_user_name};
 use gatewayd_base::time::Wall;
 use gatewayd_config::{Config, ConfigSource};

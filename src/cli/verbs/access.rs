@@ -104,7 +104,7 @@ fn acl_test(given: Given<'_>) -> Command {
 
 fn add_user(given: Given<'_>) -> AnyCommand {
     if given.text("role").is_some() {
-        return add::command(given, add::user::add);
+        return add::command("user", given);
     }
     let command = user(given, UserAction::Add);
     if given.flag("json") { command.with_report() } else { command }.into()

@@ -253,3 +253,28 @@ fn a_limit_from_before_the_first_reading_is_a_problem_if_the_device_sends_anothe
     log_in(&daemon, "meter", "secret").unwrap().publish("sensors/meter", r#"{"temperature": 95}"#);
     wait_until("the problem", || done(&daemon, &["status", "--json"]).contains("tile_unwatched"));
 }
+
+#[test]
+fn a_waiting_retention_that_would_remove_readings_stops_a_command() {
+    let daemon = hand_written("[ingest.readings]\ntopics = ['sensors/#']\ntime = ['at']\n");
+    let now_ms = Request::get("/api/v1/status").login("ann:secret").send(&daemon).json()["clock"]["now_ms"]
+        .as_u64()
+        .unwrap();
+    let old_reading = format!("{{\"value\": 1, \"at\": {}}}", now_ms - 10 * 86_400_000);
+    log_in(&daemon, "meter", "secret").unwrap().publish("sensors/meter", old_reading);
+    wait_until("the reading", || {
+        done(&daemon, &["query", "readings", "--format", "jsonl"]).contains("sensors/meter")
+    });
+    append(&daemon, "gateway.toml", "[collection.readings]\nretention = '1d'\n");
+    assert_has(
+        &refused(&daemon, &["worker", "add", "billing"], 1),
+        &["retention will remove 1 stored reading"],
+    );
+}
+
+#[test]
+fn a_missing_listener_is_named_with_its_fix() {
+    let daemon = hand_written("");
+    write(&daemon, "gateway.d/10-import.toml", "[listener.amqp]\nenabled = false\n");
+    assert_has(&done(&daemon, &["worker", "add", "billing"]), &["no AMQP listener", "kind = \"amqp\""]);
+}

@@ -31,7 +31,7 @@ use settings::NewUplink;
 pub(crate) const ADD: Verb = local_any(
     "add",
     "Test a remote broker, and add an uplink to it with the recommended settings",
-    |given| command(given, add),
+    |given| command("uplink", given),
 )
 .with(&[
     word("NAME", "Name of the uplink, such as cloud"),
@@ -65,9 +65,11 @@ pub(crate) const ADD: Verb = local_any(
 ]);
 
 pub(crate) const REMOVE: Verb =
-    local_any("rm", "Remove the uplink and the files that uplink add wrote", |given| command(given, remove))
-        .with(&[word("NAME", "The name that uplink add was given"), DROP_MESSAGES, DRY_RUN])
-        .examples(&["gatewayd uplink rm cloud", "gatewayd uplink rm cloud --drop-messages"]);
+    local_any("rm", "Remove the uplink and the files that uplink add wrote", |given| {
+        command("uplink", given)
+    })
+    .with(&[word("NAME", "The name that uplink add was given"), DROP_MESSAGES, DRY_RUN])
+    .examples(&["gatewayd uplink rm cloud", "gatewayd uplink rm cloud --drop-messages"]);
 
 const MINOR_LOSSES: &str =
     "# `gatewayd uplink add` wrote this file. It applies to the whole gateway, so `uplink rm` keeps it.
@@ -114,7 +116,7 @@ fn running_uplink<'c>(change: &'c Change<'_>, name: &str) -> Option<&'c UplinkSt
     change.status.as_ref()?.uplinks.iter().find(|uplink| uplink.name == name)
 }
 
-fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+pub(crate) fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
     let name = checked_name(given)?;
     let mut change = Change::open("uplink", &name, given, target, io.files)?;
     let filters = super::worker::filters(&change.config, given)?;
@@ -288,7 +290,7 @@ fn consumer_instructions(change: &Change<'_>, uplink: &NewUplink) -> Vec<String>
     lines.iter().flat_map(|text| text.split('\n')).map(str::to_owned).collect()
 }
 
-fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
+pub(crate) fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<(), Failure> {
     let name = checked_name(given)?;
     let mut change = Change::open("uplink", &name, given, target, io.files)?;
     let files = UplinkFiles::of(&change, &name)?;
