@@ -22,11 +22,13 @@ pub(crate) struct Fit {
     preferred: &'static [&'static str],
     /// The columns whose times a terminal shows as `3 min ago`.
     pub ages: &'static [&'static str],
+    /// The only columns that may be left out. `None` allows all but the essential columns.
+    minor: Option<&'static [&'static str]>,
 }
 
 /// A table that always shows the columns `essential`, and drops those in `preferred` last.
 pub(crate) const fn keep(essential: &'static [&'static str], preferred: &'static [&'static str]) -> Fit {
-    Fit { essential, preferred, ages: &[] }
+    Fit { essential, preferred, ages: &[], minor: None }
 }
 
 /// A column of a table. Widths count the cells of a terminal, of which a character takes none, one or two.
@@ -64,6 +66,16 @@ impl Column {
 impl Fit {
     pub const fn with_ages(self, ages: &'static [&'static str]) -> Self {
         Self { ages, ..self }
+    }
+
+    /// Leaves out only the columns `minor`. Any other column without room has its cells printed below their rows.
+    pub const fn dropping_only(self, minor: &'static [&'static str]) -> Self {
+        Self { minor: Some(minor), ..self }
+    }
+
+    /// Whether the cells of `column` are printed below their rows.
+    pub(super) fn moves_below(self, column: &Column) -> bool {
+        column.width.is_none() && self.minor.is_some_and(|minor| !minor.contains(&column.name.as_str()))
     }
 
     /// Gives each column its width, or drops it.

@@ -24,6 +24,10 @@ const PLOT_WIDTH_MIN: usize = 60;
 /// The room for the numbers on the left of a plot.
 const PLOT_MARGIN: usize = 16;
 
+/// A reading has no minor field, since any field may be the one that the user wants.
+const READINGS_FIT: Fit =
+    keep(&["value"], &["payload", "avg", "min", "max", "sum", "count"]).dropping_only(&[]);
+
 /// How an answer is printed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Layout {
@@ -147,7 +151,7 @@ impl<'o> Printer<'o> {
             out,
             err,
             rest: Vec::new(),
-            table: Table::new(keep(&["value"], &[])),
+            table: Table::new(READINGS_FIT),
             plot: Plot::default(),
             zone: None,
             lines: 0,
@@ -315,8 +319,7 @@ fn quote_huge_numbers(json: &[u8]) -> Vec<u8> {
 }
 
 /// The cells of a row: its time in readable form, its topic, its tags, and the members of its payload. A
-/// member whose name is already taken gets `payload.` before it. The number counts the cells that a terminal must
-/// show: those that name the reading, and its first member if it has no `value`.
+/// member whose name is already taken gets `payload.` before it. The number counts the cells that name the reading.
 fn readable(row: Map<String, Value>, zone: Option<&TimeZone>) -> (Vec<(String, String)>, usize) {
     let mut shown = Vec::new();
     for key in ["_start", "_received_at", "_measured_at"] {
@@ -330,7 +333,7 @@ fn readable(row: Map<String, Value>, zone: Option<&TimeZone>) -> (Vec<(String, S
     if let Some(Value::Object(tags)) = row.get("_tags") {
         shown.extend(tags.iter().map(|(name, value)| (name.clone(), plain(value))));
     }
-    let essential = shown.len() + usize::from(!row.contains_key("value"));
+    let essential = shown.len();
     for (key, value) in row {
         let is_shown = matches!(key.as_str(), "_start" | "_received_at" | "_measured_at" | "_topic")
             || key == "_tags" && value.is_object();

@@ -126,7 +126,8 @@ impl ShowQueue {
         let is_of_kind =
             |queue: &&Queue| self.kind.as_ref().is_none_or(|kind| (kind == "session") == is_session(queue));
         let named = found.iter().filter(|queue| queue.name == self.name).filter(is_of_kind);
-        let Some(queue) = named.min_by_key(is_session) else {
+        let is_collection = |queue: &Queue| queue.kind == "collection";
+        let Some(queue) = named.min_by_key(|queue| (is_session(queue), is_collection(queue))) else {
             let name = printable(&self.name);
             return writeln!(io.err, "no queue is called {name}; gatewayd queue ls lists them")
                 .map(|()| Exit::Failed);
@@ -140,6 +141,7 @@ impl ShowQueue {
         render_document(Queue::SHAPE, &queue.to_value(), Some(&zone), &mut text);
         // A viewer may see a queue without having the role for its bindings.
         if !is_session(&queue)
+            && !is_collection(queue)
             && let Ok((200, body)) = get(Operation::Inventory(InventoryOperation::Bindings), "queue")
             && let Ok(bindings) = serde_json::from_str::<Vec<Value>>(&body)
         {

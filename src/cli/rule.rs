@@ -162,7 +162,8 @@ fn table_with(alarms: &[Alarm], is_for_terminal: bool, zone: Option<&TimeZone>) 
         keep(
             &["time", "topic", "state"],
             &["name", "rule", "tags", "acknowledged", "muted until", "note", "reading"],
-        ),
+        )
+        .dropping_only(&["since", "reading"]),
         zone,
         &mut text,
     );

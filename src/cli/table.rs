@@ -18,6 +18,9 @@ const SAMPLE: usize = 500;
 /// A cell of a table that takes rows one by one is cut if it has more characters.
 const CELL_CHARS_MAX: usize = 60;
 
+/// What precedes the cells that are printed below their row.
+const BELOW_INDENT: &str = "    ";
+
 /// What a terminal explains below a table: the beginning of a heading or a name, and its explanation.
 const TERMS: [(&str, &str); 3] = [
     ("_limits", "_limits: the built-in rule that checks the limits of points"),
@@ -91,7 +94,7 @@ impl Table {
         let row: Row = row.into_iter().enumerate().map(safe).collect();
         if self.begun {
             if self.fits(&row, essential) {
-                return out.write_all(self.line(&row).as_bytes());
+                return out.write_all((self.line(&row) + &self.cells_below(&row)).as_bytes());
             }
             writeln!(out, "{}", self.notes())?;
             *self = Self::new(self.fit);
@@ -152,7 +155,8 @@ impl Table {
         }
         self.fit.apply(&mut self.columns);
         let sample = std::mem::take(&mut self.sample);
-        std::iter::once(headings).chain(sample).map(|row| self.line(&row)).collect()
+        let headings = self.line(&headings);
+        sample.iter().fold(headings, |text, row| text + &self.line(row) + &self.cells_below(row))
     }
 
     /// All that has not been printed yet.
@@ -165,11 +169,12 @@ impl Table {
     fn line(&mut self, row: &Row) -> String {
         let (mut line, mut further_lines, mut indent) = (String::new(), String::new(), 0);
         for column in &self.columns {
-            let Some(width) = column.width else { continue };
             let text = row.iter().find(|(name, _)| *name == column.name).map_or("", |(_, text)| text);
             for (has_term, (term, _)) in self.has_terms.iter_mut().zip(TERMS) {
-                *has_term |= text.starts_with(term);
+                *has_term |=
+                    text.starts_with(term) && (column.width.is_some() || self.fit.moves_below(column));
             }
+            let Some(width) = column.width else { continue };
 
             let mut cell = Cow::from(text);
             if text.width() > width && column.has_samples() {
@@ -188,6 +193,24 @@ impl Table {
         format!("{}\n{further_lines}", line.trim_end())
     }
 
+    /// The lines with the cells that have no room in their row and must not be left out, each after its heading.
+    fn cells_below(&self, row: &Row) -> String {
+        let Some(room) = screen::columns() else { return String::new() };
+        let is_below = |name: &str| {
+            self.columns.iter().any(|column| column.name == name && self.fit.moves_below(column))
+        };
+        let mut lines: Vec<String> = Vec::new();
+        for (name, text) in row.iter().filter(|(name, text)| !["", "-"].contains(&&**text) && is_below(name))
+        {
+            let piece = format!("{name}: {text}");
+            match lines.last_mut() {
+                Some(line) if line.width() + GAP + piece.width() <= room => line.extend(["  ", &piece]),
+                _ => lines.push(format!("{BELOW_INDENT}{piece}")),
+            }
+        }
+        screen::fold(&lines.join("\n"))
+    }
+
     /// What a terminal gets below the rows: the terms that need explaining, and how to see what is left out.
     fn notes(&self) -> String {
         let terms = TERMS
@@ -196,13 +219,13 @@ impl Table {
             .filter(|((term, _), is_used)| *is_used && screen::should_explain(term));
         let mut notes: String = terms.map(|((_, explanation), _)| format!("({explanation})\n")).collect();
         let omission = |column: &Column| match column.width {
-            None => Some(column.name.clone()),
+            None => (!self.fit.moves_below(column)).then(|| column.name.clone()),
             Some(width) => {
                 (width < column.needed && column.has_samples()).then(|| format!("the whole {}", column.name))
             }
         };
         let omitted: Vec<String> = self.columns.iter().filter_map(omission).collect();
-        if !omitted.is_empty() {
+        if !omitted.is_empty() && self.columns.iter().any(|column| column.has_content) {
             notes += &format!("(not shown: {}; --wide shows all)\n", omitted.join(", "));
         }
         screen::fold(&notes)

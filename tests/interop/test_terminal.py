@@ -170,7 +170,7 @@ def complaints_about_listings(names, widths):
             text = shown(line, columns)
             yield from (f"{line}: wider than {columns}: {wide}" for wide in too_wide(text, columns, essential))
             yield from (f"{line}: {columns} columns lack {name}" for name in names if has_names and name not in text)
-            lacking = set(headings) - set(cells(text.splitlines()[0]))
+            lacking = {name for name in headings if name not in cells(text.splitlines()[0]) and f"  {name}:" not in text}
             note = " ".join(text.partition("not shown:")[2].split())
             yield from (
                 f"{line}: {name} is dropped silently" for name in lacking if name not in note or "--wide" not in note
@@ -237,6 +237,38 @@ def test_last_seen_is_an_age_and_records_keep_exact_times(gateway):
     status = " ".join(shown("status").split())
     assert all(re.search(rf"{word} (\d+ )?\(", status) for word in ["held back", "elided", "owed"]), status
     assert clients[-1].lives()
+
+
+def test_no_field_of_a_reading_and_no_rule_of_an_alarm_is_dropped(gateway):
+    gateway.set("ingest.readings", topics=["sensors/#", "zigbee2mqtt/+"])
+    for rule in ["warmer-than-planned", "warmer-than-allowed"]:
+        gateway.set(f"rule.{rule}", **{"raise": "temperature > 0"})
+    gateway.start()
+    fields = {"battery": 97, "humidity": 48.2, "linkquality": 120, "pressure": 1001.2, "temperature": 21.5}
+    device = Mqtt()
+    device.publish("sensors/boiler", b"71.5")
+    device.publish("sensors/plug", json.dumps({"ENERGY": {f"Power{n}": n for n in range(20)}}).encode())
+    device.publish("zigbee2mqtt/living_room_sensor", json.dumps(fields).encode())
+    until(lambda: piped("alarm ls").count("raised") == 2, "the alarms")
+
+    for columns in [40, 80, 132]:
+        text = shown("query", columns)
+        assert all(re.search(rf" {value}\s", text) and name in text for name, value in fields.items()), text
+        assert " 71.5" in text and "not shown" not in text and "pressure: pressure" not in text, text
+        text = shown("query --topic zigbee2mqtt/+ --every 1d --agg min,max --by topic", columns)
+        assert "min(temperature)" in text and "max(temperature)" in text and text.count(" 21.5") == 2, text
+        text = shown("alarm ls", columns)
+        assert "warmer-than-planned" in text and "warmer-than-allowed" in text, text
+    assert max(map(width, shown("query").splitlines())) <= 80
+    assert "not shown" not in shown("losses ls"), "an empty table hides nothing"
+
+
+def test_queue_show_prefers_a_queue_to_the_collection_of_its_name(gateway):
+    gateway.set("ingest.readings", topics=["sensors/#"]).start()
+    assert "BINDINGS" not in piped("queue show readings")
+    Amqp().may("queue_declare", "readings", durable=True)
+    Mqtt().publish("sensors/hall", b"1")
+    assert json.loads(piped("queue show readings --json"))["kind"] == "queue"
 
 
 def test_a_terminal_without_a_size_gets_all_columns(gateway):
