@@ -15,6 +15,8 @@ from test_import_rabbitmq import beside, binding, connect, convert, permission, 
 IMPORTED = Path("gateway.d/rabbitmq.toml")
 RULES = Path("gateway.d/rabbitmq.acl")
 LOGINS = ["plant:meter", "/:meter", "meter", "other:meter", "Plant:meter", ":meter", "plant:", "plant:plant:meter", "plant:nobody"]
+# The logins that RabbitMQ admits, and what `exchange_messages` returns there. A test of the release tier confirms both.
+AS_IN_RABBITMQ = (LOGINS[:3], (["21"], ["commands/panel", "sensors/meter"]))
 
 
 def devices(exchange):
@@ -61,6 +63,7 @@ def follow(remarks):
     RULES.write_text(rules)
 
 
+@pytest.mark.release
 def test_devices_and_a_worker_of_a_real_rabbitmq_go_on_after_the_printed_edits(gateway):
     with rabbitmq(devices("iot"), mqtt_exchange="iot") as address:
 
@@ -69,16 +72,26 @@ def test_devices_and_a_worker_of_a_real_rabbitmq_go_on_after_the_printed_edits(g
 
         logins, messages = admitted(link), exchange_messages(address, link)
         export = json.load(Http("admin", link=link("management")).ask("GET /api/definitions"))
-    same((logins, messages), (LOGINS[:3], (["21"], ["commands/panel", "sensors/meter"])))
+    same((logins, messages), AS_IN_RABBITMQ)
     assert "mqtt-subscription-panelqos1" in [each["name"] for each in export["queues"]]
+    check_the_move(gateway, export)
 
+
+def test_devices_and_a_worker_go_on_after_the_printed_edits(gateway):
+    export = devices("iot")
+    export["queues"].append(queue("mqtt-subscription-panelqos1", **{"x-expires": 86_400_000}))
+    export["bindings"] += [binding("iot", "mqtt-subscription-panelqos1", key) for key in ["sensors.*", "commands.#"]]
+    check_the_move(gateway, export)
+
+
+def check_the_move(gateway, export):
     remarks = convert(export, "--vhost", "plant")
     assert "note: the MQTT sessions of panel are left out" in remarks
     same(list(tomllib.loads(IMPORTED.read_text())["queue"]), ["work"])
     assert "user admin: for the MQTT messages" not in remarks
     follow(remarks)
     gateway.start()
-    same((admitted(), exchange_messages()), (logins, messages))
+    same((admitted(), exchange_messages()), AS_IN_RABBITMQ)
 
 
 def with_sessions(definitions, *names, vhost="plant", key="#"):
