@@ -97,8 +97,8 @@ pub(crate) fn fold(text: &str) -> String {
         if line.width() <= columns {
             return format!("{line}\n");
         }
-        let gaps = line.match_indices("  ").map(|(at, _)| line.len() - line[at..].trim_start().len());
-        let gaps = gaps.map(|end| if line[end..].starts_with("- ") { end + "- ".len() } else { end });
+        let after_gaps = line.match_indices("  ").map(|(at, _)| line.split_at(at).1.trim_start());
+        let gaps = after_gaps.map(|text| line.len() - text.strip_prefix("- ").unwrap_or(text).len());
         let text_at = gaps.take_while(|end| *end <= columns / 2).last();
         let (label, rest) = line.split_at(text_at.unwrap_or(0));
         let indent = text_at.map_or(2, |_| label.width());

@@ -78,9 +78,9 @@ pub(super) fn convert(conf: &Conf, source: &dyn ConfigSource, draft: &mut Draft)
 
 /// Whether a line of an ACL file allows publishing to any of [`BRIDGE_STATES`].
 fn lets_bridges_write_their_state(line: &str) -> bool {
-    let filter = match line.split_whitespace().collect::<Vec<_>>()[..] {
-        ["topic" | "pattern", "write" | "readwrite", filter] | ["topic" | "pattern", filter] => filter,
-        _ => return false,
+    let words: Vec<_> = line.split_whitespace().collect();
+    let (["topic" | "pattern", "write" | "readwrite", filter] | ["topic" | "pattern", filter]) = words[..] else {
+        return false;
     };
     let both = TopicFilter::parse(filter).ok().zip(TopicFilter::parse(BRIDGE_STATES).ok());
     both.is_some_and(|(filter, states)| filters_overlap(filter, states))
