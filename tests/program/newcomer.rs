@@ -170,7 +170,7 @@ const VERBS: [Mistake; 15] = [
     ("a verb that is none", "", "start", 2, &["'start'", "--help"]),
     ("a misspelt verb", "", "statsu", 2, &["'statsu'", "status"]),
     ("an option that is none", "", "status --jsn", 2, &["'--jsn'", "--json"]),
-    ("a query of nothing", "", "query", 2, &["<COLLECTION>"]),
+    ("a query without a name", "", "query", 3, &["no gateway answers on"]),
     ("a user without a file", "", "user add ann --password-stdin", 1, &["set password_file under [auth]"]),
     ("a user with a colon", "", "user add a:b --password-file {d}/users --password-stdin", 2, &["colon"]),
     ("a user that is not there", "", "user rm eve --password-file {d}/users", 1, &["eve"]),
