@@ -10,7 +10,8 @@ use crate::printer::unreadable_answer;
 use crate::request::ApiRequest;
 use crate::target::Target;
 use crate::verb::{Given, Verb, ask, group, routed};
-use gatewayd_documents::{CaptionsRemoved, Document, Tiles};
+use gatewayd_base::topic::matches_text;
+use gatewayd_documents::{Caption, CaptionsRemoved, Document, Tiles};
 use gatewayd_host::display::printable;
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::plant::PlantOperation::{
@@ -182,7 +183,9 @@ pub(super) fn set_main_field(target: &Target, request: &ApiRequest, io: &mut Io<
         request,
         &mut Io { out: io.out, err: &mut errors, input: io.input, ask: None, files: io.files },
     )?;
-    if !String::from_utf8_lossy(&errors).contains("no reading tells which field") {
+    if !String::from_utf8_lossy(&errors).contains("no reading tells which field")
+        || names_another_field(target, request)
+    {
         return io.err.write_all(&errors).map(|()| exit);
     }
     writeln!(
@@ -190,6 +193,19 @@ pub(super) fn set_main_field(target: &Target, request: &ApiRequest, io: &mut Io<
         "note: the topic has no reading yet, so the limits are for the field `value`; --field names another"
     )?;
     target.ask(&ApiRequest { target: format!("{}&field=value", request.target), ..request.clone() }, io)
+}
+
+/// Whether a caption of the request's topic names a field other than `value`, which rules out that guess.
+fn names_another_field(target: &Target, request: &ApiRequest) -> bool {
+    let topic =
+        request.call().and_then(|call| call.parameter("topic").map(str::to_owned)).unwrap_or_default();
+    let Ok((200, body)) = target.client.get(Route::of(Plant(Captions)).path) else { return true };
+    serde_json::from_str::<Vec<Caption>>(&body).unwrap_or_default().iter().any(|caption| {
+        let levels: Vec<_> =
+            caption.topic.split('/').map(|level| if level.starts_with('+') { "+" } else { level }).collect();
+        matches_text(&levels.join("/"), &topic)
+            && caption.main.iter().chain(caption.fields.keys()).any(|field| field != "value")
+    })
 }
 
 pub(super) fn is_removal(request: &ApiRequest) -> bool {
