@@ -4,9 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::fs;
 use std::io::{self, Read, Write};
 use std::task::{Context, Waker};
+use std::thread;
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The signals that ask the process to end.
 pub struct StopSignals {
@@ -29,7 +33,21 @@ impl StopSignals {
         Ok(Self { signals: RefCell::new(signals), has_arrived: Cell::new(false), runtime })
     }
 
-    fn check(&self) -> io::Result<()> {
+    /// Runs blocking `work` on a thread. If a signal arrives first, fails at once and leaves that thread running.
+    pub fn interruptible<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let running = thread::Builder::new().spawn(work)?;
+        while !running.is_finished() {
+            self.check()?;
+            gatewayd_host::client::pause(CHECK_INTERVAL);
+        }
+        running.join().map_err(|_| io::Error::other("a thread has panicked"))
+    }
+
+    /// Fails once one of the signals has arrived.
+    pub fn check(&self) -> io::Result<()> {
         // The runtime looks for signals only while it has nothing to run.
         self.runtime.block_on(tokio::task::yield_now());
         let mut context = Context::from_waker(Waker::noop());

@@ -4,6 +4,8 @@ import contextlib
 import gzip
 import json
 import re
+import signal
+import socket
 import subprocess
 import tomllib
 from pathlib import Path
@@ -96,6 +98,25 @@ def test_a_failed_test_and_a_dry_run_change_nothing(gateway, centre):
     centre.stop()
     assert "--no-test" in add(gateway, url, "--ca", "ca.pem", status=1)
     same((files(), uplinks(gateway)), ({}, []))
+
+
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
+def test_an_interrupted_test_changes_nothing(gateway, stop):
+    gateway.start()
+    with socket.create_server((HOST, 0)) as silent:
+        silent.settimeout(PATIENCE)
+        line = [*gateway.command("uplink add"), "cloud", f"amqp://{HOST}:{silent.getsockname()[1]}"]
+        with subprocess.Popen(line, stderr=subprocess.PIPE, text=True) as command, silent.accept()[0]:
+            command.send_signal(stop)
+            assert "nothing has changed" in command.communicate(timeout=PATIENCE)[1]
+    same((files(), uplinks(gateway)), ({}, []))
+
+
+def test_a_refused_login_without_a_user_asks_for_a_user(gateway, centre):
+    centre.start()
+    gateway.start()
+    printed = add(gateway, f"amqps://{centre.address('amqps')}", "--ca", "ca.pem", password=None, status=1)
+    assert "amqps://USER@HOST" in printed and "guest" not in printed, printed
 
 
 def test_a_second_run_keeps_the_login_and_never_overrides_a_person(gateway, centre):

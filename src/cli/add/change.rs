@@ -17,7 +17,7 @@ use gatewayd_base::percent::encoded;
 use gatewayd_base::text::{shell_command, shell_word};
 use gatewayd_config::form::quoted;
 use gatewayd_config::{ConfigSource, KeyLocations, SiteConfig};
-use gatewayd_daemon::stop_signals::ignore_hangup;
+use gatewayd_daemon::stop_signals::StopSignals;
 use gatewayd_documents::{ReloadRefused, Status};
 use gatewayd_gateway::trial::State;
 use gatewayd_host::ca::folder::base_folder;
@@ -51,10 +51,22 @@ pub(crate) struct Change<'a> {
     pub(super) author: String,
     /// Keep trials and other subcommands away from the files until the change is applied.
     locks: Vec<File>,
+    signals: Option<StopSignals>,
 }
 
 fn invalid(errors: &[String]) -> Failure {
     Failure(Exit::BadConfiguration, errors.join("\n"))
+}
+
+fn checked_config(
+    named: Option<&Path>,
+    files: &dyn ConfigSource,
+) -> Result<(SiteConfig, KeyLocations), Failure> {
+    let errors = Service::new(files, named).check(named).errors;
+    match SiteConfig::load_with_locations(named, files) {
+        Ok(loaded) if errors.is_empty() => Ok(loaded),
+        _ => Err(invalid(&[errors, vec![format!("{UNCHANGED}: correct these errors first")]].concat())),
+    }
 }
 
 impl<'a> Change<'a> {
@@ -69,15 +81,7 @@ impl<'a> Change<'a> {
     ) -> Result<Self, Failure> {
         let named = given.config();
         let locks = vec![lock(&staging_of(named.as_deref()))?];
-        let errors = Service::new(installed, named.as_deref()).check(named.as_deref()).errors;
-        let (config, places) = match SiteConfig::load_with_locations(named.as_deref(), installed) {
-            Ok(loaded) if errors.is_empty() => loaded,
-            _ => {
-                return Err(invalid(
-                    &[errors, vec![format!("{UNCHANGED}: correct these errors first")]].concat(),
-                ));
-            }
-        };
+        let (config, places) = checked_config(named.as_deref(), installed)?;
         let mut change = Self {
             config,
             status: None,
@@ -89,22 +93,44 @@ impl<'a> Change<'a> {
             named,
             author: shell_command(&["gatewayd", kind, "add", name]),
             locks,
+            signals: None,
         };
         change.lock_password_file();
+        change.read_status()?;
+        Ok(change)
+    }
 
-        change.status = match target.client.get(Route::of(Operation::Status).path) {
+    /// Fails if a trial is under way.
+    fn read_status(&mut self) -> Result<(), Failure> {
+        self.status = match self.target.client.get(Route::of(Operation::Status).path) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) => None,
-            answer => Some(change.document(answer)?),
+            answer => Some(self.document(answer)?),
         };
-        let trial = change.status.as_ref().and_then(|status| status.configuration.trial.as_ref());
+        let trial = self.status.as_ref().and_then(|status| status.configuration.trial.as_ref());
         if trial.is_some_and(|trial| State::of(trial).is_under_way()) {
-            let [confirm, revert] = ["confirm", "revert"].map(|step| change.command_line(&["trial", step]));
+            let [confirm, revert] = ["confirm", "revert"].map(|step| self.command_line(&["trial", step]));
             return Err(format!(
                 "a trial is under way; end it first with `{confirm}` or `{revert}`\n{UNCHANGED}"
             )
             .into());
         }
-        Ok(change)
+        Ok(())
+    }
+
+    /// Waits for a person's answer without the locks, so that an open prompt blocks no other command. Afterwards the
+    /// settings and the status are read again; the caller must read again any file that it is going to edit.
+    pub fn prompt<T>(&mut self, ask: impl FnOnce() -> Result<T, String>) -> Result<T, Failure> {
+        self.locks.iter().try_for_each(File::unlock)?;
+        let answer = ask()?;
+        self.locks.iter().try_for_each(File::lock)?;
+        (self.config, self.places) = checked_config(self.named.as_deref(), self.files.installed)?;
+        self.read_status().map(|()| answer)
+    }
+
+    /// Fails once Ctrl-C or another stop signal has arrived. From [`Self::apply`] on, such a signal no longer ends the
+    /// process, so whatever waits has to call this.
+    pub fn check_signals(&self) -> Result<(), Failure> {
+        Ok(self.signals.as_ref().map_or(Ok(()), StopSignals::check).map_err(|error| error.to_string())?)
     }
 
     /// Takes the lock of `user add`, unless that is the lock of the configuration's folder, which is held already.
@@ -194,6 +220,20 @@ impl<'a> Change<'a> {
         self.document(self.target.send(route.method, &route.target(names, parameters), &[]))
     }
 
+    /// Sends a request that may take long, such as the test of a broker that does not answer. Ctrl-C ends the wait.
+    pub fn send_interruptibly(
+        &self,
+        method: &'static str,
+        path: String,
+    ) -> Result<std::io::Result<(u16, String)>, Failure> {
+        let target = Target::new(self.target.client.clone(), None);
+        let send = move || target.send(method, &path, &[]);
+        match &self.signals {
+            Some(signals) => Ok(signals.interruptible(send).map_err(|error| error.to_string())?),
+            None => Ok(send()),
+        }
+    }
+
     fn document<D: DeserializeOwned>(&self, answer: std::io::Result<(u16, String)>) -> Result<D, Failure> {
         let Ok((200, body)) = &answer else {
             let (why, exit) = self.target.failure(answer);
@@ -232,7 +272,7 @@ impl<'a> Change<'a> {
         let mut report = if self.is_dry_run { self.files.preview() } else { self.files.summary() };
         report.extend(self.files.is_empty().then(|| "no file needs a change".to_owned()));
         if !self.is_dry_run {
-            ignore_hangup()?;
+            self.signals = Some(StopSignals::catch()?);
             let needs_reload = other_edits.is_some() || !self.files.is_empty();
             match self.install(needs_reload, io, test) {
                 Ok(outcome) => report.extend(outcome),
@@ -261,6 +301,7 @@ impl<'a> Change<'a> {
             return Err(invalid(&errors));
         }
         test(self, io)?;
+        self.check_signals()?;
         if self.status.is_none() {
             return Ok(Some("the gateway is not running; it reads the files at its next start".to_owned()));
         }

@@ -199,6 +199,7 @@ fn wait(change: &Change<'_>, name: &str, timeout: Duration, io: &mut Io<'_>) -> 
     let show = || change.get::<DeviceDetails>(Operation::Device(Show), &[name], &[]);
 
     for _ in 0..=timeout.as_millis() / POLL_INTERVAL.as_millis() {
+        change.check_signals()?;
         match show() {
             Ok(details) if has_tried(&details) => {
                 pause(DECODING_TIME);

@@ -37,7 +37,7 @@ struct Edit {
 
 /// The installed files with the planned edits laid over them.
 pub(crate) struct PlannedFiles<'a> {
-    installed: &'a dyn ConfigSource,
+    pub(super) installed: &'a dyn ConfigSource,
     edits: Vec<Edit>,
     /// How many edits [`Self::install`] has begun.
     begun: usize,

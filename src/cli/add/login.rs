@@ -124,6 +124,11 @@ pub(super) fn written_rules(change: &Change<'_>) -> Result<String, Failure> {
     Ok(marks::find(&text, &change.author).map(|block| block.body.to_owned()).unwrap_or_default())
 }
 
+/// Whether the password file has the user `name`.
+pub(super) fn exists(change: &Change<'_>, name: &str) -> Result<bool, Failure> {
+    Ok(password_file(change)?.2.entry(name).is_some())
+}
+
 /// Plans the login `name` with the ACL lines `rules`. A client that exists already keeps its password and its rights.
 pub(super) fn add(
     change: &mut Change<'_>,
@@ -132,6 +137,18 @@ pub(super) fn add(
     source: PasswordSource,
     io: &mut Io<'_>,
 ) -> Result<Login, Failure> {
+    let mut chosen = None;
+    if source != PasswordSource::Generator && !change.is_dry_run && !exists(change, name)? {
+        let command = UserCommand {
+            action: UserAction::Add,
+            name: name.to_owned(),
+            password_file: None,
+            password_stdin: source == PasswordSource::Input,
+            iterations: None,
+        };
+        chosen = Some(change.prompt(|| user::password(&command, io))?);
+    }
+
     let (path, text, users) = password_file(change)?;
     let is_new = users.entry(name).is_none();
     if is_new && certificate_holders(change).iter().any(|holder| holder == name) {
@@ -146,21 +163,18 @@ pub(super) fn add(
     if is_new {
         // The rules are installed first, so that a power cut never leaves a login without its limits.
         acl = add_rules(change, acl, &users, name, rules)?;
-        let password = if source == PasswordSource::Generator || change.is_dry_run {
+        let password = match chosen {
+            Some(password) => password,
             // Letters and digits need no quotes in a shell, and no escapes in a URL.
-            generated.insert(URL_SAFE_NO_PAD.encode(random::<15>()?).replace(['-', '_'], "x")).clone()
-        } else {
-            let command = UserCommand {
-                action: UserAction::Add,
-                name: name.to_owned(),
-                password_file: None,
-                password_stdin: source == PasswordSource::Input,
-                iterations: None,
-            };
-            user::password(&command, io)?
+            None => {
+                generated.insert(URL_SAFE_NO_PAD.encode(random::<15>()?).replace(['-', '_'], "x")).clone()
+            }
         };
         let hash = hash_password(password.as_bytes(), random::<SALT_BYTES>()?, ITERATIONS_DEFAULT);
-        let text = marks::appended(&text, &format!("{}\n{name}:{hash}\n", login_comment(change)));
+        // `user rm` leaves the comment of an earlier login behind.
+        let comment = login_comment(change);
+        let text: String = text.split_inclusive('\n').filter(|line| line.trim_end() != comment).collect();
+        let text = marks::appended(&text, &format!("{comment}\n{name}:{hash}\n"));
         change.files.set(&path, Some(text.into()), Secrecy::Hashes)?;
     } else {
         let passwd = change.command_line(&["user", "passwd", name]);
@@ -332,9 +346,13 @@ pub(super) fn remove(change: &mut Change<'_>, name: &str) -> Result<bool, Failur
     if has_written {
         change.files.set(&path, Some(kept.into()), Secrecy::Hashes)?;
     }
+    Ok(remove_rules(change, name)? || has_written)
+}
 
-    let Some((path, text)) = acl_file(change)? else { return Ok(has_written) };
-    let Some(block) = marks::find(&text, &change.author) else { return Ok(has_written) };
+/// Plans the removal of the ACL block that [`add`] has written. Returns false if there is no such block.
+pub(super) fn remove_rules(change: &mut Change<'_>, name: &str) -> Result<bool, Failure> {
+    let Some((path, text)) = acl_file(change)? else { return Ok(false) };
+    let Some(block) = marks::find(&text, &change.author) else { return Ok(false) };
     let reason = match block.is_edited {
         true => Some("they have been edited"),
         false => certificate_holders(change)
@@ -368,7 +386,7 @@ pub(super) fn remove(change: &mut Change<'_>, name: &str) -> Result<bool, Failur
 
 /// The failure of an `rm` that has found nothing of its `add`.
 pub(super) fn nothing_to_remove(change: &Change<'_>) -> Failure {
-    [&[format!("no file has anything from `{}`", change.author)], &change.notes[..]]
+    [&[format!("found nothing to remove from `{}`", change.author)], &change.notes[..]]
         .concat()
         .join("\n")
         .into()

@@ -36,42 +36,62 @@ pub(crate) fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<
     let mut change = Change::open("user", &name, given, target, io.files)?;
     let rules = if key == "admins" { &FULL_RIGHTS[..] } else { &["topic read #"] };
     let rules: Vec<String> = rules.iter().map(ToString::to_string).collect();
-    let is_listed =
-        |auth: &Auth| lists(auth).iter().any(|(list, names)| *list == key && names.contains(&name));
+    if !login::exists(&change, &name)? {
+        // `user rm` leaves the rights of an earlier user of this name, whose role may have been another.
+        login::remove_rules(&mut change, &name)?;
+    }
     let is_new =
         login::add(&mut change, &name, &rules, PasswordSource::of(given, PasswordSource::Prompt), io)?.is_new;
 
-    if !is_listed(&change.config.auth) {
-        let path = change.folder().join(DROP_IN);
-        let old = change.files.text(&path)?.unwrap_or_default();
-        let is_untouched = old.is_empty()
-            || marks::find(&old, AUTHOR).is_some_and(|found| !found.is_edited && found.span.start == 0);
-        let mut body =
-            "# Each list here replaces that of all earlier files, so change these roles here.\n[auth]\n"
-                .to_owned();
-        for (list, names) in lists(&change.config.auth) {
-            if list == key || old.contains(&format!("\n{list} = ")) {
-                let names: Vec<String> =
-                    names.iter().chain((list == key).then_some(&name)).map(|name| quoted(name)).collect();
-                body += &format!("{list} = [{}]\n", names.join(", "));
-            }
-        }
-        if is_new && is_untouched {
-            change.files.set(&path, Some(marks::file(AUTHOR, &body).into()), Secrecy::Public)?;
-        }
-        if !SiteConfig::load(given.config().as_deref(), &change.files)
-            .is_ok_and(|config| is_listed(&config.auth))
-        {
-            let why = if is_new {
-                "a person has written the last list of this role".to_owned()
-            } else {
-                format!("user {name} exists already")
-            };
-            let place = change.place_of(&format!("auth.{key}")).unwrap_or_else(|| format!("auth.{key}"));
-            return Err(
-                format!("{why}; add {} to {place} yourself\nnothing has changed", quoted(&name)).into()
-            );
-        }
+    if is_new && list_of(&change.config.auth, &name) != Some(&key) {
+        plan_lists(&mut change, &name, &key)?;
+    }
+    let planned = SiteConfig::load(given.config().as_deref(), &change.files);
+    let listed = list_of(planned.as_ref().map_or(&change.config.auth, |config| &config.auth), &name);
+    if listed != Some(&key) {
+        let place = |list| change.place_of(&format!("auth.{list}")).unwrap_or_else(|| format!("auth.{list}"));
+        let why = if is_new {
+            "a person has written the list of roles".to_owned()
+        } else {
+            format!("user {name} exists already")
+        };
+        let removal = listed.map(|list| format!(", and remove it from {}", place(list))).unwrap_or_default();
+        let (name, place) = (quoted(&name), place(&key));
+        return Err(format!("{why}; add {name} to {place} yourself{removal}\nnothing has changed").into());
     }
     change.apply(io)
+}
+
+/// The list that gives `name` its role, which is the highest of those that have the name.
+fn list_of(auth: &Auth, name: &str) -> Option<&'static str> {
+    lists(auth).into_iter().find(|(_, names)| names.iter().any(|one| one == name)).map(|(list, _)| list)
+}
+
+/// Plans the drop-in with `name` in the list `key`, and in none of its other lists. An edited drop-in stays as it is.
+fn plan_lists(change: &mut Change<'_>, name: &str, key: &str) -> Result<(), Failure> {
+    let path = change.folder().join(DROP_IN);
+    let old = change.files.text(&path)?.unwrap_or_default();
+    if !old.is_empty()
+        && marks::find(&old, AUTHOR).is_none_or(|found| found.is_edited || found.span.start != 0)
+    {
+        return Ok(());
+    }
+    let has_list = |list: &str| old.contains(&format!("\n{list} = "));
+    let mut body =
+        "# Each list here replaces that of all earlier files, so change these roles here.\n[auth]\n"
+            .to_owned();
+    for (list, names) in
+        lists(&change.config.auth).into_iter().filter(|(list, _)| *list == key || has_list(list))
+    {
+        let others = names.iter().map(String::as_str).filter(|other| *other != name);
+        let names: Vec<String> = others.chain((list == key).then_some(name)).map(quoted).collect();
+        body += &format!("{list} = [{}]\n", names.join(", "));
+    }
+    if let Some(place) = change.place_of(&format!("auth.{key}")).filter(|_| !has_list(key)) {
+        change.notes.push(format!(
+            "note: {place} has no effect from now on; its names are in {}, so change them there",
+            path.display()
+        ));
+    }
+    Ok(change.files.set(&path, Some(marks::file(AUTHOR, &body).into()), Secrecy::Public)?)
 }

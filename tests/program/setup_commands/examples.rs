@@ -1,7 +1,9 @@
 //! The first hour, and each situation in which a command has to hold back.
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::{Child, Command, Stdio};
 
 use super::{append, done_with_input, field, log_in, read, set_up, snapshot, write};
 use crate::daemon::{Daemon, free_address, program, wait_until};
@@ -277,4 +279,63 @@ fn a_missing_listener_is_named_with_its_fix() {
     let daemon = hand_written("");
     write(&daemon, "gateway.d/10-import.toml", "[listener.amqp]\nenabled = false\n");
     assert_has(&done(&daemon, &["worker", "add", "billing"]), &["no AMQP listener", "kind = \"amqp\""]);
+}
+
+#[test]
+fn a_limit_from_before_the_first_reading_is_refused_if_another_field_is_named() {
+    let daemon = hand_written("");
+    done(&daemon, &["point", "set", "--topic", "sensors/fridge", "--field", "temperature", "--high", "8"]);
+    done(&daemon, &["point", "set", "--topic", "sensors/+room/air", "--field", "co2", "--unit", "ppm"]);
+    for topic in ["sensors/fridge", "sensors/hall/air"] {
+        assert_has(&refused(&daemon, &["point", "set", "--topic", topic, "--low", "2"], 1), &["name it"]);
+    }
+    for [limit, value] in [["--high", "8"], ["--low", "2"]] {
+        done(&daemon, &["point", "set", "--topic", "sensors/meter", limit, value]);
+    }
+}
+
+#[test]
+fn a_removed_user_leaves_neither_role_nor_rights_to_the_next_user_of_that_name() {
+    let daemon = hand_written("operators = ['dora']\n");
+    let add = |role| {
+        done_with_input(&daemon, &["user", "add", "carl", "--role", role, "--password-stdin"], "secret")
+    };
+    assert_has(&add("admin"), &["auth.admins has no effect from now on"]);
+    done(&daemon, &["user", "rm", "carl"]);
+    add("viewer");
+    let users = Request::get("/api/v1/users").login("ann:secret").send(&daemon).json();
+    assert_eq!([&users[1]["name"], &users[1]["role"]], ["carl", "viewer"]);
+    let files: String = snapshot(&daemon).into_values().map(|(_, text)| text).collect();
+    assert!(files.contains("user carl\ntopic read #\n") && !files.contains("readwrite"), "{files}");
+    assert_eq!(files.matches("The next line was written").count(), 1);
+
+    // A higher role in a person's list is not overridden.
+    let mut command = asking(&daemon, &["user", "add", "dora", "--role", "viewer"]);
+    command.stdin.take().unwrap().write_all(b"secret").unwrap();
+    assert_has(
+        &String::from_utf8_lossy(&command.wait_with_output().unwrap().stderr),
+        &["remove it from", "auth.operators"],
+    );
+}
+
+/// Starts a command that waits for a password on its standard input.
+fn asking(daemon: &Daemon, arguments: &[&str]) -> Child {
+    let mut command = Command::new(program());
+    command.arg("--config").arg(daemon.config()).args(arguments).arg("--password-stdin");
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
+#[test]
+fn a_command_that_waits_for_a_password_blocks_no_other_and_keeps_its_changes() {
+    let daemon = hand_written("");
+    let mut waiting = asking(&daemon, &["device", "add", "boiler"]);
+    let mut input = waiting.stdin.take().unwrap();
+    input.write_all(b"secret").unwrap();
+    wait_until("the command to read its input", || rustix::io::ioctl_fionread(&input) == Ok(0));
+
+    let config = daemon.config().display().to_string();
+    Tool::start(&daemon, program(), &["--config", &config, "user", "rm", "meter"]).succeed();
+    drop(input);
+    assert!(waiting.wait().unwrap().success());
+    assert!(log_in(&daemon, "boiler", "secret").is_some() && log_in(&daemon, "meter", "secret").is_none());
 }

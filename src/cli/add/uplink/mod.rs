@@ -147,7 +147,8 @@ pub(crate) fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<
         None => None,
         Some(_) if change.is_dry_run => Some("not asked for".to_owned()),
         Some(user) => {
-            Some(known_password(&format!("{user} at {}", uplink.url.host), given.flag("password-stdin"), io)?)
+            let owner = format!("{user} at {}", uplink.url.host);
+            Some(change.prompt(|| known_password(&owner, given.flag("password-stdin"), io))?)
         }
     };
     let password = password.map(|text| format!("{text}\n").into_bytes());
@@ -238,7 +239,7 @@ fn plan_minor_losses(change: &mut Change<'_>) -> Result<(), Failure> {
 fn test(change: &Change<'_>, uplink: &NewUplink, io: &mut Io<'_>) -> Result<(), Failure> {
     let route = Route::of(Operation::Uplink(Test));
     let parameters = [("saved", true.to_string()), ("send", uplink.can_send_test().to_string())];
-    let body = match change.target.send(route.method, &route.target(&[&uplink.name], &parameters), &[]) {
+    let body = match change.send_interruptibly(route.method, route.target(&[&uplink.name], &parameters))? {
         Ok((200 | 424, body)) => body,
         answer => {
             let (why, exit) = change.target.failure(answer);
@@ -255,6 +256,9 @@ fn test(change: &Change<'_>, uplink: &NewUplink, io: &mut Io<'_>) -> Result<(), 
     let missing =
         test.steps.iter().find(|step| !step.ok).and_then(Missing::of).filter(|_| uplink.may_be_rabbitmq());
     Err(match missing {
+        Some(Missing::User) if uplink.url.user.is_none() => {
+            format!("{error}\nthe URL has no user; write {}://USER@HOST", uplink.url.scheme)
+        }
         Some(missing) => format!(
             "{error}\n\nIf the remote broker is RabbitMQ, run this on its server, and then repeat your command:\n\n{}\n",
             rabbitmq::commands(uplink, missing)
