@@ -150,9 +150,11 @@ where
 }
 
 /// Whether the caller asks its user for the password by itself. A challenge to use Basic would make a browser
-/// open its own dialog, and keep the password beyond any logout.
+/// open its own dialog, and keep the password beyond any logout. The console says so in `X-Login-Form` while it
+/// has no token, since a reload may begin to require logins while the console is open.
 fn has_login_form(request: &Request<Incoming>) -> bool {
     access::bearer_token(request.headers()).is_some()
+        || request.headers().contains_key("x-login-form")
         || request.uri().path() == Route::of(Operation::Login).path
 }
 

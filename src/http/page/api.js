@@ -54,9 +54,12 @@ export function shareLogin() {
 
 /** @param {URL} url @param {RequestInit} options */
 async function ask(url, options) {
-  // Even an empty token is sent: it keeps the browser from asking for a password in a dialog of its own.
-  const headers = new Headers(token() === null ? {} : { Authorization: `Bearer ${token()}` });
-  const answer = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(30 * SECOND), headers, ...options });
+  // Either header, even with an empty token, keeps the browser from asking for a password in a dialog of its own.
+  const headers = new Headers(token() === null ? { "X-Login-Form": "1" } : { Authorization: `Bearer ${token()}` });
+  const answer = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(30 * SECOND), headers, ...options }).catch(error => {
+    // Browsers word a failed connection for programmers, and each in its own way.
+    throw ["TypeError", "TimeoutError"].includes(error.name) ? new Error("The gateway does not answer.", { cause: error }) : error;
+  });
   if (answer.ok) return answer;
   throw new Refusal(answer.status, await answer.json().catch(() => ({})));
 }
