@@ -1,7 +1,9 @@
 """The console's navigation: Home's sentence, the pages of devices, queues and uplinks, the log and the search."""
 
+import subprocess
+
 import pytest
-from helpers.gateway import PROGRAMS, ROOT, run
+from helpers.gateway import PROGRAMS, ROOT, run, same
 
 
 def test_the_sentence_of_home_claims_only_what_holds():
@@ -17,3 +19,26 @@ def test_names_lead_to_their_pages_and_released_addresses_to_their_views(gateway
     gateway.set("uplink.cloud", url=f"amqp://{gateway.address('amqps')}").start()
     addresses = [f"http://{gateway.address('http')}", gateway.address("mqtt")]
     run("node", PROGRAMS / "page_navigation.cjs", *addresses, screen, cwd=ROOT, timeout=280)
+
+
+def test_the_commands_of_the_checklist_work_while_the_console_stays_open(gateway):
+    gateway.set("sites", enabled=True).start()
+    line = ["node", PROGRAMS / "page_checklist.cjs", f"http://{gateway.address('http')}", gateway.address("mqtt")]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=ROOT) as browser:
+        for request in browser.stdout:
+            command = request.strip().removeprefix("gatewayd ")
+            if command == "stop":
+                gateway.stop()
+            elif command.startswith("point set"):
+                gateway.verb(command)
+            else:
+                gateway.verb(f"{command} --password-stdin", input="long secret\n")
+            if command.startswith("setup"):
+                # The listeners of `setup` would take the whole machine's usual ports.
+                drop_in = gateway.folder / "gateway.d/50-setup.toml"
+                text = drop_in.read_text()
+                for listener, port in [("mqtts", 8883), ("amqps", 5671), ("https", 8443)]:
+                    text = text.replace(f"[::]:{port}", gateway.address(listener))
+                drop_in.write_text(text)
+            print(file=browser.stdin, flush=True)
+    same(browser.returncode, 0)

@@ -7,12 +7,12 @@ import { Chart } from "./chart.js";
 import { Charted } from "./charted.js";
 import { DEVICE_COLUMNS, valueWithUnit, verdictPill } from "./devices.js";
 import { byId, dim, element, payloadText, prose, reason, topicText, update } from "./dom.js";
-import { count, DAY, localTime, MINUTE, NONE, now, SECOND, withoutOverrides } from "./format.js";
+import { count, DAY, localTime, MINUTE, NONE, now, withoutOverrides } from "./format.js";
 import { limitsText } from "./limits.js";
 import { clientLink, listed, pageLink, topicLink, uplinkLink } from "./links.js";
 import { slowly } from "./refresh.js";
 import { timeStep } from "./scales.js";
-import { isHeldUp } from "./sentence.js";
+import { forwardingOutcome } from "./sentence.js";
 import { ageColumn, countColumn, Figures, figuresOf, Table, textColumn, wordColumn } from "./table.js";
 import { watchLine } from "./watching.js";
 
@@ -24,8 +24,6 @@ const STEP_LABELS = { connect: "logged in", publish: "allowed", read: "read", st
 const STATE_WORDS = { passed: "yes", failed: "no", unknown: "not known" };
 const CHARTED_MAX = 4;
 const POINTS_MAX = 300;
-/** A younger backlog is the usual delay of a working uplink. */
-const IN_TRANSIT_MS = 10 * SECOND;
 
 const chart = new Chart("device-chart");
 const connectionFigures = new Figures("device-connection");
@@ -76,13 +74,7 @@ function forwardedStep({ device: { last_at_ms: lastAt }, uplinks: names }, state
   const uplinks = state.uplinks.filter(({ name }) => names.includes(name));
   if (lastAt === null) return stepItem("forwarded", "unknown");
   if (uplinks.length === 0) return stepItem("forwarded", "unknown", "no uplink takes it");
-  const outcomes = uplinks.map(uplink => {
-    const { completeness, oldest_age_ms: oldestMs, entered, confirmed } = uplink;
-    if (completeness.missing.some(span => span.from_ms <= lastAt && lastAt < span.to_ms)) return ["failed", "lacks it"];
-    if (isHeldUp(uplink)) return ["failed", uplink.state === "running" ? "has a problem" : `is ${uplink.state}`];
-    const isDelivered = (oldestMs ?? 0) < Math.max(IN_TRANSIT_MS, now() - lastAt) && (confirmed > 0 || (entered === 0 && completeness.until_ms !== null));
-    return isDelivered ? ["passed", "keeps up"] : ["unknown", entered > 0 ? "is behind" : "has sent nothing"];
-  });
+  const outcomes = uplinks.map(uplink => forwardingOutcome(uplink, state.problems, lastAt, now()));
   const worst = ["failed", "unknown"].find(one => outcomes.some(([outcome]) => outcome === one)) ?? "passed";
   return stepItem("forwarded", worst, listed(uplinks.map(({ name }, at) => element("span", {}, uplinkLink(name), ` ${outcomes[at][1]}`))));
 }

@@ -6,7 +6,7 @@ import { byId, dim, element, keepingFocus, pill, update } from "./dom.js";
 import { count, counted, now, shortened, total, withoutOverrides } from "./format.js";
 import { addressOf, deviceLink, listed, queueLink, uplinkLink } from "./links.js";
 import { slowly } from "./refresh.js";
-import { devicesClause, spoolOwner, stallText, uplinksClause } from "./sentence.js";
+import { devicesClause, sitesClause, spoolOwner, stallText, uplinksClause } from "./sentence.js";
 import { pageOf } from "./table.js";
 import { uplinkPill } from "./uplinks.js";
 
@@ -45,7 +45,12 @@ function showSentence(state, { devices }, hidesTiles) {
   const { name, text } = uplinksClause(state, now());
   const devicesPart = element("a", { href: addressOf("devices") }, first);
   const subject = name === undefined ? [] : [element("a", { href: addressOf("uplink", { name }) }, name), new Text(" ")];
-  update(byId("answer"), [devicesPart, new Text(", and "), ...subject, new Text(`${text}.`)]);
+  /** @type {Node[][]} */
+  const clauses = state.sites ? [[element("a", { href: addressOf("sites") }, sitesClause(state.sites))]] : [];
+  // A central gateway is usually the end of the line.
+  if (!state.sites || state.uplinks.length > 0) clauses.push([...subject, new Text(text)]);
+  const rest = clauses.flatMap((clause, at) => [new Text(at === clauses.length - 1 ? ", and " : ", "), ...clause]);
+  update(byId("answer"), [devicesPart, ...rest, new Text(".")]);
 }
 
 /** @param {Child} link @param {Child} state @param {string} text */
@@ -89,11 +94,14 @@ function showFlow(state, { devices, queues, queueCount }) {
   update(byId("flow-store"), [collections.length > 0 ? element("span", {}, stored) : dim("no collection"), ...(store === "working" ? [] : [pill("bad", "not storing")])]);
 
   // Most sessions are those of devices, so a session is named only while it has a backlog.
-  const workers = queues.filter(({ kind, ready }) => kind !== "session" || ready > 0).slice(0, NAMED_MAX).map(({ kind, name, ready, in_flight: held, consumers, connected }) => {
+  const busy = queues.filter(({ kind, ready }) => kind !== "session" || ready > 0);
+  const workers = busy.slice(0, NAMED_MAX).map(({ kind, name, ready, in_flight: held, consumers, connected }) => {
     const backlog = kind === "stream" ? `${count(ready)} kept` : `${count(ready + held)} waiting${consumers > 0 || connected ? "" : ", no consumer"}`;
     return element("span", {}, queueLink(kind, name, shortened(withoutOverrides(name), 40)), " ", dim(backlog));
   });
-  update(byId("flow-workers"), workers.length > 0 ? namedList(workers, queueCount) : [dim(queueCount > 0 ? `no backlog in ${counted(queueCount, "session")}` : "no queue")]);
+  // Beyond the loaded page, queues and sessions cannot be counted apart.
+  const named = queueCount > queues.length ? [...workers, dim(`of ${count(queueCount)} queues and sessions`)] : namedList(workers, busy.length);
+  update(byId("flow-workers"), workers.length > 0 ? named : [dim(queueCount > 0 ? `no backlog in ${counted(queueCount, "session")}` : "no queue")]);
 
   const uplinks = state.uplinks.toSorted((a, b) => Number(b.troubled) - Number(a.troubled)).slice(0, NAMED_MAX).map(uplink =>
     element("span", {}, uplinkLink(uplink.name), " ", uplinkPill(uplink), uplink.waiting_messages > 0 ? dim(` ${count(uplink.waiting_messages)} waiting`) : null));

@@ -3,7 +3,7 @@
 import { callerLabel, forgetCallerAndSchemas, loadSchemas, loadStatus, needsLogin, Refusal } from "./api.js";
 import { closeDetails, showDetails } from "./details.js";
 import { byId, reason } from "./dom.js";
-import { counted, SECOND, seconds, setGatewayTime } from "./format.js";
+import { counted, SECOND, seconds, setGatewayTime, withoutOverrides } from "./format.js";
 import { askForLogin, awaitsLogin, resumeLogin } from "./login.js";
 import { stopFollowing } from "./messages.js";
 import { showNavigation, viewAt } from "./navigation.js";
@@ -52,7 +52,10 @@ function showState(tone, text) {
 /** @param {Api.Status} state */
 function showFrame({ id, version, uptime_s: uptime, healthy, lost, drops, problems, incidents, alarms, sites }) {
   byId("views").classList.toggle("central", Boolean(sites));
-  document.title = byId("id").textContent = id;
+  byId("id").textContent = id;
+  // Bookmarks and the browser's history tell the pages of devices, queues and uplinks apart.
+  const subject = view.listedIn && new URLSearchParams(location.hash.slice(1)).get("name");
+  document.title = subject ? `${withoutOverrides(subject)} · ${id}` : id;
   byId("summary").textContent = `gatewayd ${version} · up ${seconds(uptime)}`;
   byId("alarm-count").hidden = alarms.raised + alarms.silent === 0;
   byId("alarm-count").textContent = counted(alarms.raised + alarms.silent, "alarm");

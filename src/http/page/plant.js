@@ -40,6 +40,8 @@ let linesStartMs = 0;
 let knownCounts = "";
 /** Whether the access rules hide tiles from the user, whatever the search is. */
 let hidesTiles = false;
+/** Whether a limit or a rule watches some tile, whatever the search is. */
+let hasLimit = false;
 
 /** @param {number} to */
 function turnTo(to) {
@@ -167,7 +169,8 @@ export async function showPlant(state) {
   byId("no-tiles").textContent = absenceText(answer, isFiltered);
   byId("no-tiles").hidden = !byId("no-tiles").textContent;
   const isEmpty = answer.total + answer.denied === 0 && !isFiltered;
-  showWelcome(isEmpty, state, answer.tiles, lists.queues);
+  hasLimit = answer.tiles.some(tile => tile.watched_by.length > 0) || ((isFiltered || offset > 0) && hasLimit);
+  showWelcome(isEmpty, state, hasLimit, lists.queues);
   // The tiles are up to date even if this hint cannot be had.
   await showUnstored(isEmpty).catch(() => {});
 }

@@ -95,7 +95,8 @@ export class Plot {
     this.#panels = grouped.map((own, at) => {
       const limits = own.flatMap(line => line.limits ?? []).map(({ value }) => ({ time: 0, value }));
       const parts = Math.min(6, Math.max(2, Math.floor((each - TITLE_HEIGHT) / TICK_HEIGHT)));
-      const zero = own.some(line => line.startsAtZero) ? [{ time: 0, value: 0 }] : [];
+      // An axis that reaches five has no ticks at fractions of a message.
+      const zero = own.some(line => line.startsAtZero) ? [0, 5].map(value => ({ time: 0, value })) : [];
       const ticks = valueTicks(rangeOf([...own.flatMap(line => line.points), ...limits, ...zero]), parts);
       return { lines: own, ticks, top: at * each + (this.#hasTitles ? TITLE_HEIGHT : PANEL_GAP), bottom: (at + 1) * each - PANEL_GAP };
     });

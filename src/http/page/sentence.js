@@ -1,9 +1,11 @@
 // Home's answer in words. Each clause claims only what the gateway's documents prove.
 
-import { count, counted, duration, SECOND, total } from "./format.js";
+import { count, counted, DAY, duration, HOUR, MINUTE, SECOND, total } from "./format.js";
 
 /** A queue counts as stalled when messages have waited this long without any acknowledgement. */
 const STALL_MS = 30 * SECOND;
+/** A younger backlog is the usual delay of a working uplink. */
+const IN_TRANSIT_MS = 10 * SECOND;
 /** Verdicts that are neither a fault nor proof that a device reports. */
 const UNDECIDED = { quiet: "quiet", never_seen: "never seen", unknown: "not known yet" };
 
@@ -11,15 +13,26 @@ const UNDECIDED = { quiet: "quiet", never_seen: "never seen", unknown: "not know
 export function devicesClause(counts, isPartial) {
   const [all, reporting] = [total(counts), counts.ok ?? 0];
   const scope = isPartial ? " that you may see" : "";
-  if (all === 0) return isPartial ? "There is no device that you may see" : "No device is known yet";
+  if (all === 0) return isPartial ? "There is no device that you may see" : "No device reports yet";
   const undecided = Object.entries(UNDECIDED).flatMap(([verdict, text]) => (counts[verdict] ? `${count(counts[verdict])} ${text}` : []));
   const note = undecided.length > 0 ? ` (${undecided.join(", ")})` : "";
   if (reporting === all) return all === 1 ? `The only device${scope} reports` : `All ${count(all)} devices${scope} report`;
   return `${count(reporting)} of ${counted(all, "device")}${scope} ${reporting === 1 || all === 1 ? "reports" : "report"}${note}`;
 }
 
-/** @param {Api.UplinkStatus} uplink */
-export const isHeldUp = ({ troubled, state }) => troubled || state === "paused";
+/** @param {Record<string, number>} counts of a central gateway's sites by state, and their `total` */
+export function sitesClause(counts) {
+  const all = counts.total ?? 0;
+  const reporting = all - (counts.dark ?? 0) - (counts.unknown ?? 0);
+  if (all === 0) return "no site has reported yet";
+  const unwell = ["dark", "cloned", "critical", "unknown"].flatMap(state => (counts[state] ? `${count(counts[state])} ${state}` : []));
+  const note = unwell.length > 0 ? ` (${unwell.join(", ")})` : "";
+  if (reporting === all) return `${all === 1 ? "the only site reports" : `all ${count(all)} sites report`}${note}`;
+  return `${count(reporting)} of ${counted(all, "site")} ${reporting === 1 || all === 1 ? "reports" : "report"}${note}`;
+}
+
+/** Empty for an uplink that works. @param {Api.UplinkStatus} uplink */
+const conditionOf = ({ troubled, state }) => (["running", "idle"].includes(state) ? (troubled ? "has a problem" : "") : `is ${state}`);
 
 /** @param {Api.UplinkStatus} uplink */
 export const hasGaps = ({ completeness, missed, parked_waiting: parked }) => completeness.missing.length + missed.length + parked > 0;
@@ -27,13 +40,17 @@ export const hasGaps = ({ completeness, missed, parked_waiting: parked }) => com
 /** The remote broker confirms messages although nobody subscribes to them. @param {Api.UplinkStatus} uplink @param {Api.Problem[]} problems */
 const isUnrouted = ({ name }, problems) => problems.some(problem => problem.name === "uplink_unrouted" && problem.about === name);
 
-/** Rounded up, so that the claim is not more than is known. @param {number} time @param {number} nowMs */
-const ago = (time, nowMs) => `${duration(Math.max(1, Math.ceil((nowMs - time) / SECOND)) * SECOND)} ago`;
+/** Rounded up to the last unit that is shown, so that the claim is not more than is known. @param {number} time @param {number} nowMs */
+function ago(time, nowMs) {
+  const ageMs = Math.max(1, nowMs - time);
+  const unitMs = ageMs < MINUTE ? SECOND : ageMs < DAY ? MINUTE : HOUR;
+  return `${duration(Math.ceil(ageMs / unitMs) * unitMs)} ago`;
+}
 
 /** What follows the name of an uplink. @param {Api.UplinkStatus} uplink @param {Api.Problem[]} problems @param {number} nowMs */
 export function uplinkPredicate(uplink, problems, nowMs) {
-  const { state, troubled, waiting_messages: waiting, confirmed, completeness: { until_ms: until } } = uplink;
-  const condition = ["running", "idle"].includes(state) ? (troubled ? "has a problem" : "") : `is ${state}`;
+  const { waiting_messages: waiting, confirmed, completeness: { until_ms: until } } = uplink;
+  const condition = conditionOf(uplink);
   const backlog = waiting > 0 ? `has ${counted(waiting, "message")} waiting` : "has nothing waiting";
   // "Everything" would suggest a delivery that has not happened.
   let progress = until === null || confirmed === 0 ? backlog : `has everything until ${ago(until, nowMs)}`;
@@ -62,6 +79,21 @@ export function uplinksClause({ uplinks, problems }, nowMs) {
   const unwell = others.filter(uplink => rank(uplink) > 0).length;
   const more = unwell > 0 ? `; ${counted(unwell, "more uplink")} ${unwell === 1 ? "needs" : "need"} attention` : "";
   return { name: worst.name, text: `${uplinkPredicate(worst, problems, nowMs)}${more}` };
+}
+
+/**
+ * Whether an uplink has delivered a device's last message: the state of that step, and what follows the uplink's name.
+ * @param {Api.UplinkStatus} uplink @param {Api.Problem[]} problems @param {number} arrivedAtMs @param {number} nowMs
+ */
+export function forwardingOutcome(uplink, problems, arrivedAtMs, nowMs) {
+  const { completeness, oldest_age_ms: oldestMs, entered, confirmed, troubled, state } = uplink;
+  if (completeness.missing.some(span => span.from_ms <= arrivedAtMs && arrivedAtMs < span.to_ms)) return ["failed", "lacks it"];
+  if (troubled || ["paused", "disabled"].includes(state)) return ["failed", conditionOf(uplink)];
+  if (arrivedAtMs < (completeness.since_ms ?? 0)) return ["unknown", "has no record of that time"];
+  if (isUnrouted(uplink, problems)) return ["unknown", "confirms messages that nobody there receives"];
+  const isDelivered = (oldestMs ?? 0) < Math.max(IN_TRANSIT_MS, nowMs - arrivedAtMs) && (confirmed > 0 || (entered === 0 && completeness.until_ms !== null));
+  // A message also waits while all is well, as for its batch.
+  return isDelivered ? ["passed", "keeps up"] : ["unknown", entered > 0 ? "has yet to deliver it" : "has sent nothing"];
 }
 
 /** The name of the uplink whose spool this queue is part of. @param {string} name of a queue */

@@ -49,14 +49,21 @@ function deviceInstructions(listeners) {
   const { host, tls, command } = publishCommand(listeners, hasLogins);
   const notes = [hasLogins && "Fill in the device's user and password.", tls && "`ca.pem` is the certificate of the gateway's CA."];
   return [
+    ...setupInstructions(),
     copyBlock("gatewayd device add boiler", "device command"),
     element("p", {}, prose([`To send a first reading by hand, run this${isLoopback(host) ? " on the gateway" : ""}.`, ...notes].filter(Boolean).join(" "))),
     copyBlock(command, "command"),
   ];
 }
 
-/** @param {boolean} isEmpty there is no tile at all @param {Api.Status} state @param {Api.Tile[]} tiles @param {Api.Queue[]} queues */
-export function showWelcome(isEmpty, { listeners, uplinks }, tiles, queues) {
+/** `device add` and `worker add` refuse to make a gateway's first user. */
+const setupInstructions = () => (token() ? [] : [
+  element("p", {}, "If the gateway has no users yet, begin with its administrator. This page will then ask for that login."),
+  copyBlock("gatewayd setup --admin admin", "setup command"),
+]);
+
+/** @param {boolean} isEmpty there is no tile at all @param {Api.Status} state @param {boolean} hasLimit @param {Api.Queue[]} queues */
+export function showWelcome(isEmpty, { listeners, uplinks }, hasLimit, queues) {
   if (isEmpty) localStorage.setItem(BEGUN_KEY, "begun");
   byId("welcome").hidden = localStorage.getItem(BEGUN_KEY) === null;
   if (byId("welcome").hidden) return;
@@ -64,12 +71,12 @@ export function showWelcome(isEmpty, { listeners, uplinks }, tiles, queues) {
   const steps = [
     { title: "Connect a device", why: "It gets a login of its own, and its reading appears here.", isDone: !isEmpty, body: deviceInstructions(listeners) },
     {
-      title: "Set a limit", why: "A value beyond it raises an alarm. The pencil on a tile does the same.", isDone: tiles.some(tile => tile.watched_by.length > 0),
+      title: "Set a limit", why: "A value beyond it raises an alarm. The pencil on a tile does the same.", isDone: hasLimit,
       body: [copyBlock(`gatewayd point set --topic ${TOPIC} --high 90`, "limit command")],
     },
     {
       title: "Add a worker", why: "A program of yours gets the messages from a queue.", isDone: queues.some(({ kind, name }) => kind !== "session" && !name.endsWith(".unroutable")),
-      body: [copyBlock("gatewayd worker add billing", "worker command")],
+      body: [...(isEmpty ? [] : setupInstructions()), copyBlock("gatewayd worker add billing", "worker command")],
     },
     {
       title: "Forward to the cloud", why: "Messages wait on the gateway while the line is down.", isDone: uplinks.length > 0,

@@ -80,6 +80,7 @@ async function delivery(page) {
   await press(page, "Open uplink cloud", "#device-steps");
   await page.reload();
   await see(page, "#uplink-trouble", /Cause:.*refused/);
+  assert.match(await page.title(), /^cloud · ./);
   await see(page, "#uplink-messages", "last acknowledgementnone since the start");
   await press(page, "Last week");
   await see(page, "#uplink-spans [aria-pressed=true]", "week");

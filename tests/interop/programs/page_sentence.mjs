@@ -1,6 +1,6 @@
 // Home's sentence in chosen states, and in random ones against what each of its claims requires. See test_console_pages.py.
 import assert from "node:assert/strict";
-import { devicesClause, stallText, uplinksClause } from "../../../src/http/page/sentence.js";
+import { devicesClause, forwardingOutcome, sitesClause, stallText, uplinksClause } from "../../../src/http/page/sentence.js";
 
 const NOW = 1_800_000_000_000;
 const SEEDS = 2000;
@@ -16,7 +16,7 @@ function said(uplinks, problems = []) {
 }
 
 for (const [counts, isPartial, expected] of [
-  [{}, false, "No device is known yet"],
+  [{}, false, "No device reports yet"],
   [{}, true, "There is no device that you may see"],
   [{ ok: 1 }, false, "The only device reports"],
   [{ silent: 1 }, false, "0 of 1 device reports"],
@@ -24,6 +24,29 @@ for (const [counts, isPartial, expected] of [
   [{ ok: 296, silent: 3, login_refused: 1 }, false, "296 of 300 devices report"],
   [{ ok: 1, unknown: 1200, quiet: 2 }, false, "1 of 1,203 devices reports (2 quiet, 1,200 not known yet)"],
 ]) assert.equal(devicesClause(counts, isPartial), expected);
+
+for (const [counts, expected] of [
+  [{ total: 0 }, "no site has reported yet"],
+  [{ total: 1, warning: 1, dark: 0 }, "the only site reports"],
+  [{ total: 3, ok: 2, critical: 1 }, "all 3 sites report (1 critical)"],
+  [{ total: 4, ok: 2, dark: 1, unknown: 1 }, "2 of 4 sites report (1 dark, 1 unknown)"],
+]) assert.equal(sitesClause(counts), expected);
+
+// The age that is shown is never less than the real one.
+for (const [ageMs, expected] of [[59_001, "1 min"], [60_000, "1 min"], [359_000, "6 min"], [3_601_000, "1 h 1 min"], [86_401_000, "1 d 1 h"]]) {
+  assert.equal(said([uplink({ until: NOW - ageMs })]), `cloud has everything until ${expected} ago`);
+}
+
+// A device's last message arrived half a minute ago.
+for (const [change, expected, problems = []] of [
+  [{}, "passed,keeps up"],
+  [{ oldest_age_ms: 40_000 }, "unknown,has yet to deliver it"],
+  [{ state: "idle", troubled: true }, "failed,has a problem"],
+  [{ state: "paused" }, "failed,is paused"],
+  [{ missing: [{ from_ms: 0, to_ms: NOW }] }, "failed,lacks it"],
+  [{ entered: 0, confirmed: 0, completeness: { since_ms: NOW - 5000, until_ms: NOW, missing: [] } }, "unknown,has no record of that time"],
+  [{}, "unknown,confirms messages that nobody there receives", [{ name: "uplink_unrouted", about: "cloud" }]],
+]) assert.equal(forwardingOutcome({ ...uplink({ entered: 9, ...change }), ...change }, problems, NOW - 30_000, NOW).join(), expected);
 
 const down = { state: "down", troubled: true, waiting_messages: 70, oldest_age_ms: 300_000, until: NOW - 300_000 };
 for (const [uplinks, expected] of [
