@@ -21,6 +21,7 @@ from pathlib import Path
 
 from paho.mqtt.publish import single
 from qemu_board import PASSWORD, PATIENCE_S, Board, damage, run, wait
+from setup_commands import the_setup_commands_need_no_restart_and_survive_the_plug
 from write_protection import a_write_protected_card_still_raises_alarms
 
 FOLDER, NAME = Path(sys.argv[1]), sys.argv[2]
@@ -267,6 +268,7 @@ BOOT_FAULTS = (
     an_update_that_fails_and_then_hangs_before_systemd_goes_back,
     a_damaged_initramfs_is_passed_over_and_a_mistake_is_told,
     a_clone_on_a_usb_disk_gets_a_new_identity_and_a_console,
+    the_setup_commands_need_no_restart_and_survive_the_plug,
 )
 SUITES = {
     "update": FIRST_BOOT + UPDATE,
