@@ -392,8 +392,8 @@ def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
         "forward-to-aws-iot forward-to-azure": forward_to_clouds(),
         "replace-the-machine": replace_the_machine(),
     }
-    # These two make the machine itself. tests/board follows them.
-    of_boards = {"flash-a-board", "remote-access"}
+    # These make the machine itself. tests/board and test_board_build.py follow them.
+    of_boards = {"flash-a-board", "keep-boards", "remote-access"}
     assert {*" ".join(steps).split(), *of_boards} == {page.stem for page in ROOT.glob("docs/guides/*.md")}
     machine("\n".join(f"echo '== {name}' >&2\n{script}" for name, script in steps.items()))
 
