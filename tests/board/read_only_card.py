@@ -44,7 +44,10 @@ gatewayd status
 # A copy of a mounted card is what a power cut leaves. The sync of a file reaches only the journal.
 FIRST_BOOT = f"""
 {START}
+mkdir /var/lib/worker
+echo kept >/var/lib/worker/state
 sync -f /data
+fsfreeze -f /data && fsfreeze -u /data
 sed -i s/factory/north/ /etc/gateway.toml
 rm /etc/removed
 seq 5000 >'/etc/a long file'
@@ -63,6 +66,9 @@ LATER_BOOT = f"""
 seq 5000 | cmp - '/etc/a long file'
 test "$(stat -c %a '/etc/a long file')" = 640
 test ! -e /etc/removed
+grep -q kept /var/lib/worker/state
+touch /var/lib/dbus/new
+touch /var/lib/worker/new || echo worker is read-only
 touch /etc/new /var/lib/systemd/new /data/log/warnings
 touch /var/lib/gatewayd/new || echo state is read-only
 """
@@ -93,7 +99,8 @@ def make_board(work, program):
     (root / "etc/mtab").symlink_to("/proc/self/mounts")
     write(root / "sys/class/block/card/size", "1\n")
 
-    write(work / "usr/lib/gateway-board/mounts", MOUNTS.read_text(), 0o755)
+    for script in (MOUNTS, MOUNTS.with_name("wipe")):
+        write(work / "usr/lib/gateway-board" / script.name, script.read_text(), 0o755)
     write(work / "usr/lib/gateway-board/feed-watchdog", "#!/bin/sh\n", 0o755)
     (work / "usr/bin").mkdir()
     shutil.copy(program, work / "usr/bin/gatewayd")
@@ -122,14 +129,20 @@ def check(work):
         assert ("needs_recovery" in run("dumpe2fs", "-h", work / "cards" / card)) == (card != "clean")
         output = boot(work, card, LATER_BOOT, "--read-only")
         assert "north" in output and "factory" not in output and "state is read-only" in output, output
+        assert "worker is read-only" in output, output
         output = boot(work, card, LATER_BOOT)
         assert "north" in output and "read-only" not in output, output
         print(f"ok the site's settings, with and without write protection: {card}")
 
     for card in ["new", "destroyed"]:
-        output = boot(work, card, f"touch /etc/new\n{START}", "--read-only")
+        output = boot(work, card, f"touch /etc/new\nmkdir /var/lib/worker && exit 1\n{START}", "--read-only")
         assert "gateway is off" in output and "gatewayd stays off" in output, output
         print(f"ok no gateway without the site's settings: {card}")
+
+    boot(work, "clean", "mv /data/log /data/.wiping")
+    output = boot(work, "clean", START, "--read-only")
+    assert "gateway is off" in output and "the wipe cannot be finished" in output, output
+    print("ok no gateway on a card whose wipe cannot be finished")
 
 
 if __name__ == "__main__":

@@ -155,10 +155,24 @@ def commit(etc: Path, changes: Changes, zone: str | None) -> None:
     sync(etc)
 
 
+def request_wipe(setup: Table, folder: Path, root: Path) -> list[str]:
+    """A refused file stays on the drive. It must not wipe the board months later, when an update has made the key
+    known or the host name has changed. So after any refusal, the owner has to delete the result file."""
+    retry = f"Delete {RESULT} before you try again"
+    was_refused = (folder / RESULT).exists() and b"NOT applied" in (folder / RESULT).read_bytes()
+    require(not was_refused, f"a setup file was refused before, so this wipe may be an old request. {retry}")
+    require(set(setup) == {"wipe", "ethernet"} and not setup["ethernet"], f"wipe must be the only setting. {retry}")
+    done = run(["env", f"BOARD_ROOT={root}", str(Path(__file__).with_name("wipe")), "request", setup["wipe"]])
+    require(done.returncode == 0, f"{done.stdout.strip()}. {retry}")
+    return ["a wipe, for which the board restarts"]
+
+
 def apply(setup: Table, folder: Path, root: Path) -> list[str]:
     """Returns what was set, in words."""
     etc, changes = root / "etc", Changes()
     setup_text.check_shape(setup)
+    if "wipe" in setup:
+        return request_wipe(setup, folder, root)
     plan_system(setup, root, changes)
     setup_network.plan(setup, root, changes)
     setup_wireguard.plan(setup, etc, changes)

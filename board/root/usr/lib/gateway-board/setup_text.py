@@ -18,6 +18,7 @@ KEYS = {
     "ssh_keys": list,
     "clock_chip": str,
     "new_identity": bool,
+    "wipe": str,
     "gateway_toml": str,
 }
 ADDRESSES = {"address": str, "router": str, "dns": list}
