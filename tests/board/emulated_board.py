@@ -1,6 +1,6 @@
 """The life of a board under qemu: first boot, pulled plugs, write protection, a time server, updates, damage, a clone.
 
-usage: emulated_board.py FOLDER virt|x86-64 update|faults|boot-faults|STEP...
+usage: emulated_board.py FOLDER virt|x86-64 update|faults|boot-faults|wipe|STEP...
 
 FOLDER has the image and its update in good/, and an update for each overlay of updates/ in a folder of that name.
 Steps that are named go on with the card of an earlier run. BOARD_CUTS and SEED choose the cuts.
@@ -19,6 +19,7 @@ import sys
 import time
 from pathlib import Path
 
+import kept_and_wiped
 from paho.mqtt.publish import single
 from qemu_board import PASSWORD, PATIENCE_S, Board, damage, run, wait
 from setup_commands import the_setup_commands_need_no_restart_and_survive_the_plug
@@ -274,6 +275,7 @@ SUITES = {
     "update": FIRST_BOOT + UPDATE,
     "faults": FIRST_BOOT + HARDWARE_FAULTS + SYSTEM_FAULTS + BOOT_FAULTS,
     "boot-faults": FIRST_BOOT + HARDWARE_FAULTS + BOOT_FAULTS,
+    "wipe": FIRST_BOOT + kept_and_wiped.STEPS,
 }
 CHOICES = SUITES | {step.__name__: (step,) for suite in SUITES.values() for step in suite}
 steps = [step for name in sys.argv[3:] or ["update"] for step in CHOICES[name]]
