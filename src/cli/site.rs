@@ -19,9 +19,14 @@ const ID: Argument = word("SITE", "The site's id, as site ls shows it");
 
 const LIST: Layout = MoreOnTerminal {
     piped: |answer, zone| list_text(answer, &COLUMNS, zone),
-    terminal: |answer, zone| list_text(answer, &[&COLUMNS[..], &["complete_until"]].concat(), zone),
+    terminal: |answer, zone| {
+        list_text(answer, &[&COLUMNS[..], &["system_date", "complete_until"]].concat(), zone)
+    },
 };
-const DETAILS: Layout = MoreOnTerminal { piped: details_text, terminal: details_and_completeness };
+const DETAILS: Layout = MoreOnTerminal {
+    piped: |answer, zone| details_text(answer, &COLUMNS, zone),
+    terminal: details_and_completeness,
+};
 
 pub(super) const SITE: Verb = group(
     "site",
@@ -59,6 +64,7 @@ fn row(site: &Site, zone: Option<&TimeZone>) -> Value {
     // A loss receipt tells nothing of the rest.
     if site.interval_s > 0 {
         row["version"] = site.version.to_value();
+        row["system_date"] = site.system_date.to_value();
         row["config"] = site.config_hash.to_value();
         row["trial"] = site.trial.to_value();
         row["problems"] = site.problems_open.into();
@@ -76,13 +82,16 @@ fn list_text(answer: &[u8], columns: &[&str], zone: Option<&TimeZone>) -> serde_
     let SiteList { enabled, sites, ignored, last_ignored, .. } = serde_json::from_slice(answer)?;
     let mut text = String::new();
     if !sites.is_empty() {
+        let has_dates = sites.iter().any(|site| site.system_date.is_some());
+        let mut columns = columns.to_vec();
+        columns.retain(|name| has_dates || *name != "system_date");
         let rows: Vec<_> = sites.iter().map(|site| row(site, zone)).collect();
         render_table(
             &rows,
-            columns,
+            &columns,
             keep(
                 &["site", "state"],
-                &["last contact", "problems", "alarms", "lost", "spool", "complete until"],
+                &["last contact", "problems", "alarms", "lost", "spool", "system date", "complete until"],
             ),
             zone,
             &mut text,
@@ -107,15 +116,17 @@ fn list_text(answer: &[u8], columns: &[&str], zone: Option<&TimeZone>) -> serde_
 }
 
 fn details_and_completeness(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
-    let mut text = details_text(answer, zone)?;
-    let SiteDetails { report, .. } = serde_json::from_slice(answer)?;
+    let SiteDetails { site, report } = serde_json::from_slice(answer)?;
+    let mut columns = COLUMNS.to_vec();
+    columns.extend(site.system_date.map(|_| "system_date"));
+    let mut text = details_text(answer, &columns, zone)?;
     if let Some(completeness) = report.and_then(|report| report.completeness) {
         text += &screen::fold(&format!("\n{}\n", crate::completeness::lines(&completeness, zone).join("\n")));
     }
     Ok(text)
 }
 
-fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+fn details_text(answer: &[u8], columns: &[&str], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let SiteDetails { site, report } = serde_json::from_slice(answer)?;
     let mut text = String::new();
     let mut line = |name: &str, value: Value| {
@@ -124,7 +135,7 @@ fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<St
 
     let mut row = row(&site, zone);
     row["lost"] = format!("{}, {} not acknowledged", site.lost_messages, site.lost_unacknowledged).into();
-    for name in COLUMNS {
+    for &name in columns {
         line(name, row[name].take());
     }
     line("topic", site.topic.into());

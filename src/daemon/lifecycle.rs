@@ -410,8 +410,11 @@ pub(super) fn recover_on(
         seed: random_seed().map_err(RunError::System)?,
     };
     let mut lines = Vec::new();
-    let started = gatewayd_gateway::start(host, site, &mut lines);
+    let mut started = gatewayd_gateway::start(host, site, &mut lines);
     notices::log(lines);
+    if let Ok(Started { gateway, .. }) = &mut started {
+        gateway.set_system_date(std::env::var("GATEWAYD_SYSTEM_DATE").ok().filter(|date| !date.is_empty()));
+    }
     started.map_err(|error| match error {
         StartError::Format { what, writer } => RunError::Format { what, writer },
         StartError::Open(error) => RunError::Open(error),

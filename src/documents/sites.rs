@@ -23,6 +23,10 @@ documents! {
         pub uptime_s: u64,
         /// Version of gatewayd.
         pub version: String,
+        /// The date of the operating system's newest package, as 2026-12-29. Left out unless `GATEWAYD_SYSTEM_DATE` is
+        /// set, as it is in the board image.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub system_date: Option<String>,
         /// The hash of the confirmed configuration.
         pub config_hash: String,
         /// The last trial of a configuration.
@@ -175,6 +179,9 @@ documents! {
         pub via: Option<String>,
         /// Its version of gatewayd.
         pub version: String,
+        /// The date of its operating system's newest package. Left out if the site reports no date.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub system_date: Option<String>,
         /// The hash of its configuration.
         pub config_hash: String,
         /// The state of its last trial of a configuration.

@@ -48,6 +48,7 @@ fn page(mut list: SiteList, call: &Call) -> Response {
     let selection = call.selection(None);
     list.sites.retain(|site| {
         let texts = [&site.id, &site.version, &site.config_hash].into_iter().chain(site.labels.values());
+        let texts = texts.chain(&site.system_date);
         let texts: Vec<_> =
             texts.chain(&site.first_problem).chain(&site.first_alarm).map(String::as_str).collect();
         call.parameter("state").is_none_or(|state| state == site.state) && selection.matches(&texts)

@@ -38,6 +38,9 @@ function configuration(hash, { trial }) {
   return element("span", {}, element("code", {}, hash.slice(0, SHORT_HASH_LENGTH) || NONE), note);
 }
 
+/** The version of gatewayd, and below it the date of a board's system. @param {string} version @param {Api.Site} site */
+const versions = (version, { system_date: date }) => element("div", {}, shortened(version, 16) || NONE, date ? secondLine(`system ${date}`) : null);
+
 /** @param {number} lost @param {Api.Site} site */
 const losses = (lost, site) => (site.lost_unacknowledged > 0 ? pill("bad", count(lost)) : count(lost));
 
@@ -55,7 +58,7 @@ const siteTable = new PagedTable("site-list", "Site", [order], [
   // A site that has sent only loss receipts has no interval, and its spool is unknown.
   { label: "spool", member: "spool_messages", kind: "number", format: (waiting, site) => (site.interval_s > 0 ? count(waiting) : NONE) },
   { label: "lost", member: "lost_messages", kind: "number", format: losses },
-  { label: "version", member: "version", kind: "word", format: version => shortened(version, 16) || NONE },
+  { label: "version", member: "version", kind: "word", format: versions },
   { label: "config", member: "config_hash", kind: "word", format: configuration },
 ]);
 
@@ -147,6 +150,7 @@ function showFigures(site, report) {
       reported("uptime", "uptime_s", seconds),
       reported("clock", "clock_trusted", isTrusted => (isTrusted ? "synchronised" : "not synchronised")),
       reported("version", "version", String),
+      ...(report.system_date ? [reported("system date", "system_date", date => withoutOverrides(date ?? ""))] : []),
       reported("configuration", "config_hash", hash => element("code", {}, hash)),
       reported("labels", "labels", labels => withoutOverrides(tagsText(labels)) || NONE),
     ] : []),

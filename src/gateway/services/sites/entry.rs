@@ -253,6 +253,7 @@ impl Entry {
             topic: self.topic.clone(),
             via: self.via.clone(),
             version: report.version.clone(),
+            system_date: report.system_date.clone(),
             config_hash: report.config_hash.clone(),
             trial: report.trial.as_ref().map(|trial| trial.state.clone()),
             labels: report.labels.clone(),

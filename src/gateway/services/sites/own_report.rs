@@ -17,11 +17,12 @@ use crate::services::{Service, ServiceContext, Setup};
 use crate::{Gateway, ProblemKind, SiteSettings, View};
 
 /// What all reports of this run share.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct OwnReports {
     run: String,
     sequence: u64,
     labels: BTreeMap<String, String>,
+    system_date: Option<String>,
     /// The [`news`] at the last report or review.
     news: String,
 }
@@ -31,7 +32,7 @@ impl Service for OwnReports {
         // The seed decides other random numbers too, so it must not show.
         let digest = Sha256::digest(setup.seed.to_le_bytes());
         let run = digest.iter().take(8).fold(0, |number, byte| number << 8 | u64::from(*byte));
-        Self { run: format!("{run:016x}"), sequence: 0, labels: BTreeMap::new(), news: String::new() }
+        Self { run: format!("{run:016x}"), ..Self::default() }
     }
 
     fn configure(&mut self, _: &mut ServiceContext<'_>, settings: SiteSettings<'_>) {
@@ -40,6 +41,11 @@ impl Service for OwnReports {
 }
 
 impl Gateway {
+    /// Sets the date of the operating system's packages, which this gateway's status reports carry.
+    pub fn set_system_date(&mut self, date: Option<String>) {
+        self.services.own_reports.system_date = date;
+    }
+
     /// Makes a report for each uplink that waits for one.
     #[cold]
     pub(crate) fn send_reports(&mut self, now: Now) {
@@ -109,6 +115,7 @@ impl View<'_> {
             clock_trusted: now.wall_trusted,
             uptime_s: now.mono.since(self.insight.started.mono).as_secs(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            system_date: self.services.own_reports.system_date.clone(),
             config_hash: configuration.hash,
             trial: configuration.trial.map(|trial| ReportedTrial {
                 state: trial.state,

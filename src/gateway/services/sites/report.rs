@@ -113,6 +113,7 @@ fn join_spans(spans: &mut Vec<MissingSpan>, count_max: usize) {
 
 fn cut_texts(report: &mut SiteReport) {
     cut(&mut report.version, WORD_BYTES_MAX);
+    report.system_date.iter_mut().for_each(|date| cut(date, WORD_BYTES_MAX));
     cut(&mut report.config_hash, WORD_BYTES_MAX);
     let labels = std::mem::take(&mut report.labels).into_iter().filter(|(_, value)| !value.is_empty());
     for (mut name, mut value) in labels.take(LABELS_MAX) {
