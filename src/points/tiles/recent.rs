@@ -1,5 +1,8 @@
 //! The last values and the last day of the series that somebody looks at. Both are kept between requests, and are
 //! brought up to date from the readings that have come since.
+//!
+//! A Sparkplug tile also shows the values of the last birth, unless over 2 048 messages arrived while nobody viewed
+//! the tile.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -84,6 +84,7 @@ impl UplinkReports for Uplinks {
 
     fn listening(&self, now: Mono, name: &str) -> Option<Listening> {
         let entry = self.entries.get(name).filter(|entry| entry.config.enabled && entry.config.receives())?;
+        // On an idle connection only heartbeats prove the listening time, so `site_dark` may be up to two minutes late.
         let unproven = entry.machine.unproven_listening(now);
         // Without heartbeats a quiet line gives no proof, so it is believed.
         let believed = unproven.filter(|_| entry.config.heartbeat.is_zero()).unwrap_or_default();

@@ -28,7 +28,7 @@ const FAILED_TRIES_MAX: u8 = 6;
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// While nothing gets through, the time between the tries of single deferred parcels doubles this often.
 const DOUBLINGS_MAX: u32 = 3;
-/// The most messages that are deferred in memory.
+/// The most messages that are deferred in memory. Further rejected messages may stay in the spool beyond `age_max`.
 const DEFERRED_MAX: usize = 1000;
 /// Deferred messages go back to the spool this often, because only there do bounds and `age_max` reach them.
 const RELEASE_AFTER: Duration = Duration::from_secs(3600);

@@ -95,6 +95,8 @@ impl Run<'_, '_> {
             WriteResult::Differs => self.raise(name, id, rule, SetpointDiffers, reason),
             WriteResult::Unknown => {
                 // A device that reports only changes has nothing to say to a rule that repeats itself.
+                // Its last report no longer counts once another value has arrived as a bridge's retained value or
+                // as a will. A result that is excused here does not end an existing problem either.
                 let has_value =
                     order.writer() == WriterKind::Mqtt && self.state.reports.showing(order).is_some();
                 if rule.is_none() || !has_value {

@@ -189,6 +189,7 @@ impl Escalation {
             if self.alarms.contains_key(&key) {
                 continue;
             }
+            // An open alarm that was sent before `escalate_after` was set counts as escalated, so that its end is sent.
             if was_sent(&key.topic) && context.has_room(FOLLOWED_PERCENT_MAX) {
                 let alarm = context.followed(memo::free_number(context.broker), None, &message);
                 self.save(context, key, alarm, None);

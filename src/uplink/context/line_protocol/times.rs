@@ -1,6 +1,8 @@
 //! The nanoseconds of each point. InfluxDB keeps one point for each series and time, while a collection keeps
 //! readings of one time apart. So these are numbered in their order, as in an export, and the number is added to their
 //! nanoseconds. A reading thus has the same time when it is sent, sent again, replayed or exported.
+//!
+//! There is one exception: if many readings of a burst were parked, a replay may store them twice in InfluxDB.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
