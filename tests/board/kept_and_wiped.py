@@ -47,7 +47,7 @@ def worker_acknowledges(board, times_ms):
         single("sensors/fish", reading, 1, hostname="127.0.0.1", port=board.mqtt_port, auth=login)
 
     def is_drained():
-        queue = json.loads(board.ssh("gatewayd queue show work --json"))
+        (queue,) = (row for row in json.loads(board.ssh("gatewayd queue ls --json")) if row["name"] == "work")
         return queue["ready"] == queue["in_flight"] == 0
 
     wait(is_drained, "the worker acknowledges nothing")
@@ -105,7 +105,9 @@ def copy_data(board, folder):
     """Copies the files of /data from the card of a board that is off, as its next start would find them."""
     partitions = json.loads(run("/usr/sbin/sfdisk", "--json", board.card))["partitiontable"]["partitions"]
     image, files = folder / "image", folder / "files"
-    run("/usr/sbin/e2image", "-raf", f"{board.card}?offset={partitions[3]['start'] * 512}", image)
+    start, size = (partitions[3][key] * 512 for key in ("start", "size"))
+    copy = ["dd", f"if={board.card}", f"of={image}", "bs=4M", "conv=sparse", "status=none"]
+    run(*copy, "iflag=skip_bytes,count_bytes", f"skip={start}", f"count={size}")
     assert subprocess.run(["/usr/sbin/e2fsck", "-y", "-E", "journal_only", image], check=False).returncode < 4
     files.mkdir()
     run("/usr/sbin/debugfs", "-R", f"rdump / {files}", image)

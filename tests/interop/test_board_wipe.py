@@ -219,3 +219,12 @@ def test_no_client_pushes_out_the_audit_lines_of_others(board):
         lines = file.read_text().splitlines(keepends=True)
         assert lines[:3] == kept and lines[-len(flood) :] == flood
         assert 500_000 < file.stat().st_size <= (2 << 20) + len("".join(flood))
+
+
+def test_the_boards_own_look_at_its_settings_is_not_written_to_the_card(board):
+    look, reload = (
+        audit_line("administration", f'way=control address=unix:uid=0 detail="200 POST /api/v1/{path}"')
+        for path in ("config/removals", "reload")
+    )
+    board.run(SCRIPTS / "audit-log", "append", input=look + reload + look)
+    assert (board.root / "data/log/audit").read_text() == f"former\n{reload}"
