@@ -14,9 +14,9 @@ const SITES = [
     ...withAlarm("Alarm warm for Milk cooler is raised: 9.5 °C is above 8 °C"),
     alarms_open: 31, spool_messages: 12_345, spool_bytes: 2e6, spool_fill: 0.97, lost_messages: 20, lost_unacknowledged: 20,
   }),
-  report("upton", { trial: { state: "rejected", config_hash: "7d793037a0760186", reason: "uplink central: the login was refused" } }),
+  report("upton", { system_date: "2026-12-29", trial: { state: "rejected", config_hash: "7d793037a0760186", reason: "uplink central: the login was refused" } }),
   report("vandal", {
-    ...withProblem(LONG_MARKUP, false), ...withAlarm(LONG_MARKUP), version: MARKUP, config_hash: MARKUP, labels: { site: MARKUP },
+    ...withProblem(LONG_MARKUP, false), ...withAlarm(LONG_MARKUP), version: MARKUP, system_date: MARKUP, config_hash: MARKUP, labels: { site: MARKUP },
     trial: { state: "reverted", config_hash: MARKUP, reason: LONG_MARKUP }, uplinks: [{ name: MARKUP, state: "down", waiting_messages: 1, oldest_age_ms: 1 }],
   }),
 ];
@@ -28,7 +28,7 @@ async function findSites(page) {
   await see(page, "#site-list .position", "1–50 of 65");
   assert.deepEqual((await listed(page)).slice(0, 3), ["york", "whitby", "vandal"]);
   await see(page, "#site-list tr", /whitby.*critical.*1 problem.*is full.*31 alarms.*Milk cooler.*12,345200\.6\.05d41402a/);
-  await see(page, "#site-list tr", /upton.*change rejected/);
+  await see(page, "#site-list tr", /upton.*system 2026-12-29.*change rejected/);
   await see(page, "#sites-ignored", "1 report ignored");
   await inspect(page, "sites");
 
@@ -41,6 +41,9 @@ async function findSites(page) {
   await search(page, "#site-list", "0.6.1");
   await see(page, "#site-list .position", "1–2 of 2");
   assert.deepEqual(await listed(page), ["shop-100", "shop-101"]);
+  await search(page, "#site-list", "2026-12-29");
+  await see(page, "#site-list .position", "1–1 of 1");
+  assert.deepEqual(await listed(page), ["upton"]);
   await search(page, "#site-list", "");
 }
 
