@@ -81,6 +81,7 @@ pub(crate) enum TrialStep {
     Apply(TrialApply),
     Confirm { force: bool },
     Revert,
+    Compare { file: PathBuf, excepted: Vec<String> },
 }
 
 #[derive(Debug)]

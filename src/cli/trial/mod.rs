@@ -1,5 +1,6 @@
 //! The verb `trial`: its arguments, and how its results are shown. `session` does the work.
 
+mod compare;
 mod session;
 
 use std::io;
@@ -12,7 +13,7 @@ use crate::job::Job;
 use crate::printer::Layout;
 use crate::status::trial_summary;
 use crate::target::Target;
-use crate::verb::{Given, Verb, ask, group, routed_any};
+use crate::verb::{Given, Verb, ask, group, local_any, routed_any};
 use gatewayd_documents::{ConfigurationStatus, Document, TrialResult};
 use gatewayd_gateway::trial::State;
 use gatewayd_host::display::printable;
@@ -58,6 +59,15 @@ pub(super) const TRIAL: Verb = group(
         routed_any("revert", Trial(Revert), |given| command(given, TrialStep::Revert))
             .examples(&["gatewayd trial revert"]),
         ask("status", Trial(Status), Layout::Text(status_text)).examples(&["gatewayd trial status"]),
+        local_any("compare", "After a software update, list the inputs that no longer work", |given| {
+            let file = PathBuf::from(given.word("FILE"));
+            command(given, TrialStep::Compare { file, excepted: given.words("except") })
+        })
+        .only(&[
+            word("FILE", "The earlier output of `status --json`, `poll ls --json` and `driver ls --json`"),
+            option("except", Kind::List, "Leave out this listener, poll or driver, such as \"driver heat\""),
+        ])
+        .examples(&["gatewayd trial compare before.json"]),
     ],
 );
 
@@ -82,7 +92,7 @@ impl TrialCommand {
             self.run(target, io)
         });
         match self.step {
-            TrialStep::Revert => job,
+            TrialStep::Revert | TrialStep::Compare { .. } => job,
             _ => job
                 .no_url("this subcommand writes the gateway's files: run it on that machine, without --url"),
         }
@@ -94,6 +104,7 @@ impl TrialCommand {
             TrialStep::Apply(apply) => session.apply(apply),
             TrialStep::Confirm { force } => session.confirm(*force),
             TrialStep::Revert => session.revert(),
+            TrialStep::Compare { file, excepted } => return compare::compare(target, file, excepted, io),
         };
         let (result, exit) = session.finish(done);
 

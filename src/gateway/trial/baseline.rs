@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
-use gatewayd_documents::{DriverStatus, PollStatus, Problem, UplinkStatus};
+use gatewayd_documents::{Problem, UplinkStatus};
 
+use super::Inputs;
 use crate::{ProblemKind, View};
 
 /// The problems that interim settings can cause, beside those that the states of uplinks, polls and drivers show.
@@ -24,8 +25,7 @@ const WATCHED_PROBLEMS: &[ProblemKind] = &[
 #[derive(Debug)]
 pub(super) struct Baseline {
     uplinks: Vec<WatchedUplink>,
-    polls: Vec<PollStatus>,
-    drivers: Vec<DriverStatus>,
+    inputs: Inputs,
     problems: Vec<Problem>,
     /// The connected users, each with whether the password file has it. Once the settings are applied, only those
     /// whom that has disconnected and who have not come back.
@@ -47,8 +47,7 @@ impl Baseline {
         let user = |name: &str| (name.to_owned(), has_password(view, name));
         Self {
             uplinks: view.uplink_status(now).into_iter().map(watched).collect(),
-            polls: view.services.buses.status(now.mono),
-            drivers: view.services.drivers.status(now.mono),
+            inputs: inputs(view, now),
             problems: view.problems(now),
             users: connected_users(view).into_iter().map(user).collect(),
         }
@@ -79,25 +78,7 @@ impl Baseline {
             faults.extend(fault.map(|fault| format!("uplink {} {fault}", status.name)));
         }
 
-        for poll in view.services.buses.status(now.mono).iter().filter(|poll| poll.state != "disabled") {
-            let before = self.polls.iter().find(|before| before.name == poll.name);
-            // The candidate may have fewer units.
-            let demanded = before.map_or(0, good_units).min(poll.units.len());
-            if good_units(poll) < demanded {
-                faults.push(format!("poll {} reads {} of {demanded} units", poll.name, good_units(poll)));
-            }
-        }
-
-        for DriverStatus { name, state, .. } in &view.services.drivers.status(now.mono) {
-            let before = self.drivers.iter().find(|before| before.name == *name);
-            let is_worse = matches!(
-                (before.map(|before| before.state.as_str()), state.as_str()),
-                (Some("ok"), "degraded") | (Some("ok" | "degraded"), "starting" | "down")
-            );
-            if is_worse {
-                faults.push(format!("driver {name} is {state}"));
-            }
-        }
+        faults.extend(self.inputs.faults_of_candidate(&inputs(view, now)));
 
         for Problem { name, about, .. } in view.problems(now) {
             let is_watched = WATCHED_PROBLEMS.iter().any(|kind| kind.name() == name);
@@ -156,8 +137,10 @@ fn failures(uplink: &UplinkStatus) -> u64 {
     uplink.connect_failures.values().sum()
 }
 
-fn good_units(poll: &PollStatus) -> usize {
-    poll.units.iter().filter(|unit| unit.state == "ok").count()
+/// Leaves out the listeners, which a candidate may remove. One that cannot open is among the watched problems.
+fn inputs(view: View<'_>, now: Now) -> Inputs {
+    let (polls, drivers) = (view.services.buses.status(now.mono), view.services.drivers.status(now.mono));
+    Inputs { listeners: Vec::new(), polls, drivers }
 }
 
 fn has_password(view: View<'_>, name: &str) -> bool {

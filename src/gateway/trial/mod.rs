@@ -10,6 +10,7 @@
 //! files, so a restart reverts without any help; the memo of this module only tells the operator so.
 
 mod baseline;
+mod inputs;
 mod plan;
 mod staging;
 
@@ -25,6 +26,7 @@ use gatewayd_uplink::UplinkControl;
 use crate::services::{Service, Setup};
 use crate::{Gateway, Ticket};
 use baseline::Baseline;
+pub use inputs::Inputs;
 pub use plan::Plan;
 pub use staging::{Change, ChangeKind, FileSystem, Manifest, StagedSource, Staging};
 
