@@ -20,6 +20,7 @@ import time
 from pathlib import Path
 
 import kept_and_wiped
+import site_inputs
 from paho.mqtt.publish import single
 from qemu_board import PASSWORD, PATIENCE_S, Board, damage, run, wait
 from setup_commands import the_setup_commands_need_no_restart_and_survive_the_plug
@@ -275,6 +276,7 @@ SUITES = {
     "update": FIRST_BOOT + UPDATE,
     "faults": FIRST_BOOT + HARDWARE_FAULTS + SYSTEM_FAULTS + BOOT_FAULTS,
     "boot-faults": FIRST_BOOT + HARDWARE_FAULTS + BOOT_FAULTS,
+    "inputs": FIRST_BOOT + site_inputs.STEPS,
     "wipe": FIRST_BOOT + kept_and_wiped.STEPS,
 }
 CHOICES = SUITES | {step.__name__: (step,) for suite in SUITES.values() for step in suite}

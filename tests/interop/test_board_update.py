@@ -36,21 +36,26 @@ class Update:
     def put(self, name, text):
         (self.root / name).write_text(f"{text}\n")
 
-    def trial(self, slot, *words):
+    def variables(self):
+        return os.environ | {"BOARD_ROOT": str(self.root), "PATH": f"{self.root}/bin:{os.environ['PATH']}"}
+
+    def trial(self, slot, *words, checks_max=1):
         self.put("proc/cmdline", f"rauc.slot={slot}")
-        variables = {"BOARD_ROOT": str(self.root), "PATH": f"{self.root}/bin:{os.environ['PATH']}"}
-        return run(TRIAL, *words, env=os.environ | variables | {"CHECKS_IN_A_ROW": "1", "CHECKS_MAX": "1"})
+        return run(TRIAL, *words, env=self.variables() | {"CHECKS_IN_A_ROW": "1", "CHECKS_MAX": str(checks_max)})
 
     def install(self):
         self.trial("A")
 
-    def lacks(self):
+    def faults(self):
         """Runs the trial in the new slot. The update stays if this is empty."""
         self.said = self.trial("B", "judge")
         if "healthy and stays" in self.said:
-            return set()
+            return []
         assert "rebooted" in self.said
-        return set((self.root / "data/rauc/went-back").read_text().strip().removeprefix("it lacks ").split(", "))
+        return (self.root / "data/rauc/went-back").read_text().strip().split(", ")
+
+    def lacks(self):
+        return {fault.removeprefix("it lacks ") for fault in self.faults()}
 
 
 @pytest.fixture
