@@ -295,8 +295,8 @@ pub fn may_read_everything(acl: &Acl, client: Identity<'_>) -> bool {
     acl.gives_everything(client, Access::READ)
 }
 
-/// Whether a user's own lines are those of a worker or a subscriber: they let it read a queue, or they let it
-/// read topics and publish to none.
+/// Whether the user's own ACL lines are those of a worker or a subscriber. That is so if the lines allow
+/// reading a queue, or allow reading topics without allowing any publish.
 #[must_use]
 pub fn is_consumer(acl: &Acl, user: &str) -> bool {
     let gives = |rules: &RuleSet, access| rules.list.iter().any(|line| line.access.includes(access));

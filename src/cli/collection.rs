@@ -44,7 +44,8 @@ pub(super) fn query(given: Given<'_>) -> Command {
     command
 }
 
-/// Sends a request that names no collection to the gateway's only one.
+/// Sends a request that names no collection, after filling in the name of the gateway's only collection.
+/// Fails if the gateway has no collection, or several.
 pub(super) fn ask_the_only_one(target: &Target, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
     let answer = target.client.get(Route::of(Operation::Collections).path);
     let Ok((200, body)) = &answer else { return target.failed(answer, io) };

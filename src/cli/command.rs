@@ -44,7 +44,7 @@ pub(crate) enum AnyCommand {
 pub(crate) struct Publish {
     pub config: Option<PathBuf>,
     pub parameters: Parameters,
-    /// `None` stands for standard input.
+    /// The message's payload. `None` means that the payload is read from standard input.
     pub payload: Option<String>,
     pub json: bool,
 }
@@ -59,7 +59,7 @@ pub(crate) struct ShowQueue {
     pub json: bool,
 }
 
-/// A subcommand that writes configuration files. It reads its arguments when it runs.
+/// A subcommand that writes configuration files. Its arguments stay in `matches` until the subcommand runs.
 #[derive(Debug)]
 pub(crate) struct ChangeCommand {
     /// Its two words, such as `device` and `add`.

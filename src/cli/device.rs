@@ -79,7 +79,8 @@ pub(crate) fn list_text(answer: &[u8]) -> serde_json::Result<String> {
     Ok(text)
 }
 
-/// `text` after a label, in lines as wide as the terminal, or of 80 columns.
+/// Returns `label` followed by `text`, wrapped to the terminal's width, or to 80 columns if there is no such
+/// limit.
 fn wrapped(label: &str, text: &str) -> String {
     let indent = if label.is_empty() { 0 } else { LABEL_COLUMNS };
     let lines =

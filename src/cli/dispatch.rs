@@ -193,7 +193,8 @@ fn change_files(command: &ChangeCommand, target: &Target, io: &mut Io<'_>) -> io
     why.lines().try_for_each(|line| writeln!(io.err, "{}", printable(line))).map(|()| exit)
 }
 
-/// `user add`, `user passwd` or `user rm`. `device add` may have switched access rules on, which deny a new user everything.
+/// Runs `user add`, `user passwd` or `user rm`. Warns if the ACL gives a new user no rights, since
+/// `device add` may have created the ACL file without the operator noticing.
 fn change_user(named: Option<&Path>, command: &user::UserCommand, io: &mut Io<'_>) -> io::Result<Exit> {
     let exit = user::user(named, command, io)?;
     if exit == Exit::Ok && command.action == user::UserAction::Add && command.password_file.is_none() {

@@ -8,17 +8,19 @@ pub(super) const GAP: usize = 2;
 const SENTENCE_COLUMNS_MIN: usize = 28;
 const SAMPLE_COLUMNS_MIN: usize = 16;
 
-/// The headings of columns with sentences, which continue on further lines.
+/// The headings of the columns that hold sentences. A sentence that is too long is wrapped.
 const SENTENCES: [&str; 5] = ["why", "reason", "what", "description", "text"];
-/// The headings of columns with samples of data, which lose their end.
+/// The headings of the columns that hold samples of data. A sample that is too long is truncated.
 const SAMPLES: [&str; 2] = ["payload", "reading"];
 
-/// How a table gives way to a narrow terminal. Each list has headings.
+/// The rules by which a table drops columns to fit a narrow terminal. Each list names columns by their
+/// headings.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Fit {
     /// The columns that are always shown.
     essential: &'static [&'static str],
-    /// The columns that get the remaining room first, in this order. The others follow from left to right.
+    /// The columns that get the remaining width first, in this order. The other columns follow from left to
+    /// right.
     preferred: &'static [&'static str],
     /// The columns whose times a terminal shows as `3 min ago`.
     pub ages: &'static [&'static str],
@@ -26,7 +28,7 @@ pub(crate) struct Fit {
     minor: Option<&'static [&'static str]>,
 }
 
-/// A table that always shows the columns `essential`, and drops those in `preferred` last.
+/// Returns a [`Fit`] that always shows the columns in `essential`, and drops the columns in `preferred` last.
 pub(crate) const fn keep(essential: &'static [&'static str], preferred: &'static [&'static str]) -> Fit {
     Fit { essential, preferred, ages: &[], minor: None }
 }
@@ -35,13 +37,14 @@ pub(crate) const fn keep(essential: &'static [&'static str], preferred: &'static
 #[derive(Debug, Default)]
 pub(super) struct Column {
     pub name: String,
-    /// The width of its heading or its widest cell.
+    /// The width of the column's heading or of its widest cell, whichever is larger.
     pub needed: usize,
-    /// The width that it is printed in. `None` for a column that is dropped.
+    /// The width in which the column is printed. `None` if the column is dropped.
     pub width: Option<usize>,
-    /// It is shown even if the table's [`Fit`] does not name it.
+    /// The column is never dropped. A table can set this for a column that its [`Fit`] does not list as
+    /// essential.
     pub is_essential: bool,
-    /// A cell has more than a placeholder.
+    /// At least one cell of the column has a real value, and not just a placeholder.
     pub has_content: bool,
 }
 
@@ -68,7 +71,8 @@ impl Fit {
         Self { ages, ..self }
     }
 
-    /// Leaves out only the columns `minor`. Any other column without room has its cells printed below their rows.
+    /// Allows only the columns in `minor` to be left out. If any other column does not fit, its cells are
+    /// printed below their rows.
     pub const fn dropping_only(self, minor: &'static [&'static str]) -> Self {
         Self { minor: Some(minor), ..self }
     }
@@ -78,7 +82,8 @@ impl Fit {
         column.width.is_none() && self.minor.is_some_and(|minor| !minor.contains(&column.name.as_str()))
     }
 
-    /// Gives each column its width, or drops it.
+    /// Sets the width of each column so that the table fits the terminal, and drops the columns that do not
+    /// fit.
     pub(super) fn apply(self, columns: &mut [Column]) {
         // The last column needs no gap.
         let mut room = screen::columns().map_or(usize::MAX, |width| width.saturating_add(GAP));
@@ -116,8 +121,9 @@ impl Fit {
     }
 }
 
-/// Narrows the widest essential column by `excess`, so that its longest names get lines of their own. If that cannot
-/// make the table fit, the terminal has to break the lines.
+/// Narrows the widest essential column by `excess`, so that its longest cells are printed on separate lines.
+/// If that cannot make the table fit, the essential columns get their full width, and the terminal wraps the
+/// lines.
 fn make_room(columns: &mut [Column], excess: usize) {
     let widest = columns.iter_mut().max_by_key(|column| column.width);
     if let Some(Column { name, width: Some(width), .. }) = widest

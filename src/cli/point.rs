@@ -175,8 +175,9 @@ pub(super) fn sets_main_field(request: &ApiRequest) -> bool {
     })
 }
 
-/// Sends the request of [`sets_main_field`]. A device that has sent nothing yet has no main field, so its limits go to
-/// the field of the test reading of `device add`. If the device sends another field, a problem says so.
+/// Sends a request for which [`sets_main_field`] is true. A device that has sent nothing yet has no main
+/// field, so the limits then go to `value`, the field of the test reading of `device add`. If the device
+/// later sends another field, the gateway reports a problem.
 pub(super) fn set_main_field(target: &Target, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
     let mut errors = Vec::new();
     let exit = target.ask(
@@ -195,7 +196,8 @@ pub(super) fn set_main_field(target: &Target, request: &ApiRequest, io: &mut Io<
     target.ask(&ApiRequest { target: format!("{}&field=value", request.target), ..request.clone() }, io)
 }
 
-/// Whether a caption of the request's topic names a field other than `value`, which rules out that guess.
+/// Whether a caption for the request's topic names a field other than `value`. The main field must then not
+/// be assumed to be `value`.
 fn names_another_field(target: &Target, request: &ApiRequest) -> bool {
     let topic =
         request.call().and_then(|call| call.parameter("topic").map(str::to_owned)).unwrap_or_default();

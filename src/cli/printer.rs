@@ -19,12 +19,13 @@ use gatewayd_host::terminal::Exit;
 // The size of a plot, in characters.
 const PLOT_WIDTH: usize = 100;
 const PLOT_HEIGHT: usize = 20;
-/// The two times below a plot need this width.
+/// The smallest width of a plot. The start time and the end time below the plot need this much.
 const PLOT_WIDTH_MIN: usize = 60;
 /// The room for the numbers on the left of a plot.
 const PLOT_MARGIN: usize = 16;
 
-/// A reading has no minor field, since any field may be the one that the user wants.
+/// How a table of readings fits a terminal. No column is left out, since any field may be the one that the
+/// user wants.
 const READINGS_FIT: Fit =
     keep(&["value"], &["payload", "avg", "min", "max", "sum", "count"]).dropping_only(&[]);
 

@@ -12,7 +12,7 @@ use gatewayd_documents::Published;
 use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::routes::{Operation, Route};
 
-/// MQTT's largest packet, so no gateway accepts more.
+/// The largest payload that `publish` reads. This is MQTT's largest packet, so no gateway accepts more.
 const PAYLOAD_BYTES_MAX: u64 = 256 << 20;
 
 /// The advice for a message that the ACL refuses on the control socket, where the caller has no user name.

@@ -63,7 +63,7 @@ fn queues(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> 
     Ok(text)
 }
 
-/// Names the consumers of the queues that have messages.
+/// Renders the list of queues, and the consumers of those queues that have messages.
 fn queues_and_consumers(
     answer: &[u8],
     hides_idle: bool,

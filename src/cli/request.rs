@@ -29,7 +29,8 @@ pub struct ApiRequest {
     pub(crate) zone: Option<TimeZone>,
     /// The path is to name the main point of this topic, which must be looked up first.
     pub(crate) point_topic: Option<String>,
-    /// The path is to name the gateway's only collection, which must be looked up first.
+    /// The user has named no collection. The gateway's only collection must be looked up, and put into the
+    /// path.
     pub(crate) lacks_collection: bool,
 }
 
@@ -90,7 +91,7 @@ impl ApiRequest {
         Ok(Self { target: call.route.target(&names, &parameters), ..self.clone() })
     }
 
-    /// The same request with the id of a point or the name of a collection in its path.
+    /// Returns a copy of the request whose path has `name`, which is a point's id or a collection's name.
     pub(crate) fn for_name(&self, name: &str) -> Self {
         let (path, parameters) = self.target.split_once('?').unwrap_or((&self.target, ""));
         let path = routes::find(self.method, path)

@@ -14,7 +14,7 @@ use crate::local_time;
 #[derive(Clone, Copy, Default)]
 struct Screen {
     is_terminal: bool,
-    /// `None` if the width is unknown, or is to be ignored.
+    /// The terminal's width. `None` if the width is unknown, or is to be ignored.
     columns: Option<usize>,
     /// `--wide` was given.
     is_wide: bool,
@@ -24,11 +24,12 @@ struct Screen {
 
 thread_local! {
     static SCREEN: Cell<Screen> = Cell::default();
-    /// The terms that this screen of output has explained.
+    /// The terms that the output has already explained since the last call of [`measure`].
     static EXPLAINED: RefCell<Vec<&'static str>> = RefCell::default();
 }
 
-/// Measures the terminal, if standard output is one. A serial console or a recording by `script` may report no width.
+/// Records whether standard output is a terminal, and the terminal's width. A serial console or a recording
+/// by `script` may report no width.
 pub(crate) fn measure() {
     EXPLAINED.take();
     let size = rustix::termios::tcgetwinsize(io::stdout()).ok();
@@ -69,7 +70,8 @@ pub(crate) fn columns() -> Option<usize> {
     SCREEN.get().columns.filter(|_| is_brief())
 }
 
-/// A time as `3 min ago` on a terminal. The time stays exact elsewhere, and if the clock has been set back before it.
+/// Formats a time as an age, such as `3 min ago`, on a terminal. Gives the exact time for other output, and
+/// for a time in the future, as after the clock was set back.
 pub(crate) fn age(at_ms: i64, zone: Option<&TimeZone>) -> String {
     // The clock is read before the request, so an event in the answer can be a little later.
     const REQUEST_MS: i64 = 5000;
@@ -90,7 +92,8 @@ pub(crate) fn ago(age_ms: i64) -> String {
     }
 }
 
-/// Folds the lines that are wider than the terminal. A line that begins with a label and a gap continues below its text.
+/// Wraps the lines that are wider than the terminal. If a line begins with a label and two or more spaces,
+/// its continuation lines are indented past the label.
 pub(crate) fn fold(text: &str) -> String {
     let Some(columns) = columns() else { return text.to_owned() };
     let fold_line = |line: &str| {
@@ -108,8 +111,8 @@ pub(crate) fn fold(text: &str) -> String {
     text.lines().map(fold_line).collect()
 }
 
-/// Splits `text` between words into lines of at most `columns`. A longer word stays whole, and so does a command, so that
-/// it can be copied.
+/// Splits `text` between words into lines of at most `columns`. A longer word is not split. Neither is a
+/// command, so that the user can copy it.
 pub(crate) fn wrap(text: &str, columns: usize) -> Vec<String> {
     let words: Vec<&str> = text.split(' ').collect();
     let mut lines: Vec<String> = Vec::new();

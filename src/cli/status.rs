@@ -96,7 +96,8 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
     out
 }
 
-/// The reasons are those of all drops, so they get a label once a backfill has a share in the figures.
+/// Returns the text of the line on losses. The reasons count all dropped messages, backfilled ones included.
+/// So they are labelled `dropped:` whenever their sum may differ from the number of lost messages.
 fn losses(status: &Status) -> String {
     let reasons = counted(&status.lost.by_reason);
     let Some(Drops { backfilled, to_backfill, lost }) = status
@@ -308,14 +309,15 @@ fn push_line(out: &mut String, line: &str) {
     out.push_str(&screen::fold(&(printable(line.trim_end()) + "\n")));
 }
 
-/// A line that begins with a label. On a terminal, the text continues below itself.
+/// Appends a line that begins with a label. On a terminal, a long text is wrapped and indented past the
+/// label.
 fn push_labelled(out: &mut String, label: &str, text: &str) {
     let Some(columns) = screen::columns() else { return push_line(out, &format!("{label:12} {text}")) };
     let lines = screen::wrap(&printable(text), columns.saturating_sub(13));
     out.push_str(&format!("{label:12} {}\n", lines.join(&format!("\n{:13}", ""))));
 }
 
-/// The explanation of a term, which only a terminal gets.
+/// Returns the explanation of a term in parentheses on a terminal, and an empty string for other output.
 fn explained(explanation: &str) -> String {
     if screen::is_terminal() { format!(" ({explanation})") } else { String::new() }
 }

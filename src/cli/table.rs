@@ -15,13 +15,14 @@ use gatewayd_host::display::printable;
 
 /// How many rows decide which columns there are and how wide they are.
 const SAMPLE: usize = 500;
-/// A cell of a table that takes rows one by one is cut if it has more characters.
+/// A [`Table`] that takes its rows one by one truncates a cell that has more characters than this.
 const CELL_CHARS_MAX: usize = 60;
 
 /// What precedes the cells that are printed below their row.
 const BELOW_INDENT: &str = "    ";
 
-/// What a terminal explains below a table: the beginning of a heading or a name, and its explanation.
+/// The terms that are explained below a table on a terminal. Each entry has the prefix by which a heading or
+/// a cell is recognised, and the explanation.
 const TERMS: [(&str, &str); 3] = [
     ("_limits", "_limits: the built-in rule that checks the limits of points"),
     ("amq.uplink.", "amq.uplink.NAME/N: part of the spool, where messages wait for uplink NAME"),
@@ -31,7 +32,7 @@ const TERMS: [(&str, &str); 3] = [
 /// A row as column names with cell texts.
 type Row = Vec<(String, String)>;
 
-/// Renders a list of documents, with `members` as columns. A pipe gets every cell whole.
+/// Renders a list of documents, with `members` as columns. No cell is truncated if the output is a pipe.
 pub(super) fn render_table(
     rows: &[Value],
     members: &[&str],
@@ -74,7 +75,7 @@ pub(super) struct Table {
     sample: Vec<Row>,
     columns: Vec<Column>,
     begun: bool,
-    /// Which of [`TERMS`] have been printed.
+    /// For each entry of [`TERMS`], whether a printed heading or cell has used that term.
     has_terms: [bool; TERMS.len()],
 }
 
@@ -132,7 +133,8 @@ impl Table {
         self.sample.push(row);
     }
 
-    /// Whether each cell has a column that is wide enough, and the essential cells would be shown.
+    /// Whether `row` can be printed in the current columns: each shown cell fits its column, and none of the
+    /// first `essential` cells is in a dropped column.
     fn fits(&self, row: &Row, essential: usize) -> bool {
         row.iter().enumerate().all(|(at, (name, text))| {
             let column = self.columns.iter().find(|column| column.name == *name);
@@ -141,7 +143,8 @@ impl Table {
         })
     }
 
-    /// Fixes the columns. Returns the headings, of which none has more than `chars_max` characters, and the rows so far.
+    /// Decides the widths of the columns. Returns the text of the headings and of the rows so far. Unless the
+    /// output is a terminal, headings are truncated to `chars_max` characters.
     fn begin(&mut self, chars_max: usize) -> String {
         self.begun = true;
         if self.columns.is_empty() {
@@ -159,13 +162,13 @@ impl Table {
         sample.iter().fold(headings, |text, row| text + &self.line(row) + &self.cells_below(row))
     }
 
-    /// All that has not been printed yet.
+    /// Ends the table. Returns the rows that have not been printed yet, and the notes below the table.
     fn end(mut self, chars_max: usize) -> String {
         let rows = if self.begun { String::new() } else { self.begin(chars_max) };
         rows + &self.notes()
     }
 
-    /// One row. It takes several lines if a sentence or a name is wider than its column.
+    /// Renders one row. The row takes several lines if a sentence or a name is wider than its column.
     fn line(&mut self, row: &Row) -> String {
         let (mut line, mut further_lines, mut indent) = (String::new(), String::new(), 0);
         for column in &self.columns {
@@ -193,7 +196,8 @@ impl Table {
         format!("{}\n{further_lines}", line.trim_end())
     }
 
-    /// The lines with the cells that have no room in their row and must not be left out, each after its heading.
+    /// Renders the cells of `row` whose columns do not fit but must not be left out. They go below the row,
+    /// each as `heading: text`.
     fn cells_below(&self, row: &Row) -> String {
         let Some(room) = screen::columns() else { return String::new() };
         let is_below = |name: &str| {
@@ -211,7 +215,8 @@ impl Table {
         screen::fold(&lines.join("\n"))
     }
 
-    /// What a terminal gets below the rows: the terms that need explaining, and how to see what is left out.
+    /// Returns the notes below a table on a terminal: explanations of terms, and the names of the columns
+    /// that are left out.
     fn notes(&self) -> String {
         let terms = TERMS
             .iter()

@@ -101,7 +101,8 @@ impl Target {
         serde_json::from_str::<Status>(&body).is_ok_and(|status| status.clock.trusted)
     }
 
-    /// The time on the gateway's clock, which on another machine may differ from ours.
+    /// Returns the time on the gateway's clock, which may differ from this machine's clock if the gateway is
+    /// remote.
     fn now_ms(&self) -> Option<i64> {
         if self.client.socket().is_some() {
             return Some(Clock::start().now().wall.0.cast_signed());
@@ -316,7 +317,7 @@ impl Target {
     }
 }
 
-/// Prints the findings of `doctor`, folded to the width of a terminal.
+/// Prints the findings of `doctor`, wrapped to the terminal's width.
 fn show_findings(findings: &[Finding], io: &mut Io<'_>) -> io::Result<Exit> {
     let mut text = Vec::new();
     let mut captured =
@@ -343,7 +344,7 @@ fn grouping_of_output() -> Grouping {
     if io::stdout().is_terminal() { Grouping::Incidents } else { Grouping::Problems }
 }
 
-/// Whether the person at the terminal has fewer rights than this process.
+/// Whether this process runs under `sudo`. The person at the terminal then has fewer rights than the process.
 pub(crate) fn runs_under_sudo() -> bool {
     env::var_os("SUDO_USER").is_some()
 }

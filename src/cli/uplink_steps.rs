@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use gatewayd_host::display::printable;
 
-/// The line of one step. The first step of each URL also has that URL above it.
+/// Renders one step of the test as a line. The first step for each URL is preceded by a line with that URL.
 pub(super) fn step_text(step: &Value) -> String {
     let [url, name, detail] =
         ["url", "step", "detail"].map(|member| printable(step[member].as_str().unwrap_or_default()));

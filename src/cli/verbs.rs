@@ -28,7 +28,8 @@ pub(super) const EVERY_DAY: [(&str, &str); 10] = [
     ("query", "Look at stored readings"),
 ];
 
-/// The subcommands that diagnose, but whose first word [`JOBS`] lists under another job.
+/// Further subcommands that the help names for diagnosis, although [`JOBS`] lists their first word under
+/// another job.
 pub(super) const ALSO_DIAGNOSE: &str = "client errors, client disconnects, topic unstored, queue peek, uplink test, \
                                         poll test, driver test, rule test, storage verify";
 

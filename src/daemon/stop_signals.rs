@@ -33,7 +33,8 @@ impl StopSignals {
         Ok(Self { signals: RefCell::new(signals), has_arrived: Cell::new(false), runtime })
     }
 
-    /// Runs blocking `work` on a thread. If a signal arrives first, fails at once and leaves that thread running.
+    /// Runs the blocking `work` on a thread. If a signal arrives first, this fails at once and leaves the
+    /// thread running.
     pub fn interruptible<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,

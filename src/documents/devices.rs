@@ -7,13 +7,14 @@ use super::{Client, ClientError, Disconnect, Tile, TileValue, documents};
 documents! {
     /// A device with its verdict.
     pub struct Device {
-        /// Its login if its topics contain that, or else its topic.
+        /// The device's user name if its topics contain that name, or else its topic.
         pub name: String,
         /// `handshake_failed`, `connection_refused`, `login_refused`, `identifier_shared`, `topic_denied`,
         /// `message_too_large`, `protocol_error`, `poll_fails`, `driver_fails`, `unreadable`, `wrong_type`, `silent`,
         /// `not_stored`, `never_seen`, `quiet`, `unknown` or `ok`.
         pub verdict: String,
-        /// The verdict is a fault. The last four are not.
+        /// True if the verdict is a fault. All verdicts are faults except `never_seen`, `quiet`, `unknown`
+        /// and `ok`.
         pub fault: bool,
         /// Since when the verdict has held; null if that is not known.
         pub since_ms: Option<i64>,
@@ -21,29 +22,32 @@ documents! {
         pub cause: String as private,
         /// What to do; null if there is nothing to do.
         pub fix: Option<String>,
-        /// Its first topic; null if it has none yet.
+        /// The device's first topic; null if the device has no topic yet.
         pub topic: Option<String>,
-        /// The name that a caption gives its first point; null if there is none.
+        /// The name that a caption gives the device's first point; null if that point has no name.
         pub point: Option<String>,
-        /// The main value of its first point. Null in a tile and in a trace.
+        /// The main value of the device's first point. Null where the device is part of a tile or a trace.
         pub value: Option<TileValue>,
-        /// When its last message arrived; null if none has.
+        /// When the device's last message arrived; null if no message has arrived.
         pub last_at_ms: Option<i64>,
     }
 
     /// A page of the list of devices.
     pub struct Devices {
-        /// The gateway's time, for ages.
+        /// The gateway's current time, from which a client can compute ages.
         pub now_ms: i64,
-        /// The devices that match the search and the verdict, on all pages.
+        /// The number of devices that match the search and the verdict, on all pages.
         pub total: usize,
-        /// The devices that match the search, by verdict. Verdicts without any are left out.
+        /// The number of devices that match the search, for each verdict. Verdicts without a device are left
+        /// out.
         pub counts: BTreeMap<String, usize>,
-        /// How many of those have a fault.
+        /// The number of devices that match the search and have a fault.
         pub faults: usize,
-        /// Rows of `client errors` about refused clients that gave no name, or one that no user has.
+        /// The number of rows in `client errors` about refused clients that gave no user name or an unknown
+        /// user name, and that belong to no device.
         pub unidentified: usize,
-        /// The verdicts use no refusals and disconnects, since those need the role `operator`.
+        /// True if the verdicts ignore refusals and disconnects, because the caller lacks the role
+        /// `operator`.
         pub refusals_hidden: bool,
         /// The devices of this page.
         pub devices: Vec<Device>,
@@ -51,43 +55,44 @@ documents! {
 
     /// All that the gateway knows about one device.
     pub struct DeviceDetails {
-        /// The gateway's time, for ages.
+        /// The gateway's current time, from which a client can compute ages.
         pub now_ms: i64,
-        /// The device. If the name fits several, it is the one with the worst verdict.
+        /// The device. If the name matches several devices, this is the device with the worst verdict.
         pub device: Device,
-        /// How far its messages get.
+        /// The steps that the device's messages must pass, each with its state.
         pub steps: Vec<DeviceStep>,
-        /// The user as which it has last published or was refused.
+        /// The user name with which the device last published or was refused.
         pub user_name: Option<String>,
-        /// Its last client identifier, or the table of its poll or driver, such as `poll.meter`.
+        /// The device's last client identifier, or the table of its poll or driver, such as `poll.meter`.
         pub client_identifier: Option<String>,
-        /// Its open connection.
+        /// The device's open connection.
         pub connection: Option<Client>,
-        /// How its last connection ended.
+        /// How the device's last connection ended.
         pub last_disconnect: Option<Disconnect>,
-        /// The newest ten refusals and errors that may be its own.
+        /// The newest ten refusals and errors that may concern this device.
         pub refusals: Vec<ClientError>,
-        /// Refusals and disconnects are left out, since they need the role `operator`.
+        /// True if refusals and disconnects are left out, because the caller lacks the role `operator`.
         pub refusals_hidden: bool,
-        /// Its first 20 topics.
+        /// The device's first 20 topics.
         pub topics: Vec<DeviceTopic>,
-        /// The number of all its topics.
+        /// The number of all topics of the device.
         pub topic_count: usize,
-        /// Its first 20 points, each with its limits and its gravest alarm.
+        /// The device's first 20 points, each with its limits and its most severe alarm.
         pub points: Vec<Tile>,
-        /// The uplinks that forward one of these topics.
+        /// The names of the uplinks that forward at least one of the topics listed in `topics`.
         pub uplinks: Vec<String>,
-        /// The first 20 other devices that the name fits, as with a shared login.
+        /// The first 20 other devices that the name matches, as when devices share a login.
         pub others: Vec<Device>,
-        /// The number of all those.
+        /// The number of all other devices that the name matches.
         pub other_count: usize,
     }
 
-    /// A step on the way of a device's messages.
+    /// A step that a device's messages must pass, from connecting to reporting regularly.
     pub struct DeviceStep {
         /// `connect`, `publish`, `read`, `store` or `report`.
         pub step: String,
-        /// `passed`, `failed` or `unknown`.
+        /// Whether the device's messages get past this step, as its verdict implies: `passed`, `failed` or
+        /// `unknown`.
         pub state: String,
     }
 
@@ -95,13 +100,14 @@ documents! {
     pub struct DeviceTopic {
         /// The topic.
         pub topic: String,
-        /// The collection that has its readings; null if none has.
+        /// The collection that stores the topic's readings; null if no collection does.
         pub collection: Option<String>,
-        /// Its messages since the start.
+        /// The number of messages on the topic since the gateway started.
         pub messages: u64,
-        /// When the last one arrived, or else the time of its newest reading.
+        /// When the topic's last message arrived. Without a message since the start, the time of its newest
+        /// reading.
         pub last_at_ms: Option<i64>,
-        /// The first 192 bytes of its last message, or else of its newest reading.
+        /// The first 192 bytes of the topic's last message, or else of its newest reading.
         pub payload: Option<String> as private,
         /// `base64` when the payload is not UTF-8.
         pub encoding: Option<String>,

@@ -51,7 +51,8 @@ documents! {
         pub in_per_s: f64,
         /// Messages a second that were consumed from it, over the last ten seconds.
         pub out_per_s: f64,
-        /// The first 16 clients that take its messages, the one with the oldest unacknowledged delivery first.
+        /// The first 16 clients that consume from the queue. The client with the oldest unacknowledged
+        /// delivery comes first.
         pub consumer_clients: Vec<QueueConsumer>,
         /// When a consumer last acknowledged a message; null if none has since the start.
         pub last_acknowledged_at_ms: Option<u64>,
@@ -63,13 +64,13 @@ documents! {
         pub client_identifier: String,
         /// User that it logged in as.
         pub user_name: Option<String>,
-        /// Protocol that it speaks, or `uplink`.
+        /// The client's protocol, or `uplink`.
         pub protocol: String,
-        /// Its address and port; null for an HTTP worker or an uplink.
+        /// The client's address and port; null for an HTTP worker or an uplink.
         pub peer: Option<String>,
-        /// Messages delivered to it and not acknowledged yet.
+        /// Messages delivered to the client and not acknowledged yet.
         pub in_flight: usize,
-        /// How long it has held the oldest of these messages.
+        /// How long ago the oldest unacknowledged message was delivered to the client.
         pub held_ms: Option<u64>,
     }
 

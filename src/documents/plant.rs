@@ -270,7 +270,7 @@ documents! {
         /// It is no problem that limits cannot apply to it. Left out if false.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         pub exempt: bool,
-        /// Its device, if the verdict of that is a fault. Left out if unset.
+        /// The device that sends the tile's readings. Left out if the device's verdict is not a fault.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub device: Option<Device>,
     }

@@ -60,30 +60,32 @@ documents! {
         pub uplinks: Vec<ReportedUplink>,
         /// How far the receiver of this report has the messages of the uplink that carries it.
         pub completeness: Option<Completeness>,
-        /// Which messages that receiver has confirmed.
+        /// Which messages the remote broker of the reporting uplink has confirmed.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub confirmed: Option<ConfirmedMessages>,
     }
 
-    /// The messages that an uplink's remote broker has confirmed, for a consumer that checks that it has them all.
+    /// The messages that an uplink's remote broker has confirmed. A consumer can use this to check that it
+    /// has received all of them.
     pub struct ConfirmedMessages {
-        /// The messages in all ranges so far, including the ranges that only earlier reports list. It also rises by one
-        /// if the uplink has sent messages without the key `report`.
+        /// The number of messages in all ranges so far, including the ranges that only earlier reports list.
+        /// The number also rises by one if the uplink has sent messages without the key `report`.
         pub total: u64,
         /// The newest ranges of serial numbers.
         pub serials: Vec<ConfirmedRange>,
-        /// The ranges of offsets of the newest backfills that have ended.
+        /// The ranges of offsets that the most recent finished backfills have sent.
         pub backfills: Vec<ConfirmedRange>,
         /// The start of the oldest span that the backfill has still to send. Left out if there is no such span.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub backfill_from_ms: Option<u64>,
-        /// How often a gateway has started on this state folder.
+        /// How many times a gateway has started on this state folder.
         pub starts: u64,
         /// The number of this run's first write to the state folder. Writes are numbered across restarts.
         pub first_write: u64,
         /// The number of the last write that is on flash.
         pub last_write: u64,
-        /// The first serial number of this run. Left out unless the run began with an untrusted clock.
+        /// The first serial number since the gateway started. Left out unless the clock was untrusted at the
+        /// start.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub first_serial: Option<u64>,
         /// The serial number that the next message gets. Left out together with `first_serial`.
@@ -91,7 +93,7 @@ documents! {
         pub next_serial: Option<u64>,
     }
 
-    /// A range of the numbers with which message identifiers end.
+    /// A range of serial numbers or offsets, which are the numbers at the end of message identifiers.
     pub struct ConfirmedRange {
         /// The lowest number.
         pub first: u64,
@@ -102,7 +104,8 @@ documents! {
         /// For a backfill, when the first of the dropped messages arrived.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub from_ms: Option<u64>,
-        /// For a backfill, the millisecond after the last of them. Left out until the clock is trusted.
+        /// For a backfill, the millisecond after the last dropped message arrived. Left out until the clock
+        /// is trusted.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub to_ms: Option<u64>,
     }
@@ -179,7 +182,8 @@ documents! {
         pub via: Option<String>,
         /// Its version of gatewayd.
         pub version: String,
-        /// The date of its operating system's newest package. Left out if the site reports no date.
+        /// The date of the newest package of the site's operating system. Left out if the site reports no
+        /// date.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub system_date: Option<String>,
         /// The hash of its configuration.

@@ -278,13 +278,14 @@ documents! {
         pub dropping: usize,
     }
 
-    /// The messages that were dropped since the start, or that a backfill had not settled by then. Each is in one figure.
+    /// What has become of the dropped messages. The figures cover the messages dropped since the start, and
+    /// older drops that no backfill had settled at the start. Each message is in exactly one figure.
     pub struct Drops {
         /// Dropped messages whose readings a backfill has delivered.
         pub backfilled: u64,
         /// Dropped messages that a backfill can still make up for.
         pub to_backfill: u64,
-        /// Dropped messages that no backfill makes up for, or that are in doubt.
+        /// Dropped messages that no backfill makes up for, or that may have no stored reading.
         pub lost: u64,
     }
 

@@ -25,7 +25,8 @@ documents! {
         pub near_misses: Vec<NearMiss>,
         /// Denied operations on the topic.
         pub denials: Vec<Denial>,
-        /// Refused logins of the topic's device. For a filter, or a topic without a device, those of any client.
+        /// Refused logins of the topic's device. For a topic filter, or a topic without a device, the refused
+        /// logins of all clients.
         pub refused_logins: Vec<Denial>,
         /// Loss receipts of the takers.
         pub losses: Vec<Loss>,

@@ -188,8 +188,9 @@ impl Drivers {
         self.drivers.iter().map(|driver| driver.status(now)).collect()
     }
 
-    /// The topics of a driver. Each has the problem that the driver reports for it, or else the fields that it keeps
-    /// lacking.
+    /// Returns the topics of the driver `name`, each with its failure, if it has any. A failure is the
+    /// problem that the driver reports for the topic, or else a text about fields that the topic's readings
+    /// keep lacking.
     #[must_use]
     pub fn topic_failures(&self, now: Mono, name: &str) -> Vec<(&str, Option<String>)> {
         let named = self.drivers.iter().filter(|driver| driver.name == name);

@@ -12,10 +12,11 @@ pub enum DeviceOperation {
     Show,
 }
 
-/// The rows of a page, unless the request has a `limit`.
+/// The number of devices on a page, unless the request has a `limit`.
 pub const ROWS_DEFAULT: usize = 100;
 
-/// Each verdict, and `fault` for all that are faults.
+/// The values that the parameter `verdict` accepts: each verdict's name, and `fault` for all verdicts that
+/// are faults.
 const VERDICT_CHOICES: [&str; Device::VERDICTS.len() + 1] = {
     let mut choices = ["fault"; Device::VERDICTS.len() + 1];
     choices.split_at_mut(1).1.copy_from_slice(&Device::VERDICTS);

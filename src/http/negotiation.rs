@@ -3,11 +3,12 @@
 use super::devices::DeviceOperation;
 use super::routes::{InventoryOperation, Operation, Route};
 
-/// Whether a client that accepts gzip gets this route's answer compressed.
+/// Whether this route's answer is compressed for a client that accepts gzip.
 ///
-/// The length of a compressed answer tells whether two parts of it are alike. A client that can put its own text
-/// beside a secret, and sees that length on the line, can therefore guess the secret (the BREACH attack).
-/// `tests/interop/test_compression.py` checks that no compressed answer has a payload or a secret of the settings.
+/// Answers that may hold a secret are not compressed. The length of a compressed answer reveals whether two
+/// parts of the answer are alike. An attacker who can put text beside a secret, and can see that length on
+/// the network, can therefore guess the secret (the BREACH attack). `tests/interop/test_compression.py`
+/// checks that no compressed answer contains a payload or a secret from the settings.
 #[must_use]
 pub fn is_compressible(route: &Route) -> bool {
     use {InventoryOperation as I, Operation as O};
@@ -33,7 +34,7 @@ pub fn is_compressible(route: &Route) -> bool {
     !may_hold_secret && !is_left_alone
 }
 
-/// Whether the values of `Accept-Encoding` accept gzip, and do not prefer the uncompressed answer.
+/// Whether a request's `Accept-Encoding` headers allow gzip, and do not rank the uncompressed answer higher.
 pub fn accepts_gzip<'a>(values: impl Iterator<Item = &'a str>) -> bool {
     let (mut gzip, mut identity, mut others) = (None, None, None);
     for element in values.flat_map(|list| list.split(',')) {
@@ -52,7 +53,7 @@ pub fn accepts_gzip<'a>(values: impl Iterator<Item = &'a str>) -> bool {
     gzip.or(others).is_some_and(|gzip| gzip > 0.0 && gzip >= identity.or(others).unwrap_or(0.0))
 }
 
-/// Whether the values of `If-None-Match` name this entity tag. Weak and strong tags compare as equal.
+/// Whether a request's `If-None-Match` headers match this entity tag. Weak and strong tags compare as equal.
 pub fn names_tag<'a>(values: impl Iterator<Item = &'a str>, tag: &str) -> bool {
     let mut named = values.flat_map(|list| list.split(',')).map(str::trim);
     named.any(|named| named == "*" || named.trim_start_matches("W/") == tag.trim_start_matches("W/"))

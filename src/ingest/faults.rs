@@ -14,7 +14,7 @@ pub(super) const SKIPPED_LINE: &str = "skipped_line";
 pub(super) const COLUMN_NAMES: &str = "column_names";
 /// A value such as `21.5 °C`, or `#DIV/0!` in a column of numbers, stays text.
 pub(super) const NOT_A_NUMBER: &str = "not_a_number";
-/// JSON has `NaN` or an infinity, which is stored as null.
+/// The fault of a JSON payload that contains `NaN` or an infinity. Such a number is stored as null.
 pub(super) const NOT_FINITE: &str = "not_finite";
 /// A birth of Sparkplug is filed at its arrival.
 pub(super) const BIRTH_OUT_OF_ORDER: &str = "birth_out_of_order";

@@ -41,13 +41,14 @@ fn cause(text: &str, at: usize) -> Option<&'static str> {
     })
 }
 
-/// A text as valid JSON: itself, or a copy with null in place of `NaN` and the infinities, if that is its only fault.
+/// Returns `text` if it is valid JSON. If its only fault is `NaN` or an infinity, returns a copy with null in
+/// place of those numbers.
 pub(super) fn valid(text: &str) -> Result<Cow<'_, str>, Malformed> {
     check(text).map(|()| text.into()).or_else(|malformed| with_nulls(text).map(Cow::Owned).ok_or(malformed))
 }
 
-/// The document with null in place of each number that is not finite, as Python, C and Arduino print them. `None` if
-/// it has no such number, or another fault too.
+/// Returns a copy of a JSON document with null in place of each `NaN` or infinity, as Python, C and Arduino
+/// print them. `None` if the document has no such number, or has another fault too.
 pub(super) fn with_nulls(text: &str) -> Option<String> {
     // A bare `nan` or `INF` may be any text.
     if !text.trim_start().starts_with(['{', '[']) {
@@ -137,7 +138,8 @@ pub(super) fn with_numbers(json: &str, decimal: Decimal) -> Option<String> {
     (copied > 0).then(|| changed + json.get(copied..).unwrap_or_default())
 }
 
-/// Whether a payload that is no JSON is still read as JSON, with null in place of the numbers that are not finite.
+/// Whether a payload that is not valid JSON can be read as JSON once each `NaN` or infinity is replaced by
+/// null.
 #[must_use]
 pub fn is_read_with_nulls(payload: &[u8]) -> bool {
     let text = super::text::read(payload).text;

@@ -8,24 +8,25 @@ use super::collector::{Collector, Taken};
 use super::decoder::Outcome;
 use super::faults::is_remark;
 
-/// The memory of all entries. Further topics are left out, and show only in their route's problem.
+/// The most memory for all entries. Further topics are not recorded, and show only in their route's problem.
 const BYTES_MAX: usize = 1 << 20;
 /// The memory of an entry without its texts.
 const ENTRY_BYTES: usize = 112;
-/// How the reading of a binary payload or of a line of CSV begins if it was not decoded.
+/// The prefix of the reading that is stored for a binary payload or a line of CSV that was not decoded.
 const UNREAD_START: &[u8] = b"{\"_unread\"";
 
 /// A topic whose last payloads could not be decoded.
 #[derive(Clone, Debug)]
 pub struct UnreadableTopic {
     collection: Arc<str>,
-    /// The arrival of the first of these payloads.
+    /// When the first of the consecutive undecodable payloads arrived.
     pub since_ms: i64,
-    /// What is wrong with the last one.
+    /// Why the last payload could not be decoded.
     pub why: Box<str>,
 }
 
-/// All such topics. A copy shares its entries, so that a request can take one to another thread.
+/// The topics whose last payload could not be decoded. A clone shares the entries, so a request can cheaply
+/// take a clone to another thread.
 #[derive(Clone, Debug, Default)]
 pub struct UnreadableTopics {
     by_topic: Arc<BTreeMap<Box<str>, UnreadableTopic>>,
@@ -43,7 +44,8 @@ impl UnreadableTopics {
         self.by_topic.get(topic)
     }
 
-    /// Notes a message that the decoder has gone through.
+    /// Records the outcome of decoding a message: adds the topic if decoding has failed, and otherwise
+    /// removes the topic.
     pub(super) fn note(&mut self, taken: &Taken, outcome: &Outcome) {
         let is_unread = || {
             let mut payloads = outcome.readings.iter().map(|reading| &reading.payload);
@@ -64,7 +66,8 @@ impl UnreadableTopics {
         }
     }
 
-    /// Two collections may take one topic, and only one of them may fail to read it.
+    /// Removes a topic whose message was decoded, but only if the same collection had failed to decode the
+    /// topic. Two collections may store one topic, and only one of them may be failing.
     #[inline]
     pub(super) fn note_readable(&mut self, taken: &Taken) {
         if self.bytes > 0 && self.get(&taken.topic).is_some_and(|known| known.collection == taken.collection)

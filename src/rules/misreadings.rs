@@ -15,12 +15,14 @@ use crate::observation::READINGS_MIN;
 use crate::plan::Plan;
 use crate::rule::Machine;
 
-/// A streak lasts once it has so many readings over so long a time. A probe that fails for a moment is no problem.
+/// A streak becomes a problem once it has this many readings and spans `LASTING_MS`. So a probe that fails
+/// for a moment raises no problem.
 const LASTING_READINGS: u64 = 3;
 const LASTING_MS: i64 = 5 * 60_000;
-/// A streak is not reported this long after its last reading. A device that reports daily has had two turns by then.
+/// A streak is no longer reported once its last reading is this old. By then, a device that reports daily has
+/// had two chances to extend the streak.
 const REPORTED_MS: i64 = 2 * 86_400_000;
-/// The most series with a streak in one rule.
+/// The most series for which one rule tracks streaks.
 const SERIES_MAX: usize = 2048;
 const SENT_CHARS_MAX: usize = 80;
 
@@ -29,13 +31,16 @@ const SENT_CHARS_MAX: usize = 80;
 pub enum MisreadingCause {
     /// A point has limits, and the payload has no fields: it is broken JSON, plain text or binary data.
     UnreadablePayload,
-    /// The field of a point has a value that its limits cannot be compared with. `found` is such as "null".
+    /// A point's field has a value that cannot be compared with the point's limits. `found` describes the
+    /// value, for example as "null".
     UnreadableField { found: &'static str },
-    /// No part of a rule accepts the type of a field. `key` is such as `raise`, and the types are such as "a number".
+    /// No part of a rule accepts the type of a field's value. `key` is the rule's key that needs another
+    /// type, such as `raise`. `found` and `wanted` name the types, for example as "a number".
     WrongType { key: Box<str>, found: &'static str, wanted: &'static str },
 }
 
-/// A single value as JSON, or else the beginning of the payload.
+/// Returns the text that shows what a device has sent: `value` as JSON if that is a scalar or null, and
+/// otherwise the beginning of the payload.
 pub(crate) fn sent_text(value: &Value, item: &Item<'_>) -> String {
     if value.is_scalar() || *value == Value::Null {
         return value.json();
@@ -43,20 +48,21 @@ pub(crate) fn sent_text(value: &Value, item: &Item<'_>) -> String {
     String::from_utf8_lossy(item.payload.get(..4 * SENT_CHARS_MAX).unwrap_or(item.payload)).into_owned()
 }
 
-/// The unusable values that one field has had in a row.
+/// A run of consecutive unusable values in one field.
 #[derive(Debug)]
 pub(crate) struct Streak {
     pub field: Box<str>,
     pub cause: MisreadingCause,
     sent: Box<str>,
     readings: u64,
-    /// The first and the last of them, on the clock of the rule's timers.
+    /// When the first and the last unusable value arrived, on the clock of the rule's timers.
     first_ms: i64,
     last_ms: i64,
 }
 
 impl Streak {
-    /// A device does not send a wrong type by accident, so many such readings need no minimum time.
+    /// Whether the streak is long enough to be a problem. A long streak of a wrong type needs no minimum
+    /// duration, because a device does not send a wrong type by accident.
     const fn is_lasting(&self) -> bool {
         self.readings >= LASTING_READINGS && self.last_ms.saturating_sub(self.first_ms) >= LASTING_MS
             || self.readings >= READINGS_MIN && matches!(self.cause, MisreadingCause::WrongType { .. })
@@ -81,7 +87,8 @@ impl Streaks {
         self.0.is_empty()
     }
 
-    /// Counts an unusable value.
+    /// Adds an unusable value to the streak of this sensor and field, or begins a streak if the table has
+    /// room.
     pub fn extend(
         &mut self,
         sensor: &Origin,
@@ -107,7 +114,7 @@ impl Streaks {
         }
     }
 
-    /// Ends some streaks of a sensor.
+    /// Removes those streaks of `sensor` for which `has_ended` returns true.
     pub fn end(&mut self, sensor: &Origin, has_ended: &dyn Fn(&Streak) -> bool) {
         let Some(streaks) = self.0.get_mut(sensor) else { return };
         streaks.retain(|streak| !has_ended(streak));
@@ -116,7 +123,8 @@ impl Streaks {
         }
     }
 
-    /// Ends the streaks that `is_meant` picks by sensor and field, and returns the number of their sensors.
+    /// Removes the streaks for which `is_meant` returns true. Returns the number of sensors that have lost a
+    /// streak.
     pub fn forget(&mut self, is_meant: &dyn Fn(&Origin, &Streak) -> bool) -> usize {
         let mut sensors = 0;
         self.0.retain(|sensor, streaks| {
@@ -126,7 +134,8 @@ impl Streaks {
         sensors
     }
 
-    /// Makes room if the table is full. Until then the streak of a sensor that reports weekly may go on.
+    /// Removes the streaks that are no longer recent, but only if the table is full. Old streaks are
+    /// otherwise kept, so that a sensor that reports weekly can extend its streak.
     pub fn tidy(&mut self, listened_ms: i64) {
         if self.0.len() >= SERIES_MAX {
             self.forget(&|_, streak| !streak.is_recent(listened_ms));
@@ -137,26 +146,29 @@ impl Streaks {
 /// A field of one series whose recent values a rule could not use.
 #[derive(Clone, Debug)]
 pub struct Misreading<'r> {
-    /// The name of the rule, which is [`crate::LIMITS_RULE`] for a point.
+    /// The name of the rule. For the limits of a point, this is [`crate::LIMITS_RULE`].
     pub rule: &'r str,
     pub collection: &'r str,
     /// The topic and the tags of the series.
     pub sensor: &'r Origin,
     pub field: &'r str,
     pub cause: &'r MisreadingCause,
-    /// The beginning of the last such value as JSON, or of the payload. Only those who may read the topic may see it.
+    /// The beginning of the last unusable value as JSON, or of its payload. Show this only to users who may
+    /// read the topic.
     pub sent: &'r str,
-    /// How many such readings have come in a row, and the Unix times of the first and the last.
+    /// The number of consecutive unusable readings. `since_ms` and `last_ms` are the Unix times of the first
+    /// and the last of them.
     pub readings: u64,
     pub since_ms: i64,
     pub last_ms: i64,
-    /// The field has a tile of its own.
+    /// True if a caption makes the field a separate point, which has its own tile. Otherwise the field
+    /// belongs to the tile of its series.
     pub is_point: bool,
     plan: &'r Plan,
 }
 
 impl Misreading<'_> {
-    /// What an alarm would call the device.
+    /// Returns the name by which an alarm would refer to the device.
     #[must_use]
     pub fn name(&self) -> String {
         let Self { plan, sensor, .. } = self;
@@ -169,7 +181,7 @@ pub fn misreadings(rules: &Rules, now: Now) -> impl Iterator<Item = Misreading<'
     selected(rules, now, true)
 }
 
-/// The misreadings that are no problems yet.
+/// The misreadings that have not yet lasted for long enough to be problems.
 pub fn pending_misreadings(rules: &Rules, now: Now) -> impl Iterator<Item = Misreading<'_>> {
     selected(rules, now, false)
 }

@@ -12,11 +12,12 @@ use crate::misreadings::{MisreadingCause, Streaks, sent_text};
 use crate::observation::{Observation, READINGS_MIN};
 use crate::plan::Plan;
 
-/// A series is inspected once in so many readings. It is a prime, so that the sample reaches all the series that share
-/// a counter, and all the messages that a device sends in turn.
+/// One reading in this many is inspected. The number is a prime, so that the sample reaches all series that
+/// share a counter, and all kinds of message that a device sends in turn.
 const INSPECTION_STRIDE: u8 = 31;
 const COUNTERS: usize = 1024;
-/// A reading that comes this long after the last inspection gets one too, so a quiet rule inspects all.
+/// A reading that comes this long after the last inspection is inspected too. So a rule with few readings
+/// inspects all of them.
 const INSPECTION_PAUSE_MS: i64 = 1000;
 
 /// What a rule has seen of the types of its fields since it got its settings.
@@ -25,10 +26,11 @@ pub(crate) struct WrongTypes {
     check: TypeCheck,
     /// The readings that have failed `where`, and those that have met it. The latter may be rare.
     seen: [Observation; 2],
-    /// `check` drops the parts that have had an answer, and this one keeps all.
+    /// The type check for single series. It keeps all parts of the rule, whereas `check` drops each part once
+    /// that part has had a usable value.
     series_check: TypeCheck,
     pub streaks: Streaks,
-    /// By the hash of a series.
+    /// The counters that choose the readings to inspect, indexed by the hash of a series.
     counters: Vec<Counter>,
     next_inspection_ms: i64,
 }
@@ -99,8 +101,8 @@ impl WrongTypes {
         });
     }
 
-    /// Forgets the wrong types of some series, and returns their number. With the last of them, the rule's own
-    /// complaint goes too.
+    /// Forgets the wrong types of the series that `is_meant` selects, and returns the number of those series.
+    /// If no series with a wrong type remains, the finding about the rule as a whole is reset too.
     pub fn forget(&mut self, plan: &Plan, is_meant: &dyn Fn(&Origin) -> bool) -> usize {
         let forgotten = self.streaks.forget(&|series, _| is_meant(series));
         if forgotten > 0 && self.streaks.is_empty() {

@@ -28,13 +28,13 @@ pub struct SpoolCompleteness {
     pub missing: Vec<(Wall, Wall)>,
 }
 
-/// What has become of the messages that were dropped since the start, or that a backfill had not settled by then.
-/// Each is in exactly one of the figures.
+/// What has become of the dropped messages. The figures cover the messages dropped since the start, and older
+/// drops that no backfill had settled at the start. Each message is in exactly one figure.
 #[derive(Clone, Copy, Debug)]
 pub struct DropFigures {
     pub backfilled: u64,
     pub to_backfill: u64,
-    /// This includes the messages that are in doubt.
+    /// The messages that no backfill makes up for, including those that may have no stored reading.
     pub lost: u64,
 }
 
@@ -52,7 +52,8 @@ pub trait SpoolAccounts {
     /// Notes that a collection has not stored all readings of the messages that arrived in this span.
     fn note_unstored(&mut self, now: Now, collection: &str, first: Wall, last: Wall);
 
-    /// Notes that a collection has left out readings of so many messages, because it had them already.
+    /// Records that a collection has skipped the readings of `messages` messages, because they were
+    /// duplicates.
     fn note_repeats(&mut self, now: Now, collection: &str, messages: u64);
 
     /// Notes that readings of any arrival may be deleted from a collection. True if a backfill relies on it.

@@ -36,8 +36,8 @@ pub trait FlashFaults {
     /// That also waits while writes fail, once too many such copies are in memory.
     fn must_transfers_wait(&self) -> bool;
 
-    /// True during an outage once further messages might make a bound drop unwritten ones. A source that keeps its
-    /// messages until they are acknowledged loses nothing by waiting.
+    /// True if the flash is failing and memory is so full that further messages might cause unwritten
+    /// messages to be dropped. A source that keeps its messages until they are acknowledged should then wait.
     fn is_outage_buffer_filling(&self) -> bool;
 
     /// The connections that are owed an acknowledgement for a message that an outage has dropped. They must end before

@@ -44,19 +44,20 @@ pub struct QueueConsumers {
     /// The client and the handle of each consumer.
     pub attached: Vec<(Client, u64)>,
     pub unacknowledged: Vec<UnacknowledgedDelivery>,
-    /// `None` if no consumer has acknowledged a message since the start.
+    /// When a consumer last acknowledged a message. `None` if that has not happened since the start.
     pub acknowledged_at: Option<Mono>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct UnacknowledgedDelivery {
     pub tag: u64,
-    /// `None` if the message was polled, or its consumer has left.
+    /// The client that holds the delivery. `None` if the message was polled, or its consumer has left.
     pub client: Option<Client>,
     pub sent_at: Mono,
 }
 
-/// The consumers of a queue or session. Those of a stream are its readers, each of which has a queue of its own.
+/// Returns the consumers of a queue or session. For a stream, these are the stream's readers, each of which
+/// has its own queue.
 #[must_use]
 pub fn queue_consumers(broker: &Broker, index: QueueIndex) -> QueueConsumers {
     let mut found = QueueConsumers::default();

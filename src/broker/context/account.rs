@@ -88,11 +88,12 @@ pub(crate) struct Debt {
     pub arrivals: ArrivalSet<1>,
     /// What a proven backfill takes off the unacknowledged messages of the receipts.
     pub shares: Shares,
-    /// Nothing is known that would keep a backfill from sending all of it, apart from the doubted messages.
+    /// True while nothing is known that would keep a backfill from replacing all the dropped messages, apart
+    /// from those in `doubted`.
     pub is_provable: bool,
     /// At least so many of its messages had a topic that no backfill sends.
     pub unsendable: u64,
-    /// The messages that may have no stored reading. They are not in `shares`.
+    /// The number of dropped messages that may have no stored reading. `shares` does not count them.
     pub doubted: u64,
     pub doubted_arrivals: ArrivalSet<4>,
 }
@@ -202,7 +203,8 @@ impl Account {
         arrivals
     }
 
-    /// The first and the last true time of these arrivals. The last is `None` while the clock is not trusted.
+    /// Returns the first and the last arrival time in `arrivals`, by the true clock. The last time is `None`
+    /// while the clock is not trusted.
     pub fn bounds(&self, arrivals: &ArrivalSet<1>) -> Option<(Wall, Option<Wall>)> {
         let dated = arrivals.ranges().first().copied();
         if !arrivals.has_estimates {

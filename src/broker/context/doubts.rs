@@ -13,7 +13,8 @@ use super::arrival_set::ArrivalSet;
 /// A lease doubles with each renewal, between these lengths.
 const LEASE_MS_MIN: u64 = 1000;
 const LEASE_MS_MAX: u64 = 3_600_000;
-/// The stored number of repeats is at least this far ahead when it is written, so that few repeats cause a write.
+/// The number of repeats on flash is written at least this much too high, so that most further repeats need
+/// no write.
 const REPEATS_AHEAD_MIN: u64 = 16;
 
 /// Which messages a backfill finds again in a collection.
@@ -52,7 +53,8 @@ fn matches_any(filters: &[String], topic: &str) -> bool {
 /// The doubts of one spool. Their times are those that the messages bear, right or wrong.
 #[derive(Debug, Default)]
 pub(crate) struct Doubts {
-    /// `None` without `backfill`, and from a start until the spool is opened.
+    /// What a backfill can replace. `None` without the key `backfill`, and after a start until the spool is
+    /// opened.
     pub coverage: Option<BackfillCoverage>,
     /// These two outlast a restart. The checksum is 0 without `backfill`.
     pub checksum: u32,
@@ -63,9 +65,11 @@ pub(crate) struct Doubts {
     pub repeats: Repeats,
 }
 
-/// An upper bound on the spooled or dropped messages that a collection has left out as repeats of stored readings.
+/// An upper bound on the spooled or dropped messages that a collection has skipped as duplicates of stored
+/// readings.
 ///
-/// Such a message is no doubt, because its original is accounted for. But a backfill finds one reading less for it.
+/// Such a message is not lost, because its original is stored. But a backfill finds one reading fewer for
+/// each duplicate, and must not take that for a gap.
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
     pub messages: u64,
@@ -84,7 +88,7 @@ impl Repeats {
         is_due
     }
 
-    /// No message waits for the remote broker or for a backfill any more.
+    /// Resets the count. Call this when no message waits for the remote broker or for a backfill any more.
     pub fn clear(&mut self) {
         (self.messages, self.stored) = (0, self.stored.min(REPEATS_AHEAD_MIN));
     }

@@ -46,7 +46,8 @@ pub struct LossSpan {
     pub replayed_until: BTreeMap<String, Wall>,
     /// The queue whose next drop extends the span.
     growing_in: Option<QueueId>,
-    /// Its messages have expired as their publishers asked. This is not stored: a start finds an acknowledged span.
+    /// The span's messages expired by the time to live that their publishers set. This flag is not stored, so
+    /// after a restart the span is simply an acknowledged span.
     is_asked_for: bool,
     pub(crate) debt: Debt,
 }
@@ -72,8 +73,8 @@ impl LossSpan {
         (self.is_asked_for, self.is_acknowledged) = (true, true);
     }
 
-    /// True while further expired messages may extend the span. It stays open so long, so that the account gets one
-    /// range of times, and not one for each message.
+    /// True while further expired messages may extend the span. The span stays open meanwhile, so that the
+    /// account gets one range of times instead of a range for each message.
     #[must_use]
     pub const fn is_expiring(&self) -> bool {
         self.is_asked_for && self.growing_in.is_some()
@@ -114,8 +115,9 @@ pub struct LossSpans {
 }
 
 impl LossSpans {
-    /// The first and the last true arrival time of the messages that the running backfill makes up for. The last is
-    /// `None` while the clock is not trusted. There is no answer for a span of version 0.8.0.
+    /// Returns the first and the last true arrival time of the messages that the running backfill replaces.
+    /// The last time is `None` while the clock is not trusted. Returns `None` for a span that version 0.8.0
+    /// wrote.
     #[must_use]
     pub fn backfill_arrivals(&self) -> Option<(Wall, Option<Wall>)> {
         self.account.bounds(&self.backfilled.as_ref()?.debt.arrivals)
@@ -376,8 +378,8 @@ impl SpansBySpool {
         self.0.values().map(|(_, spans)| spans.to_backfill()).fold(0, u64::saturating_add)
     }
 
-    /// Takes the record of an account, after those of all spans. Returns the messages that its backfill has not settled, or
-    /// `None` when its spool is gone.
+    /// Restores an account from its record. Call this after all spans are restored. Returns the number of
+    /// dropped messages that a backfill has not settled, or `None` if the account's spool is gone.
     pub fn recover_account(&mut self, now: Now, number: u64, content: &[u8]) -> Option<u64> {
         let (_, spans) = self.0.values_mut().find(|(memo, _)| account_memo(*memo) == number)?;
         if spans.read_account(&mut Reader::new(content), now).is_none() {

@@ -25,9 +25,10 @@ const ENTRY_BYTES: usize = 192;
 const PAYLOAD_BYTES_MAX: usize = 192;
 /// Room for a payload grows in these steps, so that a value of varying length is seldom moved.
 const PAYLOAD_STEP_BYTES: usize = 16;
-/// The names of publishers may add this part to the table. They take no topic's place.
+/// The names of publishers may take this fraction (one in N) of the table's memory limit. That memory is
+/// extra, so names never displace a topic.
 const NAMES_SHARE: usize = 4;
-/// The memory of a publisher without its names.
+/// The memory that a [`LastPublisher`] is charged, not counting its names.
 const PUBLISHER_BYTES: usize = 32;
 /// A longer topic is left out.
 const TOPIC_BYTES_MAX: usize = 512;
@@ -56,9 +57,9 @@ pub struct LastMessage {
 #[derive(Debug)]
 struct LastPublisher {
     interface: Interface,
-    /// The length of the user name, if there is one.
+    /// The length of the user name at the start of `names`. `None` for an anonymous publisher.
     user_bytes: Option<u16>,
-    /// The user name, and then the client identifier.
+    /// The user name followed by the client identifier, in one string to save an allocation.
     names: Box<str>,
 }
 
@@ -208,7 +209,8 @@ impl fmt::Debug for SeenTopics {
     }
 }
 
-/// The interface, the user and the client identifier of a message's publisher. `None` if there was no room for them.
+/// Returns the interface, the user name and the client identifier of a topic's last publisher. `None` if they
+/// were not recorded, because the names were too long or the memory for publishers was used up.
 #[must_use]
 pub fn last_publisher(last: &LastMessage) -> Option<(Interface, Option<&str>, &str)> {
     let LastPublisher { interface, user_bytes, names } = last.publisher.as_ref()?;
@@ -217,7 +219,8 @@ pub fn last_publisher(last: &LastMessage) -> Option<(Interface, Option<&str>, &s
 }
 
 impl LastMessage {
-    /// `bytes` is the memory of all publishers.
+    /// Records `client` as the topic's last publisher, if its names fit. `bytes` is the memory of all
+    /// publishers: this updates that total, and keeps it within `bytes_max`.
     #[inline(never)]
     fn replace_publisher(
         &mut self,

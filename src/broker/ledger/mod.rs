@@ -164,7 +164,7 @@ pub(crate) struct Ledger {
     pub has_deferred_joins: bool,
     window: Vec<WindowChange>,
     dirty: BTreeSet<RecordKey>,
-    /// Changed records that are written with the next batch, and are no reason for a batch.
+    /// Changed records that go into the next batch, but do not cause a batch themselves.
     optional: BTreeSet<RecordKey>,
 
     urgent: bool,

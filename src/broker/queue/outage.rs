@@ -60,7 +60,8 @@ impl Amount {
 }
 
 impl Queue {
-    /// Forgets what arrived during an earlier outage, so that only new readings make the collection ask for room.
+    /// Resets the count of readings that arrived during an outage. Otherwise the readings of an earlier
+    /// outage would make the collection ask for room.
     pub fn begin_outage(&mut self) {
         if let Some(collection) = self.role.collection_mut() {
             collection.outage.arrived = Amount::default();

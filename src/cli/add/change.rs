@@ -45,11 +45,12 @@ pub(crate) struct Change<'a> {
     pub is_dry_run: bool,
     pub target: &'a Target,
     places: KeyLocations,
-    /// The file of `--config`.
+    /// The configuration file that `--config` names, if that option was given.
     named: Option<PathBuf>,
-    /// The command that the comments in the files name, such as `gatewayd worker add billing`.
+    /// The command that the marker comments name as the author of the written text, such as
+    /// `gatewayd worker add billing`.
     pub(super) author: String,
-    /// Keep trials and other subcommands away from the files until the change is applied.
+    /// File locks that keep trials and other subcommands from editing the files until the change is applied.
     locks: Vec<File>,
     signals: Option<StopSignals>,
 }
@@ -70,8 +71,8 @@ fn checked_config(
 }
 
 impl<'a> Change<'a> {
-    /// Begins the change of `gatewayd KIND add NAME` or `gatewayd KIND rm NAME`. It fails if the files have errors
-    /// already, if a trial is under way, or if a gateway runs and does not answer.
+    /// Begins the change for `gatewayd KIND add NAME` or `gatewayd KIND rm NAME`. Fails if the files already
+    /// have errors, if a trial is under way, or if a gateway is running but does not answer.
     pub fn open(
         kind: &str,
         name: &str,
@@ -100,7 +101,7 @@ impl<'a> Change<'a> {
         Ok(change)
     }
 
-    /// Fails if a trial is under way.
+    /// Fetches the gateway's status into `self.status`. Fails if a trial is under way.
     fn read_status(&mut self) -> Result<(), Failure> {
         self.status = match self.target.client.get(Route::of(Operation::Status).path) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) => None,
@@ -127,13 +128,14 @@ impl<'a> Change<'a> {
         self.read_status().map(|()| answer)
     }
 
-    /// Fails once Ctrl-C or another stop signal has arrived. From [`Self::apply`] on, such a signal no longer ends the
-    /// process, so whatever waits has to call this.
+    /// Fails once Ctrl-C or another stop signal has arrived. From [`Self::apply`] on, such a signal no longer
+    /// ends the process, so any code that waits has to call this.
     pub fn check_signals(&self) -> Result<(), Failure> {
         Ok(self.signals.as_ref().map_or(Ok(()), StopSignals::check).map_err(|error| error.to_string())?)
     }
 
-    /// Takes the lock of `user add`, unless that is the lock of the configuration's folder, which is held already.
+    /// Takes the lock on the password file's folder, which `user add` takes too. Does nothing if that is the
+    /// configuration's folder, whose lock is held already.
     fn lock_password_file(&mut self) {
         let file = self.config.auth.password_file.as_ref().and_then(|file| file.canonicalize().ok());
         let folder = file
@@ -149,12 +151,14 @@ impl<'a> Change<'a> {
         normal(&base_folder(self.named.as_deref()).join("."))
     }
 
-    /// The drop-in `gateway.d/05-STEM.toml`. Its low number lets a person's drop-ins override its keys.
+    /// The path of the drop-in `gateway.d/05-STEM.toml`. The low number lets hand-written drop-ins override
+    /// its keys.
     pub fn drop_in(&self, stem: &str) -> PathBuf {
         self.folder().join(format!("gateway.d/05-{}.toml", encoded(stem)))
     }
 
-    /// The file `gateway/NAME`, and the TOML string by which a drop-in names it.
+    /// Returns the path of the file `gateway/NAME`, and the TOML string by which a drop-in refers to that
+    /// file.
     pub fn own_file(&self, name: &str) -> (PathBuf, String) {
         let name = format!("gateway/{}", encoded(name));
         // A folder that was named may be moved as a whole, so its paths are relative to the drop-in.
@@ -162,24 +166,27 @@ impl<'a> Change<'a> {
         (self.folder().join(name), quoted(&from_drop_in))
     }
 
-    /// `FILE:LINE:COLUMN: KEY` if a file sets this key or has this table.
+    /// Returns where a file sets this key or declares this table, as `FILE:LINE:COLUMN: KEY`. `None` if no
+    /// file does.
     pub fn place_of(&self, key: &str) -> Option<String> {
         Some(self.places.show(key)).filter(|place| place != key)
     }
 
-    /// A command for the same gateway, quoted for a shell.
+    /// Returns a `gatewayd` command line with these words and this command's `--config`, quoted for a shell.
     pub fn command_line(&self, words: &[&str]) -> String {
         let config =
             self.named.as_ref().map(|file| format!(" --config {}", shell_word(&file.to_string_lossy())));
         format!("gatewayd{} {}", config.unwrap_or_default(), shell_command(words))
     }
 
-    /// Whether an earlier run of this `add` has written the file, even if a person has edited it since.
+    /// Whether the file has the marker comment of an earlier run of this `add`, even if a person has edited
+    /// the text below the marker since.
     pub fn has_written(&self, path: &Path) -> Result<bool, Failure> {
         Ok(self.files.text(path)?.is_some_and(|text| marks::find(&text, &self.author).is_some()))
     }
 
-    /// Whether the file exists, and is anything but the untouched output of this `add`.
+    /// Whether the file exists and a person has written or edited it, so that it is not exactly what this
+    /// `add` wrote.
     pub fn is_edited(&self, path: &Path) -> Result<bool, Failure> {
         let is_untouched = |text: &str| {
             marks::find(text, &self.author)
@@ -197,7 +204,8 @@ impl<'a> Change<'a> {
         Ok(self.files.set(path, Some(marks::file(&self.author, body).into()), Secrecy::Public)?)
     }
 
-    /// Plans the removal of a drop-in of [`Self::write_drop_in`]. It fails if a person has written or edited the file.
+    /// Plans the removal of a drop-in that [`Self::write_drop_in`] wrote. Fails if a person has written or
+    /// edited the file.
     pub fn remove_drop_in(&mut self, path: &Path) -> Result<(), Failure> {
         if self.is_edited(path)? {
             let path = path.display();
@@ -242,7 +250,8 @@ impl<'a> Change<'a> {
         Ok(serde_json::from_str(body).map_err(|error| unreadable_answer(&error))?)
     }
 
-    /// Checks the settings after the change. Errors that only this process has, such as a missing credential, are left out.
+    /// Checks the settings as they will be after the change. Ignores errors that the installed files have
+    /// too, since those arise only in this process, as with a credential that only the service can read.
     fn check_planned(&self, installed: &dyn ConfigSource) -> Result<(), Failure> {
         let errors_in = |files| LoadedSettings::load(self.named.as_deref(), files).err().unwrap_or_default();
         let (known, mut errors) = (errors_in(installed), errors_in(&self.files));
@@ -256,7 +265,8 @@ impl<'a> Change<'a> {
         self.apply_tested(io, &mut |_, _| Ok(()))
     }
 
-    /// As [`Self::apply`]. `test` runs between writing and reloading, and its failure undoes the change.
+    /// Like [`Self::apply`], but runs `test` between writing the files and reloading. If `test` fails, the
+    /// change is undone.
     pub fn apply_tested(
         &mut self,
         io: &mut Io<'_>,
@@ -284,7 +294,8 @@ impl<'a> Change<'a> {
         Ok(self.notes.drain(..).try_for_each(|note| writeln!(io.err, "{}", printable(&note)))?)
     }
 
-    /// Returns the line that says whether the change is in force.
+    /// Writes the files, runs `test`, and reloads a running gateway. Returns a line for the user that says
+    /// whether the change is in force.
     fn install(
         &mut self,
         needs_reload: bool,
@@ -326,7 +337,7 @@ impl<'a> Change<'a> {
         self.target.send("POST", Route::of(Operation::Reload).path, &[])
     }
 
-    /// Restores the files. Returns the message for the failure `why`.
+    /// Restores the old files. Returns the error message: `why`, followed by whether restoring has worked.
     fn undo(&self, why: String, exit: Exit) -> String {
         let errors = self.files.restore();
         // Without an answer, the gateway may have loaded the new files all the same.

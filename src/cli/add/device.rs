@@ -22,7 +22,8 @@ use gatewayd_http::routes::Operation;
 use gatewayd_ingest::route::{PayloadFormat, RouteSettings};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The time between a message's arrival and its verdict, in which the gateway decodes the message.
+/// How long to wait after a message has arrived before asking for the verdict, so that the gateway can decode
+/// the message.
 const DECODING_TIME: Duration = Duration::from_millis(500);
 const TIMEOUT_DEFAULT: Duration = MINUTE.saturating_mul(10);
 
@@ -117,7 +118,8 @@ fn reads_plain_json(route: &RouteSettings) -> bool {
     route.format == PayloadFormat::Json && route.layout.is_none() && route.each.is_none()
 }
 
-/// The topic of `--topic`, else that of an earlier run, else a stored topic that has the device's name as a level.
+/// Chooses the device's topic: the value of `--topic`, or else the topic that an earlier run wrote, or else a
+/// stored topic that has the device's name as a level.
 fn choose_topic(change: &Change<'_>, given: Given<'_>, name: &str) -> Result<String, Failure> {
     if let Some(topic) = given.text("topic") {
         let is_plain = topic.trim() == topic && !topic.starts_with('$') && !topic.contains(char::is_control);

@@ -15,9 +15,9 @@ use gatewayd_host::tls::listed::Listed;
 const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 pub(super) struct Endpoint {
-    /// The name that other machines dial.
+    /// The host name or address to which clients on other machines connect.
     pub host: String,
-    /// The name that a test on this machine dials.
+    /// The host name or address to which a test command on this machine connects.
     pub local_host: String,
     pub port: u16,
     /// The file with which a client verifies the gateway; `None` without TLS.
@@ -26,7 +26,8 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// The best listener of `protocol` that accepts a password: one on the network, and with TLS if possible.
+    /// Finds the best listener of `protocol` that accepts a password. A listener on the network is preferred
+    /// to a local listener, and then a listener with TLS.
     pub fn find(change: &Change<'_>, protocol: ListenerProtocol) -> Option<Self> {
         let listeners = change.config.listener_settings();
         let usable =
@@ -59,7 +60,8 @@ impl Endpoint {
         Some(Self { host, local_host, port, ca, is_local: listener.bind.is_local() })
     }
 
-    /// The lines that show the CA, and say what limits the connection.
+    /// Returns the output lines that name the CA file, and that warn if the listener has no TLS or is only
+    /// local.
     pub fn security_lines(&self) -> Vec<String> {
         let tls = self.ca.as_ref().map_or_else(
             || "TLS       none: the password is sent in clear text".to_owned(),
@@ -71,7 +73,8 @@ impl Endpoint {
         [tls].into_iter().chain(reach).collect()
     }
 
-    /// What a test command needs for TLS: a command that runs before it, and the CA after `option`.
+    /// Returns the two pieces that a printed test command needs for TLS: a prefix that copies the CA file if
+    /// that is necessary, and `option` followed by the CA file. Both are empty without TLS.
     pub fn tls_arguments(&self, option: &str) -> (String, String) {
         let Some(file) = self.ca.as_ref().map(|file| shell_word(&file.to_string_lossy())) else {
             return Default::default();
@@ -92,12 +95,13 @@ pub(super) fn no_listener(label: &str, protocol: ListenerProtocol) -> String {
     )
 }
 
-/// `host:port` as a URL has it.
+/// Formats `host:port` for a URL, with an IPv6 address in brackets.
 pub(super) fn authority_of_url(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The file that has the root of the listener's certificate chain.
+/// Returns the file that holds the root certificate of the listener's chain. If no file of the `[tls]` table
+/// and no `ca.pem` beside the certificate holds that root, returns the system's bundle of public CAs.
 fn authority(change: &Change<'_>, files: &TlsFiles, chain: &[Listed]) -> PathBuf {
     let has_root = |file: &PathBuf| {
         let roots = Listed::read(file, &change.files);

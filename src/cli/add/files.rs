@@ -15,22 +15,22 @@ const GROUP_ONLY: u32 = 0o640;
 /// Who may read a new file, and how much of it `--dry-run` shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Secrecy {
-    /// Everybody may read the file, as every subcommand reads the drop-ins.
+    /// Everybody may read the file. Drop-ins need this, because every subcommand reads them.
     Public,
     /// Only the gateway may read the file.
     Private,
-    /// As `Private`, and what follows a user name is not shown.
+    /// Like `Private`, and `--dry-run` hides the password hash after each user name.
     Hashes,
-    /// As `Private`, and nothing is shown.
+    /// Like `Private`, and `--dry-run` hides the whole content.
     Secret,
 }
 
 struct Edit {
     path: PathBuf,
-    /// `None` stands for a missing file, here and in `new`.
+    /// The content before the change. `None` stands for a missing file, here and in `new`.
     old: Option<Vec<u8>>,
     new: Option<Vec<u8>>,
-    /// The mode and owner of an existing file, which it keeps.
+    /// The mode and owner of an existing file. The new content is written with the same mode and owner.
     permissions: Option<(u32, Owner)>,
     secrecy: Secrecy,
 }
@@ -44,7 +44,7 @@ pub(crate) struct PlannedFiles<'a> {
     new_folders: Vec<PathBuf>,
 }
 
-/// The file that a path leads to, so that a symbolic link stays a link.
+/// Resolves the symbolic links in a path, so that an edit replaces a link's target instead of the link.
 fn resolved(path: &Path) -> PathBuf {
     let path = normal(path);
     match (fs::canonicalize(&path), path.parent().zip(path.file_name())) {
@@ -103,7 +103,8 @@ impl<'a> PlannedFiles<'a> {
         Ok(())
     }
 
-    /// Puts back what [`Self::install`] has changed. Returns why some files could not be restored.
+    /// Undoes what [`Self::install`] has changed. Returns an error message for each file that could not be
+    /// restored.
     pub(super) fn restore(&self) -> Vec<String> {
         let changed = self.edits[..self.begun].iter().rev();
         let changed = changed.filter(|edit| files::read(&edit.path).as_ref() != Ok(&edit.old));
@@ -119,7 +120,7 @@ impl<'a> PlannedFiles<'a> {
         self.edits.iter().map(line).collect()
     }
 
-    /// The lines that each file would lose and gain.
+    /// The output of `--dry-run`: the lines that would be removed from and added to each file.
     pub(super) fn preview(&self) -> Vec<String> {
         let mut shown = Vec::new();
         for edit in &self.edits {

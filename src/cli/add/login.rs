@@ -25,7 +25,8 @@ pub(super) const PASSWORD_STDIN: Argument =
 pub(super) const ASK_PASSWORD: Argument =
     option("ask-password", Kind::Flag, "Ask for the password instead of generating one");
 
-/// What a client may do while there is no ACL file. A wildcard does not match a topic that begins with `$`.
+/// The ACL lines that grant what every client may do while there is no ACL file. `$SYS` needs its own line,
+/// because a wildcard does not match a topic that begins with `$`.
 pub(super) const FULL_RIGHTS: [&str; 4] = [
     "topic readwrite #",
     "topic read $SYS/#",
@@ -33,7 +34,8 @@ pub(super) const FULL_RIGHTS: [&str; 4] = [
     "exchange configure|write|read *",
 ];
 
-/// A name also becomes a part of a file's name, in which each byte may take three characters.
+/// The longest name. A name also becomes part of a file name, where each byte may be encoded as three
+/// characters.
 const NAME_BYTES_MAX: usize = 64;
 
 /// Where the password of a new login comes from.
@@ -64,13 +66,14 @@ pub(super) struct Login {
 }
 
 impl Login {
-    /// What to show in place of the password.
+    /// The text to print as the password: a generated password itself, or else a few words that stand for it.
     pub fn password_text(&self) -> &str {
         self.generated.as_deref().unwrap_or(if self.is_new { "the one that you gave" } else { "unchanged" })
     }
 }
 
-/// The argument NAME, if it can stand in every file and printed command. `forbidden` has further characters to refuse.
+/// Returns the argument NAME, after checking that the name is safe in every file and printed command.
+/// `forbidden` has further characters to refuse, and `reason` explains that refusal.
 pub(super) fn checked_name(given: Given<'_>, forbidden: &[char], reason: &str) -> Result<String, Failure> {
     let name = given.word("NAME");
     let why = match (check_user_name(&name), name.chars().find(|c| forbidden.contains(c))) {
@@ -95,7 +98,7 @@ fn random<const N: usize>() -> Result<[u8; N], String> {
     getrandom::fill(&mut bytes).map(|()| bytes).map_err(|error| format!("no random numbers: {error}"))
 }
 
-/// The password file with its text and its users. It fails on a gateway without users.
+/// Returns the password file's path, text and users. Fails if the gateway has no users.
 fn password_file(change: &Change<'_>) -> Result<(PathBuf, String, Users), Failure> {
     if let Some(path) = &change.config.auth.password_file {
         let text = change.files.text(path)?.unwrap_or_default();
@@ -113,7 +116,8 @@ fn acl_file(change: &Change<'_>) -> Result<Option<(PathBuf, String)>, Failure> {
     Ok(Some((path.clone(), change.files.text(path)?.unwrap_or_default())))
 }
 
-/// The comment above a login that this `add` has written. `user passwd` may change the line below it.
+/// The comment that marks the next line of the password file as written by this `add`. The comment has no
+/// checksum, because `user passwd` may change that line.
 fn login_comment(change: &Change<'_>) -> String {
     format!("# The next line was written by `{}`.", change.author)
 }
@@ -185,7 +189,7 @@ pub(super) fn add(
     Ok(Login { generated, is_new, acl: acl.and_then(|(_, text)| Acl::parse(text.as_bytes()).ok()) })
 }
 
-/// Notes the role in the console that `name` gets from the configuration.
+/// Adds a warning if the configuration gives `name` a role, since the new login could then open the console.
 pub(super) fn note_role(change: &mut Change<'_>, name: &str) {
     let auth = &change.config.auth;
     let lists = [("admins", &auth.admins), ("operators", &auth.operators), ("viewers", &auth.viewers)];
@@ -202,7 +206,8 @@ pub(super) fn note_role(change: &mut Change<'_>, name: &str) {
     change.notes.push(note);
 }
 
-/// Plans the block of a new login, and the ACL file itself where that is safe. Returns the file and its new text.
+/// Plans the ACL block of a new login. Also plans a new ACL file if there is none, and if that would lock out
+/// no other client. Returns the ACL file's path and new text.
 fn add_rules(
     change: &mut Change<'_>,
     acl: Option<(PathBuf, String)>,
@@ -252,8 +257,8 @@ fn add_rules(
     Ok(Some((path, text)))
 }
 
-/// A `pattern deny` line as a line of the user `name`. A user's own lines take precedence over patterns, so without this
-/// copy the new block would grant what a person has denied to everybody.
+/// Rewrites a `pattern deny` line as a `topic deny` line for the user `name`. A user's own lines take
+/// precedence over patterns, so without this copy the new block would grant what the ACL denies to everybody.
 fn own_denial(line: &str, name: &str) -> Option<String> {
     let filter =
         line.trim().strip_prefix("pattern")?.trim_start().strip_prefix("deny")?.strip_prefix([' ', '\t'])?;
@@ -268,7 +273,7 @@ fn own_denial(line: &str, name: &str) -> Option<String> {
     Some(format!("topic deny {}", filter.trim_start().split('/').map(level).collect::<Vec<_>>().join("/")))
 }
 
-/// The files with the CAs whose client certificates are logins.
+/// The CA files of the listeners that take the user name from a client certificate.
 fn client_authorities<'c>(change: &'c Change<'_>) -> impl Iterator<Item = &'c Path> {
     let listeners = change.config.enabled_listeners();
     let naming = listeners.filter(|one| {
@@ -284,7 +289,8 @@ fn certificate_holders(change: &Change<'_>) -> Vec<String> {
     devices.filter(|device| device.certificate.is_some()).map(|device| device.name).collect()
 }
 
-/// The administrator if it is the only client that a new ACL file would affect, and otherwise the reason against that file.
+/// Returns the administrator's name if a new ACL file would affect no other client. Otherwise the error says
+/// why the ACL file must not be created.
 fn sole_client<'u>(change: &Change<'_>, users: &'u Users, new_files: [&Path; 2]) -> Result<&'u str, String> {
     let config = &change.config;
     let would_deny = |whom: String| Err(format!("it would deny everything to {whom}"));
@@ -323,7 +329,7 @@ fn sole_client<'u>(change: &Change<'_>, users: &'u Users, new_files: [&Path; 2])
     admin.ok_or_else(|| "there is no administrator".to_owned())
 }
 
-/// Plans the removal of what [`add`] has written. Returns false if it has written nothing for `name`.
+/// Plans the removal of what [`add`] has written. Returns false if `add` has written nothing for `name`.
 pub(super) fn remove(change: &mut Change<'_>, name: &str) -> Result<bool, Failure> {
     let (path, text, _) = password_file(change)?;
     let comment = login_comment(change);
@@ -384,7 +390,7 @@ pub(super) fn remove_rules(change: &mut Change<'_>, name: &str) -> Result<bool, 
     Ok(true)
 }
 
-/// The failure of an `rm` that has found nothing of its `add`.
+/// The error of an `rm` that has found nothing written by the matching `add`.
 pub(super) fn nothing_to_remove(change: &Change<'_>) -> Failure {
     [&[format!("found nothing to remove from `{}`", change.author)], &change.notes[..]]
         .concat()

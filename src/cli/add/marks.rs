@@ -2,16 +2,17 @@
 
 use std::ops::Range;
 
-/// A text that a command has written.
+/// A block or a whole file that a command has written, as [`find`] has found it.
 pub(super) struct Marked<'t> {
-    /// The lines between the comments.
+    /// The lines between the opening and the closing marker comment.
     pub body: &'t str,
     pub is_edited: bool,
-    /// Its bytes in the file, with the comments.
+    /// The block's byte range in the file, including the marker comments.
     pub span: Range<usize>,
 }
 
-/// FNV-1a over the lines, so that other line ends are no edit.
+/// The FNV-1a hash of the lines. Line endings are normalised first, so that a change to CRLF does not count
+/// as an edit.
 fn checksum(body: &str) -> String {
     let bytes = body.lines().flat_map(|line| line.bytes().chain(*b"\n"));
     let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
@@ -26,7 +27,8 @@ fn ending(author: &str) -> String {
     format!("# End of `{author}`.")
 }
 
-/// The text of a whole file. `author` is the command, such as `gatewayd worker add billing`.
+/// Returns the text of a whole file: the opening marker comment, and then `body`. `author` is the command,
+/// such as `gatewayd worker add billing`.
 pub(super) fn file(author: &str, body: &str) -> String {
     let body = format!(
         "# You may edit this file, and then run `gatewayd reload`. No command overwrites your edits.\n{body}"
@@ -34,12 +36,13 @@ pub(super) fn file(author: &str, body: &str) -> String {
     format!("{}{}.\n{body}", heading(author), checksum(&body))
 }
 
-/// The text of a block within a file that people write too.
+/// Returns `body` between an opening and a closing marker comment, for a file that people edit too.
 pub(super) fn block(author: &str, body: &str) -> String {
     format!("{}{}.\n{body}{}\n", heading(author), checksum(body), ending(author))
 }
 
-/// Finds the block of `author`. Without a closing comment it reaches to the end of `text`, as a whole file does.
+/// Finds the block that the command `author` has written. Without a closing comment, as in a whole file, the
+/// block reaches to the end of `text`.
 pub(super) fn find<'t>(text: &'t str, author: &str) -> Option<Marked<'t>> {
     let (heading, ending) = (heading(author), ending(author));
     let mut lines = text.split_inclusive('\n').scan(0, |at, line| {

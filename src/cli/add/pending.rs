@@ -12,7 +12,8 @@ use gatewayd_http::routes::Operation;
 
 const QUEUES_PER_PAGE: usize = 1000;
 
-/// The sections that have such edits, as in `[auth], [queue]`. It fails if those edits would drop messages or readings.
+/// Returns the sections that have edits which are saved but not loaded, as in `[auth], [queue]`. Fails if
+/// loading those edits would drop messages or readings.
 pub(super) fn review(change: &Change<'_>) -> Result<Option<String>, Failure> {
     let Some(status) = &change.status else { return Ok(None) };
     let problem =
@@ -91,7 +92,8 @@ fn spool_loss(config: &SiteConfig, uplink: &UplinkStatus) -> Option<String> {
     Some(format!("uplink {name} has {count} waiting messages, and {why}"))
 }
 
-/// The table that applies to a queue. An uplink's queues have the limits of the uplink.
+/// Returns the limits that the configuration sets for a queue. `None` for an uplink's queues, which have the
+/// uplink's limits.
 fn bounds_of<'c>(config: &'c SiteConfig, queue: &Queue) -> Option<&'c QueueBounds> {
     if queue.kind == "session" {
         return Some(&config.queues.session);

@@ -16,7 +16,8 @@ pub(crate) const ROLE: Argument = option(
     "Also give the user this role and the right to read all topics, and reload",
 );
 
-/// A list replaces those of earlier files, so this drop-in comes last.
+/// The drop-in with the lists of roles. Its name sorts last, because a list replaces the same list of earlier
+/// files.
 const DROP_IN: &str = "gateway.d/zz-roles.toml";
 const AUTHOR: &str = "gatewayd user add --role";
 
@@ -62,12 +63,14 @@ pub(crate) fn add(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Result<
     change.apply(io)
 }
 
-/// The list that gives `name` its role, which is the highest of those that have the name.
+/// Returns the name of the list in `[auth]` that gives `name` its role. If several lists have the name, the
+/// highest role counts.
 fn list_of(auth: &Auth, name: &str) -> Option<&'static str> {
     lists(auth).into_iter().find(|(_, names)| names.iter().any(|one| one == name)).map(|(list, _)| list)
 }
 
-/// Plans the drop-in with `name` in the list `key`, and in none of its other lists. An edited drop-in stays as it is.
+/// Plans the drop-in so that `name` is in the list `key`, and in none of the drop-in's other lists. A drop-in
+/// that a person has edited stays as it is.
 fn plan_lists(change: &mut Change<'_>, name: &str, key: &str) -> Result<(), Failure> {
     let path = change.folder().join(DROP_IN);
     let old = change.files.text(&path)?.unwrap_or_default();

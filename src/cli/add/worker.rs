@@ -144,7 +144,7 @@ fn running_queue(change: &Change<'_>, name: &str) -> Result<Option<Queue>, Failu
     Ok(found.into_iter().find(|queue| queue.name == name && queue.kind != "session"))
 }
 
-/// The filters of `--topic`, or else those of the routes.
+/// Returns the topic filters of `--topic`, or else the filters of the ingest routes.
 pub(super) fn filters(config: &SiteConfig, given: Given<'_>) -> Result<Vec<String>, Failure> {
     let mut filters = given.words("topic");
     let is_plain = |filter: &String| {

@@ -25,22 +25,25 @@ use gatewayd_http::routes::{Operation, Route};
 use gatewayd_http::{Response, page};
 use gatewayd_series::Gaps;
 
-/// A shorter answer fits into one packet as it is.
+/// A shorter answer is not compressed, because it already fits into one packet.
 const BYTES_MIN: usize = 1024;
 /// The bytes that are compressed before the core thread does other work.
 const STEP_BYTES: usize = 8 * 1024;
-/// How many whole answers are compressed at once, and how many streamed answers. A compressor takes about 350 KiB.
+/// At most this many whole answers are compressed at once, and as many streamed answers. A compressor takes
+/// about 350 KiB.
 const COMPRESSORS_MAX: usize = 2;
 
 const INFALLIBLE: &str = "memory takes every write";
 
 /// The compressors of the HTTP server.
 pub(super) struct Compressors {
-    /// Whole answers wait for a permit, since no client can delay its return.
+    /// Permits to compress a whole answer. An answer waits for a permit, since no client can delay a permit's
+    /// return.
     for_whole: Semaphore,
-    /// A slow client keeps its permit, so a streamed answer that finds none is sent uncompressed.
+    /// Permits to compress a streamed answer. A slow client can hold its permit for long, so an answer that
+    /// finds no free permit is sent uncompressed.
     for_streams: Arc<Semaphore>,
-    /// The compressed console, from the first request for it on.
+    /// The console's page, which is compressed at the first request for it and then cached.
     page: OnceCell<Bytes>,
 }
 
@@ -123,8 +126,9 @@ async fn write_in_steps(encoder: &mut GzEncoder<Vec<u8>>, bytes: &[u8]) {
     }
 }
 
-/// Compresses `piece` and those that follow into `output`, and returns the last piece to send. An answer that breaks
-/// off, for an error or for `fatal_gaps`, gets no end of gzip either, so that no client takes it for whole.
+/// Compresses `piece` and the pieces from `input` into `output`, and returns the last piece to send. If the
+/// answer breaks off, because of an error or `fatal_gaps`, the gzip trailer is left out, so that no client
+/// mistakes the answer for complete.
 async fn gzip_stream(
     mut piece: Vec<u8>,
     mut input: mpsc::Receiver<Piece>,

@@ -24,9 +24,10 @@ use gatewayd_ingest::last_values::Latest;
 use gatewayd_points::devices::{self, Asker, DeviceFacts, DevicePage, FoundDevice};
 use gatewayd_points::tiles::{Index, Wanted};
 
-/// As much of a stored reading is shown as the list of topics keeps of a message.
+/// A stored reading is truncated to this length, which is what the list of topics keeps of a message.
 const PAYLOAD_CHARS_MAX: usize = 192;
-/// The verdicts for a page of tiles serve this long for each series, so that they take a small share of a core at any size.
+/// The verdicts for a page of tiles are cached for this time multiplied by the number of series. Computing
+/// verdicts therefore takes a small share of a core, however large the site is.
 const TILE_FAULTS_AGE_PER_SERIES: Duration = Duration::from_micros(500);
 const TILE_PAGES_MAX: usize = 8;
 
@@ -50,7 +51,8 @@ pub(super) async fn answer(
     })
 }
 
-/// A refusal is explained by a missing reload only once the gateway has seen that its files have changed.
+/// Makes the gateway check whether its configuration files have changed. Only then can a verdict say that a
+/// refused login may just need a reload.
 pub(super) async fn notice_changed_files(state: &HttpState) {
     if let Ok(reloader) = state.reloader() {
         reloader.host.refresh().await;
@@ -77,7 +79,8 @@ async fn with_facts_of<T>(
     answer(&DeviceFacts::new(&core.gateway(), index, &unreadable, asker, core.now()))
 }
 
-/// The answer to [`gatewayd_host::doctor::FAULTY_DEVICES`]. It is empty while the collections cannot be read.
+/// Answers the request [`gatewayd_host::doctor::FAULTY_DEVICES`]. The list is empty while the stored readings
+/// cannot be read.
 pub(super) async fn faulty(state: &HttpState, caller: &Caller) -> Devices {
     if is_stalled(state.core()) {
         return Devices::default();
@@ -105,7 +108,8 @@ async fn list(
     Ok(list)
 }
 
-/// Only the tile knows whether the device's newer messages have lacked its main field.
+/// Copies the main value of `tile` into `device`. If the device's newest reading lacks the main field, which
+/// only the tile knows, this adds a remark to the cause of the verdict `ok`.
 fn set_value(device: &mut Device, tile: &Tile) {
     device.value.clone_from(&tile.main);
     let outdated = tile.main.as_ref().filter(|main| main.time_ms < tile.last_at_ms);
@@ -132,7 +136,8 @@ async fn details(state: &HttpState, caller: &Caller, name: &str) -> Result<Devic
     Ok(details)
 }
 
-/// Stands in for the last payload of a topic that has had no message since the start.
+/// Returns the beginning of a topic's newest stored reading. It is shown in place of the last payload if the
+/// topic has had no message since the start.
 async fn newest_reading(state: &HttpState, caller: &Caller, topic: &DeviceTopic) -> Option<String> {
     let latest = Latest {
         collection: topic.collection.clone()?,
@@ -145,7 +150,8 @@ async fn newest_reading(state: &HttpState, caller: &Caller, topic: &DeviceTopic)
     Some(shortened(&reading.to_string(), PAYLOAD_CHARS_MAX).to_owned())
 }
 
-/// A trace is most needed when something fails, so it goes without verdicts if the collections cannot be read.
+/// Adds the devices of the traced topic, with their verdicts, to `trace`. If the stored readings cannot be
+/// read, the trace is left without devices instead of failing, because a trace is most needed during a fault.
 pub(super) async fn add_to_trace(state: &HttpState, caller: &Caller, trace: &mut Trace) {
     if is_stalled(state.core()) {
         return;
@@ -154,18 +160,20 @@ pub(super) async fn add_to_trace(state: &HttpState, caller: &Caller, trace: &mut
     drop(with_facts(state, caller, |facts| devices::add_to_trace(facts, trace)).await);
 }
 
-/// The faults of the devices on the pages of tiles that were last asked for. A console asks every two seconds.
+/// A cache of the device faults for the most recently requested pages of tiles. A console requests its page
+/// every two seconds.
 #[derive(Default)]
 pub(super) struct TileFaults(RefCell<VecDeque<PageFaults>>);
 
 struct PageFaults {
-    /// The user and the role for which they were found.
+    /// The user and the role for which the faults were computed. Another caller may be allowed to see other
+    /// facts.
     caller: (Option<String>, Option<Role>),
     until: Mono,
     by_topic: BTreeMap<String, Option<Device>>,
 }
 
-/// Gives each tile its device, if that has a fault.
+/// Sets `device` in each tile whose device has a fault.
 pub(super) async fn add_to_tiles(state: &HttpState, caller: &Caller, index: &Index, tiles: &mut [Tile]) {
     if tiles.is_empty() {
         return;

@@ -14,10 +14,11 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::tcp_info::TcpInfo;
 
-/// A connection is given up after this time without an acknowledgement, unless its round trips are longer.
+/// A connection is given up after this time without a TCP acknowledgement, unless its round trips are longer.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// On a quiet connection, the last round trip is too old to tell about the modem's buffer: another program may have
-/// filled it since. So the limit is as long as the connection was quiet, up to this time.
+/// The longest wait for a TCP acknowledgement after a quiet time. Another program may have filled the modem's
+/// buffer meanwhile, so the last round trip says little. The watch therefore waits as long as the connection
+/// was quiet, up to this time.
 const SILENCE_AFTER_QUIET_MAX: Duration = Duration::from_secs(40);
 /// How often the kernel is asked while a confirm is overdue.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -28,9 +29,10 @@ pub(super) struct AckWatch {
     quiet_since: Instant,
     /// How long the connection was quiet before the messages that now wait.
     quiet: Duration,
-    /// Since when data may have been waiting for an acknowledgement.
+    /// The earliest time since which sent data may have been waiting for a TCP acknowledgement.
     waiting_since: Option<Instant>,
-    /// A confirm leaves the timer running, since setting it for each message would cost a system call.
+    /// The timer for the next check. A confirm does not cancel the timer, because setting it for each message
+    /// would cost a system call.
     timer: Option<Pin<Box<Sleep>>>,
 }
 

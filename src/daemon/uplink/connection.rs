@@ -81,7 +81,8 @@ impl Connection {
         self.signals.wake.notify_one();
     }
 
-    /// Has the task send `last_bytes` and close the socket. Returns the task.
+    /// Tells the connection's task to send `last_bytes` and close the socket. Returns the task, so that the
+    /// caller can wait for it.
     pub fn close(self, last_bytes: OutputBuffer, ending: Ending) -> JoinHandle<()> {
         // The task has ended already if it could not connect.
         drop(self.close.send((last_bytes, ending)));
@@ -222,7 +223,8 @@ pub(super) async fn write_all(stream: &mut Stream, output: &mut OutputBuffer) ->
     stream.flush().await
 }
 
-/// Leaves in good order, if that takes little time.
+/// Sends `last_bytes` and closes the stream in an orderly way. Does nothing if there are no bytes or too
+/// many, and gives up after `CLOSE_TIMEOUT`.
 pub(super) async fn close_gracefully(stream: &mut Stream, last_bytes: OutputBuffer) {
     if (1..=CLOSING_BYTES_MAX).contains(&last_bytes.len()) {
         drop(timeout(CLOSE_TIMEOUT, leave(stream, last_bytes)).await);

@@ -69,8 +69,8 @@ pub(super) struct DialSettings {
     state_path: PathBuf,
     /// Why a secret could not be read.
     missing_secret: Option<String>,
-    /// The connection is given up when the network acknowledges nothing. Mail and webhooks are more patient, since
-    /// they have no identifier that would hide a repeat.
+    /// Whether to give up the connection when TCP acknowledgements stop. This is off for mail and webhooks,
+    /// whose receivers may not recognise a resent message as a duplicate.
     pub watches_acks: bool,
 }
 

@@ -134,7 +134,8 @@ impl Dialer {
         self.in_force.replace(uplinks);
     }
 
-    /// An address or a route has changed: fails the connections that cannot go on, and ends the pauses of the others.
+    /// Handles a change of an address or a route. Fails the connections whose source address is gone, and
+    /// lets the uplinks that wait to reconnect retry soon.
     fn network_changed(&self) {
         let connections = self.connections.borrow();
         let stranded: Vec<_> = connections
@@ -153,7 +154,8 @@ impl Dialer {
         });
     }
 
-    /// Waits until the closed connections have ended. The end of the process would abort them.
+    /// Waits until the closed connections have finished sending. Exiting the process earlier would abort
+    /// them.
     pub async fn finish_closing(&self) {
         for task in self.closing.take() {
             drop(task.await);

@@ -26,13 +26,14 @@ const UNACKED: usize = 24;
 const LAST_ACK_RECV: usize = 56;
 const RTT: usize = 68;
 const RTTVAR: usize = 72;
-/// Since Linux 5.4.
+/// The offset of `tcpi_snd_wnd` in `struct tcp_info`. The field exists since Linux 5.4.
 const SND_WND: usize = 228;
 
 /// The sending side of a TCP connection, as the kernel sees it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TcpInfo {
-    /// Data waits for the network. False while the peer's receive window is closed, since the peer then holds it up.
+    /// Sent data waits for a TCP acknowledgement. False while the peer's receive window is closed, because
+    /// the peer then causes the delay, and not the network.
     pub awaits_ack: bool,
     pub since_last_ack: Duration,
     /// The longest round trip that the measurements so far make likely, as RFC 6298 computes it.

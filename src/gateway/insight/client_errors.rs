@@ -23,7 +23,8 @@ use crate::{Gateway, ProblemKind};
 pub(super) const NAME_CHARS_MAX: usize = 128;
 const REASON_CHARS_MAX: usize = 400;
 
-/// Follows the reason of a wrong login while the files of users and rights differ from those in force.
+/// Appended to the reason for a refused login while the password file, the ACL file or `[auth]` has changes
+/// that are not loaded yet.
 const RELOAD_HINT: &str = "; if the user or the password is new, run gatewayd reload";
 
 /// An error that goes on is logged again after this time, with its count.

@@ -25,7 +25,7 @@ use crate::Gateway;
 pub use crate::services::misreadings::misreading_problem;
 pub use crate::services::unwatched::unwatched_problem;
 
-/// What the verdicts need to know of the settings.
+/// The parts of the settings that the verdicts of devices depend on.
 #[derive(Debug, Default)]
 pub(crate) struct DeviceSettings {
     /// See [`taken_filters`].
@@ -59,12 +59,13 @@ impl DeviceSettings {
 /// The user and the client identifier of a publisher. The identifier is empty where the protocol has none.
 pub type PublisherNames<'a> = (Option<&'a str>, &'a str);
 
-/// The last message of a topic since the start.
+/// The last message that a topic has had since the gateway started.
 #[derive(Clone, Copy, Debug)]
 pub struct Heard<'a>(&'a LastMessage);
 
 impl<'a> Heard<'a> {
-    /// The user that has published it. It only decides which topics are one device, so it needs no role.
+    /// The user who published the message. This needs no role, because the name serves only to group topics
+    /// into devices.
     #[must_use]
     pub fn user(self) -> Option<&'a str> {
         last_publisher(self.0)?.1
@@ -102,16 +103,17 @@ impl<'a> Heard<'a> {
     }
 }
 
-/// A connection that has logged in: an open one, or the last one of its client identifier.
+/// A connection whose client has logged in: either an open connection, or the last ended connection of a
+/// client identifier.
 #[derive(Clone, Copy, Debug)]
 pub struct Visit<'a> {
     pub user: Option<&'a str>,
     pub client: &'a str,
     pub address: &'a str,
     pub began_ms: i64,
-    /// `None` while it is open.
+    /// When the connection ended. `None` while the connection is open.
     pub ended_ms: Option<i64>,
-    /// The last refusal since then of a client with the same identifier at the same address.
+    /// The last refusal, after this connection ended, of a client with the same identifier and address.
     pub later_refusal: Option<&'a ClientError>,
 }
 
@@ -119,13 +121,13 @@ pub struct Visit<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct ListedError<'a> {
     pub error: &'a ClientError,
-    /// The denied topic, or the shared client identifier. Otherwise it is empty.
+    /// The denied topic or the shared client identifier. Empty for other kinds of error.
     pub subject: &'a str,
-    /// Otherwise the names are only the client's claim.
+    /// True if the client had logged in. If false, the names in `error` are only what the client claimed.
     pub is_logged_in: bool,
 }
 
-/// A gateway as one caller of the device routes may read it.
+/// A view of the gateway that shows only what the role of one caller of the device routes may see.
 #[derive(Clone, Copy, Debug)]
 pub struct DeviceEvidence<'a> {
     view: View<'a>,
@@ -157,7 +159,7 @@ impl<'a> DeviceEvidence<'a> {
         self.role >= Some(Role::Admin)
     }
 
-    /// When this run began, by the present clock.
+    /// When the gateway started, in Unix milliseconds, computed from the current clock and the uptime.
     #[must_use]
     pub fn started_ms(&self) -> i64 {
         self.ms_before_now(self.now.mono.since(self.view.insight.started.mono))
@@ -182,13 +184,14 @@ impl<'a> DeviceEvidence<'a> {
         (!interface.is_own()).then_some((user, client))
     }
 
-    /// Whether a route takes a topic.
+    /// Whether an ingest route stores the topic.
     #[must_use]
     pub fn is_routed(&self, topic: &str) -> bool {
         self.view.insight.lasting_refusals.is_stored(topic)
     }
 
-    /// Whether a topic without stored readings seems to be that of a device, and not a command or a worker's result.
+    /// Whether a topic that has no stored readings seems to carry a device's readings, rather than commands
+    /// or a worker's results.
     #[must_use]
     pub fn brings_readings(&self, topic: &str, heard: Heard<'_>) -> bool {
         let is_of_program = last_publisher(heard.0).is_some_and(|(interface, user, _)| {
@@ -209,7 +212,8 @@ impl<'a> DeviceEvidence<'a> {
         is_housekeeping(topic)
     }
 
-    /// Whether the takeovers of a row of `client errors` may all be those of one device.
+    /// Whether all takeovers in this row of `client errors` may come from a single device that reconnects,
+    /// rather than from two clients that share an identifier.
     #[must_use]
     pub fn may_be_one_device(error: &ClientError) -> bool {
         error.reason.ends_with(MAY_BE_ONE_DEVICE)
@@ -221,7 +225,8 @@ impl<'a> DeviceEvidence<'a> {
         self.view.insight.device_settings.message_bytes_max
     }
 
-    /// Why no collection can store readings now, if that is so.
+    /// Returns why no collection can store readings now. `None` if storing works, or if the caller has no
+    /// role.
     #[must_use]
     pub fn storing_failure(&self) -> Option<&'a str> {
         self.view.services.readings.failing.as_deref().filter(|_| self.is_viewer())
@@ -233,7 +238,8 @@ impl<'a> DeviceEvidence<'a> {
         self.view.users.is_some_and(|users| users.entry(name).is_some())
     }
 
-    /// Whether a user is a person with a role, a worker or a subscriber.
+    /// Whether a user is known not to be a device: the user has a role, or has the ACL rights of a worker or
+    /// a subscriber.
     #[must_use]
     pub fn is_no_device(&self, user: &str) -> bool {
         self.view.insight.device_settings.staff.contains(user)
@@ -246,13 +252,13 @@ impl<'a> DeviceEvidence<'a> {
         self.view.insight.device_settings.password_changes.get(user).map(|at| at.0.cast_signed())
     }
 
-    /// Whether the files of users and rights differ from those that are in force.
+    /// Whether `[auth]`, the password file or the ACL file has changes that are not loaded yet.
     #[must_use]
     pub fn is_reload_due(&self) -> bool {
         self.view.is_auth_reload_due()
     }
 
-    /// Whether the present rules keep a client from publishing to a topic.
+    /// Whether the ACL now in force, or a reserved topic name, keeps a client from publishing to a topic.
     #[must_use]
     pub fn denies(&self, (username, client_identifier): PublisherNames<'_>, topic: &str) -> bool {
         let client = Identity { username, client_identifier };
@@ -275,12 +281,12 @@ impl<'a> DeviceEvidence<'a> {
         })
     }
 
-    /// The last connection that has ended of each client identifier.
+    /// The last ended connection of each client identifier.
     pub fn ended_visits(&self) -> impl Iterator<Item = Visit<'a>> {
         self.view.insight.disconnects.visits().filter(|_| self.is_operator())
     }
 
-    /// The same for one identifier.
+    /// The last ended connection of the client identifier `client`.
     #[must_use]
     pub fn ended_visit(&self, client: &str) -> Option<Visit<'a>> {
         self.view.insight.disconnects.visit(client).filter(|_| self.is_operator())

@@ -41,8 +41,8 @@ const SHELLY_HOUSEKEEPING: [&str; 13] = [
     "devicepower",
 ];
 
-/// The end of the topic on which a Shelly sends notifications. They repeat the readings of its status topics, which
-/// are switched off by default.
+/// The suffix of the topic on which a Shelly sends notifications. The notifications repeat the readings of
+/// the Shelly's status topics, but the status topics are switched off by default.
 pub(super) const SHELLY_EVENTS: &str = "/events/rpc";
 
 /// The topic of the notifications that repeat the readings of `topic`, if that is a status topic of a Shelly.

@@ -30,7 +30,8 @@ const TRANSIENT_BYTES_MAX: usize = 256 * 1024;
 const ENTRY_BYTES: usize = 256;
 /// A device that reconnects after a lost link takes over from itself, but not this soon and again and again.
 const QUICK_TAKEOVER: Duration = Duration::from_secs(30);
-/// Ends the note on takeovers at one address, where two clients look just like one that sleeps.
+/// The end of the error text about takeovers that all come from one address. There, two clients that share an
+/// identifier look just like one device that sleeps without disconnecting.
 pub(super) const MAY_BE_ONE_DEVICE: &str =
     ", unless that is one device that wakes often and never disconnects";
 
@@ -46,8 +47,8 @@ struct Ending {
     end: CloseReason,
     /// The address of the connection before this one, if both were taken over.
     taken_from: Option<Box<str>>,
-    /// See [`Visit::later_refusal`]. The list of refusals cannot tell that: it has one row for all clients of a login at
-    /// an address, and strangers can push the row out.
+    /// See [`Visit::later_refusal`]. The list `client errors` cannot supply this: that list has one row for
+    /// all clients with the same login and address, and unknown clients can push the row out.
     later_refusal: Option<Box<ClientError>>,
 }
 
@@ -96,7 +97,8 @@ impl Disconnects {
         }
     }
 
-    /// Notes that a client was turned away, if one with its identifier was last connected from the same address.
+    /// Records a refused connection with the last connection of the same client identifier, if both came from
+    /// the same address.
     pub(super) fn note_refusal(&mut self, client: &str, error: &ClientError) {
         for (endings, bytes_max) in
             [(&mut self.persistent, PERSISTENT_BYTES_MAX), (&mut self.transient, TRANSIENT_BYTES_MAX)]

@@ -23,7 +23,7 @@ struct OpenLoss<'a> {
     kind: ProblemKind,
     grade: LossGrade,
     messages: u64,
-    /// Those of the messages that are critical although a backfill can still make up for them.
+    /// How many of the messages count as critical although a backfill can still make up for them.
     owed: u64,
     is_dropping: bool,
 }

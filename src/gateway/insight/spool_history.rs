@@ -13,7 +13,7 @@ use super::View;
 
 const MINUTE_US: u64 = 60_000_000;
 
-/// The name of each span, the length of its steps, and their number.
+/// For each span of the history: its name, the length of one step in microseconds, and the number of steps.
 const SPANS: [(&str, u64, u64); 3] =
     [("hour", MINUTE_US, 60), ("day", 10 * MINUTE_US, 144), ("week", 60 * MINUTE_US, 168)];
 
@@ -30,7 +30,8 @@ struct Level {
 pub(super) struct SpoolHistories(BTreeMap<String, [VecDeque<Level>; SPANS.len()]>);
 
 impl SpoolHistories {
-    /// Takes a sample. Each change since the last sample, at `since`, happened within ten seconds of that sample.
+    /// Records each uplink's backlog in the step of `since`, the time of the previous sample. That is
+    /// accurate enough, because any change since that sample happened within ten seconds of it.
     pub fn sample(&mut self, since: Mono, uplinks: &[UplinkStatus]) {
         let mut before = std::mem::take(&mut self.0);
         for uplink in uplinks {
@@ -43,7 +44,8 @@ impl SpoolHistories {
     }
 }
 
-/// Sets the level of a step. One step before the last `steps` stays, to tell how the span began.
+/// Records the uplink's backlog for `step`, and forgets levels that are over `steps` steps old. The newest of
+/// those old levels stays, because it gives the backlog at the beginning of the span.
 fn record(levels: &mut VecDeque<Level>, step: u64, steps: u64, uplink: &UplinkStatus) {
     while levels.get(1).is_some_and(|level| level.step + steps <= step) {
         levels.pop_front();

@@ -36,7 +36,7 @@ impl Inspector {
         if self.role < Some(Role::Admin) { acl } else { None }
     }
 
-    /// Whether the rules keep some topic from the inspector.
+    /// Whether the ACL hides at least one topic from the inspector.
     #[must_use]
     pub fn is_restricted(&self, gateway: &crate::Gateway) -> bool {
         self.rules(gateway.acl()).is_some_and(|acl| !may_read_everything(acl, self.identity()))

@@ -61,8 +61,9 @@ impl View<'_> {
         }
     }
 
-    /// The document of each taker, and the advice about them. A spool takes its topics through a queue that has neither
-    /// messages nor consumers, so its figures are those of its uplink.
+    /// Returns a document for each queue that takes the traced topic, and advice about those queues. A spool
+    /// takes its topics through a queue that has neither messages nor consumers, so a spool's document gets
+    /// the figures of its uplink.
     fn describe_takers(&self, now: Now, takers: &[QueueStatus]) -> (Vec<Queue>, Vec<String>) {
         let has_spool = takers.iter().any(|taker| spool_owner(taker).is_some());
         let uplinks = if has_spool { self.uplink_status(now) } else { Vec::new() };
@@ -300,17 +301,19 @@ fn advice_of(taker: &QueueStatus) -> Vec<String> {
     advice
 }
 
-/// The uplink whose spool a taker is. An MQTT client may have any name.
+/// Returns the uplink's name if the queue `taker` is a spool. The kind of queue is checked too, because an
+/// MQTT client could choose a name that looks like a spool's.
 pub(super) fn spool_owner(taker: &QueueStatus) -> Option<&str> {
     uplink_of(&taker.name).filter(|_| taker.kind == QueueKind::Named)
 }
 
-/// Whether a queue is the taker itself, or a segment of its spool.
+/// Whether `queue` names the queue `taker` itself, or another segment of the same spool.
 fn is_part_of(queue: &str, taker: &QueueStatus) -> bool {
     *taker.name == *queue || spool_owner(taker).is_some_and(|uplink| uplink_of(queue) == Some(uplink))
 }
 
-/// Leaves the uplink's reason out, since it may name a topic that the caller may not read.
+/// Returns a sentence on an uplink's state and backlog. The reason for the state is left out, since it may
+/// name a topic that the caller may not read.
 fn uplink_sentence(uplink: &UplinkStatus) -> String {
     let UplinkStatus { name, state, waiting_messages, .. } = uplink;
     let hint = if uplink.reason.is_some() { "; gatewayd uplink ls says more" } else { "" };

@@ -14,7 +14,8 @@ use super::listing::Listing;
 use super::topics::{Inspector, Walk};
 
 const GROUPS_MAX: usize = 50;
-/// These three bound the memory of a survey.
+/// The most Shelly notification topics that a survey keeps. This limit and the next two bound a survey's
+/// memory.
 const EVENT_TOPICS_MAX: usize = 1024;
 const SHAPES_MAX: usize = 1024;
 const SHAPE_CHARS_MAX: usize = 64;
@@ -54,7 +55,8 @@ pub fn unstored_topics(config: &SiteConfig, inspector: Inspector) -> Listing<Uns
 
 struct Survey {
     route_names: Vec<String>,
-    /// See [`taken_filters`]. No suggestion overlaps them, as it would store readings twice or feed a rule its own output.
+    /// See [`taken_filters`]. No suggested route overlaps these filters, because such a route would store
+    /// readings twice, or feed a rule its own output.
     taken: Vec<String>,
     /// The shapes of the topics that carry no readings.
     unwanted_shapes: BTreeSet<(String, usize)>,
@@ -172,7 +174,8 @@ impl Survey {
     }
 }
 
-/// The filters of the routes, and of what the gateway publishes itself.
+/// Returns the topic filters that need no new route: those of the existing routes, and those on which the
+/// gateway itself publishes.
 pub(super) fn taken_filters(config: &SiteConfig) -> Vec<String> {
     let mut taken = vec![format!("{DATABASE_TOPICS}+"), "alarms/#".to_owned()];
     taken.extend(config.routes.iter().flat_map(|route| &route.filters).map(|filter| filter.plain.clone()));
@@ -207,7 +210,8 @@ fn is_taken(taken: &[String], topic: &str) -> bool {
     topic.starts_with('$') || taken.iter().any(|filter| matches_text(filter, topic))
 }
 
-/// Whether the survey would count a topic.
+/// Whether a topic's last message looks like a reading that no route stores, so that the survey would count
+/// the topic.
 pub(super) fn is_unstored_reading(taken: &[String], topic: &str, last: &LastMessage) -> bool {
     last.payload_bytes > 0
         && is_unclaimed(taken, topic)

@@ -13,14 +13,16 @@ use crate::problem::ProblemKind;
 pub(super) const SEND_NUMBER: &str =
     "have the device send only the number, with a decimal point and without a unit";
 
-/// A problem for each tile and rule. A broken payload is one problem, however many fields have limits.
+/// Returns a problem for each pair of a tile and a rule that has a lasting misreading. A broken payload is
+/// one problem, however many fields have limits.
 pub(super) fn problems(rules: &Rules, now: Now) -> Vec<Problem> {
     let mut seen = BTreeSet::new();
     let distinct = misreadings(rules, now).filter(|one| seen.insert((one.rule, tile_of(one))));
     distinct.map(|one| misreading_problem(&one)).collect()
 }
 
-/// The name of the kind and the subject of each problem that further such readings would cause.
+/// Returns the problems that would arise if the current misreadings went on, each as the name of its kind and
+/// its subject.
 pub(crate) fn pending_problems(rules: &Rules, now: Now) -> impl Iterator<Item = (String, String)> {
     pending_misreadings(rules, now).map(|one| (kind_of(&one).name().to_owned(), tile_of(&one)))
 }
@@ -67,7 +69,8 @@ const fn kind_of(misreading: &Misreading<'_>) -> ProblemKind {
     }
 }
 
-/// The id names no topic, so the metrics and a user who may not read the series can show it.
+/// Returns the id of the misreading's tile. The id contains no topic, so it can be shown in the metrics, and
+/// to a user who may not read the series.
 fn tile_of(misreading: &Misreading<'_>) -> String {
     tile_id(misreading.collection, misreading.sensor, misreading.is_point.then_some(misreading.field))
 }

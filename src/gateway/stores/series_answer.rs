@@ -33,7 +33,7 @@ pub enum SeriesAnswer {
         first: Wall,
         last: Wall,
     },
-    /// The collection has left out readings of so many messages, because it had them already.
+    /// The collection has skipped the readings of `messages` messages, because they were duplicates.
     Repeated {
         collection: Arc<str>,
         messages: u64,
@@ -84,7 +84,8 @@ impl SeriesAnswer {
     }
 }
 
-/// Reports a message that arrived at this time and was not stored whole. It extends the last answer if it can.
+/// Reports that a message which arrived at `at` was not stored completely. The report is merged into the last
+/// queued answer if possible.
 pub(super) fn report_unstored(answers: &mut VecDeque<SeriesAnswer>, name: Arc<str>, at: Wall) {
     match answers.back_mut() {
         Some(SeriesAnswer::Unstored { collection, first, last }) if *collection == name => {
@@ -94,7 +95,8 @@ pub(super) fn report_unstored(answers: &mut VecDeque<SeriesAnswer>, name: Arc<st
     }
 }
 
-/// Reports a message that repeats a stored reading. It extends the last answer if it can.
+/// Reports a message that repeats a stored reading. The report is merged into the last queued answer if
+/// possible.
 pub(super) fn report_repeat(answers: &mut VecDeque<SeriesAnswer>, name: Arc<str>) {
     match answers.back_mut() {
         Some(SeriesAnswer::Repeated { collection, messages }) if *collection == name => *messages += 1,

@@ -25,7 +25,8 @@ const REFUSALS: [(RefusalKind, Option<&str>); 8] = [
     (RefusalKind::SharedIdentifier, Some("lost its session")),
 ];
 
-/// The refusals that are the verdict of one of the `faulty` devices have their note already.
+/// Adds notes on the refusals and errors of clients. Skips a refusal that is the verdict of one of the
+/// `faulty` devices, because that device already has a note.
 pub(super) fn check(now: Now, ask: &AskGateway<'_>, faulty: &[Device], found: &mut Findings) {
     let answer = ask("/api/v1/client-errors?limit=1000").ok();
     let mut rows: Vec<ClientError> =

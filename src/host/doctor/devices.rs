@@ -7,7 +7,7 @@ use gatewayd_documents::{Device, Devices};
 /// The request for the devices that get a note.
 pub const FAULTY_DEVICES: &str = "/api/v1/devices?verdict=fault&limit=10";
 
-/// Returns the devices that it has described.
+/// Adds a note for each of the first devices that have a fault, and returns those devices.
 pub(super) fn check(examples: Examples, ask: &AskGateway<'_>, found: &mut Findings) -> Vec<Device> {
     let answer = ask(FAULTY_DEVICES).ok().and_then(|answer| serde_json::from_str(&answer.to_string()).ok());
     let Devices { mut devices, faults, counts, .. } = answer.unwrap_or_default();

@@ -65,7 +65,7 @@ pub(super) struct Rows<'o> {
     pub has_exported_times: bool,
     /// A row has named its own topic, or is a point.
     pub has_own_topics: bool,
-    /// A row has named another topic than `--topic`, and keeps its own.
+    /// True once a row has named another topic than `--topic`. Such a row keeps its own topic.
     pub overrides_topic: bool,
     /// Which field holds the time, or in which zone.
     question: Option<String>,

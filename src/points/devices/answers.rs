@@ -21,7 +21,7 @@ use crate::tiles::Entry;
 const SHOWN_MAX: usize = 20;
 const REFUSALS_MAX: usize = 10;
 
-/// A page of the list before its values are known.
+/// A page of the list of devices, before the caller has filled in each device's `value`.
 #[derive(Debug)]
 pub struct DevicePage {
     pub list: Devices,
@@ -29,14 +29,14 @@ pub struct DevicePage {
     pub points: Vec<Option<Arc<Entry>>>,
 }
 
-/// The details of a device before its tiles, stored payloads and uplinks are known.
+/// The details of a device, before the caller has filled in its tiles, stored payloads and uplinks.
 #[derive(Debug)]
 pub struct FoundDevice {
     pub details: DeviceDetails,
     pub points: Vec<Arc<Entry>>,
 }
 
-/// All devices of one moment.
+/// A snapshot of all devices, with their topics and clients.
 struct Site<'a> {
     facts: &'a DeviceFacts<'a>,
     topics: &'a [Topic<'a>],
@@ -49,7 +49,8 @@ impl DeviceFacts<'_> {
         answer(&Site { facts: self, topics: &topics, clients: Clients::new(self, &topics) })
     }
 
-    /// A page of the devices. `verdict` is the name of one, or `fault` for all that are faults.
+    /// Returns a page of the devices. `verdict` selects devices by the name of their verdict, or with `fault`
+    /// all devices that have a fault.
     #[must_use]
     pub fn list(&self, verdict: Option<&str>, selection: &Selection) -> DevicePage {
         self.with_site(|site| {
@@ -107,7 +108,7 @@ impl DeviceFacts<'_> {
         })
     }
 
-    /// For each of these topics, its device if that has a fault.
+    /// Maps each of these topics to its device if the device has a fault, and otherwise to `None`.
     #[must_use]
     pub fn faults_of(&self, topics: &BTreeSet<&str>) -> BTreeMap<String, Option<Device>> {
         self.with_site(|site| {
@@ -125,8 +126,8 @@ impl DeviceFacts<'_> {
     }
 }
 
-/// Adds the devices of the traced topic, with their faults as the first advice. The refused logins of other devices are
-/// taken out.
+/// Adds the devices of the traced topic to `trace`, and puts their faults first in the advice. Removes the
+/// refused logins of other devices from the trace.
 pub fn add_to_trace(facts: &DeviceFacts<'_>, trace: &mut Trace) {
     let filter = trace.topic.clone();
     let is_filter = filter.contains(['+', '#']);
@@ -203,7 +204,7 @@ impl<'a> Site<'a> {
         })
     }
 
-    /// The tiles of a device, with those of single fields. Hidden ones come last.
+    /// Returns the tiles of a device, including the tiles of single fields. Hidden tiles come last.
     fn points(&self, group: Group<'a>) -> impl Iterator<Item = Arc<Entry>> {
         let index = self.facts.index;
         let series = self.facts.readable(group).flat_map(|topic| self.facts.series(topic)).take(SHOWN_MAX);
@@ -231,8 +232,8 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// The details of a name that no device has: a client or user that has published nothing, or a refused client that
-    /// the list leaves out.
+    /// Returns the details for a name that matches no device: a client or user that has published nothing, or
+    /// a refused client that the list of devices leaves out.
     fn stranger(&self, name: &'a str) -> Result<FoundDevice, Refused> {
         let (facts, evidence) = (self.facts, &self.facts.evidence);
         let is_named = |visit: &Visit<'_>| visit.user == Some(name) || visit.client == name;

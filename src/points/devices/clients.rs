@@ -14,9 +14,10 @@ use super::DeviceFacts;
 use super::grouping::{FORGOTTEN_AFTER_MS, Group, Topic};
 use super::verdict::Verdict;
 
-/// While a reload is due, so many refused names that no user has yet are listed.
+/// While a reload is due, up to this many refused user names that are not loaded yet are listed as devices.
 const PENDING_USERS_MAX: usize = 5;
-/// The bounds of the time without a takeover after which a client identifier is no longer shared.
+/// The lower and upper bound of the time without a takeover after which a client identifier no longer counts
+/// as shared.
 const CALM_MS: (i64, i64) = (30_000, 3_600_000);
 
 /// A row of `client errors` that can be the verdict of a device.
@@ -24,7 +25,7 @@ const CALM_MS: (i64, i64) = (30_000, 3_600_000);
 pub(super) struct Refusal<'a> {
     pub verdict: Verdict,
     pub error: &'a ClientError,
-    /// The denied topic. Otherwise it is empty.
+    /// The denied topic for the verdict `topic_denied`. Empty for other verdicts.
     pub topic: &'a str,
 }
 
@@ -58,30 +59,34 @@ impl<'a> Refusal<'a> {
         self.error.last_at_ms.cast_signed()
     }
 
-    /// Twice the mean time between its repeats. Once that has passed without another, the client has stopped.
+    /// Twice the mean time between the repeats of this refusal. If that time passes without a further repeat,
+    /// the client is taken to have stopped.
     fn calm_ms(&self) -> i64 {
         let ClientError { first_at_ms, last_at_ms, count, .. } = self.error;
         let mean_gap_ms = last_at_ms.saturating_sub(*first_at_ms) / count.saturating_sub(1).max(1);
         mean_gap_ms.cast_signed().saturating_mul(2)
     }
 
-    /// Whether the client was turned away before it could publish.
+    /// Whether the client was refused at the handshake, the connection or the login, and so before it could
+    /// publish.
     pub fn is_at_door(&self) -> bool {
         self.verdict <= Verdict::LoginRefused
     }
 }
 
-/// What is known of a client that was turned away: the user that it claimed, or else only its address.
+/// The key under which refused connections are grouped: the user name that the client claimed, its address if
+/// it gave no name, or both.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Door<'a> {
     Login(&'a str),
     Address(&'a str),
-    /// One of the clients that share a login.
+    /// A user name and an address, in this order. The address tells apart the clients that share a login.
     LoginAt(&'a str, &'a str),
 }
 
 impl<'a> Door<'a> {
-    /// All by which a client comes in.
+    /// Returns every key that a client with this user name and address matches: the login, the address, and
+    /// both together.
     fn all(user: Option<&'a str>, address: Option<&'a str>) -> impl Iterator<Item = Self> {
         let at_address = user.zip(address).map(|(user, address)| Self::LoginAt(user, address));
         [user.map(Self::Login), address.map(Self::Address), at_address].into_iter().flatten()
@@ -96,17 +101,18 @@ struct DoorRecord<'a> {
     entered_ms: i64,
 }
 
-/// The client of a device, as far as it is known.
+/// The client that sends a device's messages, as far as it is known.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sender<'a> {
     pub user: Option<&'a str>,
-    /// Empty if it is not known.
+    /// The client identifier. Empty if the identifier is not known.
     pub client: &'a str,
-    /// Its open connection, or else its last one.
+    /// The client's open connection, or else its last connection.
     pub visit: Option<Visit<'a>>,
 }
 
-/// The connections and refusals of one moment.
+/// A snapshot of the connections and refusals, with each refusal assigned to a device where the evidence
+/// allows.
 #[derive(Debug)]
 pub(super) struct Clients<'a> {
     facts: &'a DeviceFacts<'a>,
@@ -116,20 +122,23 @@ pub(super) struct Clients<'a> {
     /// The open connections, by client identifier.
     open: BTreeMap<&'a str, Visit<'a>>,
     doors: BTreeMap<Door<'a>, DoorRecord<'a>>,
-    /// The refusal that is the verdict of a device, by its name. A name without topics is a device only through this.
+    /// The refusal that is a device's verdict, by the device's name. A client that has no topics yet is
+    /// listed as a device only if it has an entry here.
     pub blamed: BTreeMap<&'a str, Refusal<'a>>,
-    /// The users and addresses of the clients in `blamed` that were turned away.
+    /// The user names and addresses of those clients in `blamed` that were refused before or at the login.
     identified: BTreeSet<(Option<&'a str>, &'a str)>,
 }
 
-/// The devices that the clients of the refusals have published for.
+/// An index from the clients that have refusals to the devices for which those clients have published.
 #[derive(Default)]
 struct Publishers<'a> {
-    /// Only the clients of refusals have an entry. Two devices are enough to tell that there are several.
+    /// The devices by user name and client identifier, only for clients that have a refusal. An entry keeps
+    /// at most two devices, which is enough to tell that there are several.
     devices: BTreeMap<PublisherNames<'a>, Vec<Group<'a>>>,
-    /// The same by user and address, for devices that take a new client identifier each time.
+    /// The devices by user name and address, for devices that choose a new client identifier at each
+    /// connection.
     at_address: BTreeMap<(Option<&'a str>, &'a str), Vec<Group<'a>>>,
-    /// The users of refusals that have a device.
+    /// The user names that occur in refusals and have also published for a device.
     users: BTreeSet<&'a str>,
 }
 
@@ -239,7 +248,8 @@ impl<'a> Clients<'a> {
         }
     }
 
-    /// The client that has published a device's last message. After a restart only the device's own login is known.
+    /// Returns the client that published a device's last message. After a restart, and until the device's
+    /// next message, only the user name after which the device is named is known.
     pub fn sender(&self, group: Group<'a>) -> Sender<'a> {
         let publisher = self.facts.newest(group.topics).and_then(|topic| self.facts.publisher(topic));
         let (user, client) = publisher.unwrap_or_else(|| (group.own_login(), ""));
@@ -251,7 +261,8 @@ impl<'a> Clients<'a> {
         group.topics.iter().filter_map(|topic| self.facts.last_ms(topic)).max().unwrap_or(0)
     }
 
-    /// The refusal that keeps a device with topics from connecting, if the evidence is enough to say so.
+    /// Returns the refusal that keeps a known device from connecting. `None` unless there is enough evidence
+    /// that the refused client is this device.
     fn turned_away(&self, group: Group<'a>, sender: Sender<'a>) -> Option<Refusal<'a>> {
         // A person who has published to a topic is not its device.
         let is_person = || sender.user.is_some_and(|user| self.facts.evidence.is_no_device(user));
@@ -289,12 +300,15 @@ impl<'a> Clients<'a> {
         candidates.max_by_key(|refusal| refusal.at_ms()).copied()
     }
 
-    /// Whether a device is overdue, and nobody has come in by its login or address in the second half of its silence.
+    /// Whether a device is overdue, and no client has been connected with its login or address during the
+    /// second half of the device's silence. `entered_ms` is when such a client was last connected.
     fn is_unused(&self, group: Group<'_>, entered_ms: i64) -> bool {
         entered_ms <= self.last_ms(group).midpoint(self.facts.now_ms) && self.facts.is_overdue(group)
     }
 
-    /// Both clients publish between the takeovers, so only a longer calm shows that one has another identifier now.
+    /// Whether two clients still seem to share the device's client identifier. Both clients publish between
+    /// the takeovers, so a message proves nothing. Only a longer time without a takeover shows that the
+    /// conflict is over.
     fn is_still_shared(&self, refusal: &Refusal<'_>, group: Group<'_>, sender: Sender<'_>) -> bool {
         let calm_ms = refusal.calm_ms().clamp(CALM_MS.0, CALM_MS.1);
         let is_connected = sender.visit.is_some_and(|visit| visit.ended_ms.is_none());
@@ -302,7 +316,9 @@ impl<'a> Clients<'a> {
         seen_ms.abs_diff(refusal.at_ms()) <= calm_ms.cast_unsigned()
     }
 
-    /// The login of a client that was turned away, has no topic yet, and has not come in since.
+    /// Returns the user name under which a refused client is listed as a new device. That needs a refusal
+    /// within the last day, a user name that no device has and that is not a person's or a worker's, and no
+    /// successful login of that client since the refusal.
     fn refused_newcomer(&self, refusal: &Refusal<'a>, publishers: &Publishers<'_>) -> Option<&'a str> {
         let user = refusal.user().filter(|user| self.may_be_new_device(refusal, user))?;
         if self.blamed.contains_key(user) {
@@ -329,7 +345,8 @@ impl<'a> Clients<'a> {
             && !refusal.user().is_some_and(|user| self.facts.evidence.is_no_device(user))
     }
 
-    /// The name of the device whose messages a refusal of a logged-in client stops, unless that has ended.
+    /// For a refusal of a logged-in client, such as a denied topic, returns the name of the device whose
+    /// messages are stopped. `None` if the device cannot be identified, or if the fault has ended.
     fn owner(&self, refusal: &Refusal<'a>, publishers: &Publishers<'a>) -> Option<&'a str> {
         let (user, client, topic) = (refusal.user(), refusal.client(), refusal.topic);
         let is_denial = refusal.verdict == Verdict::TopicDenied;
@@ -388,7 +405,8 @@ impl<'a> Clients<'a> {
         name.filter(|_| !is_denial || self.facts.may_read(topic))
     }
 
-    /// The device that has the denied topic, unless the denied client is a stranger to it.
+    /// Returns the device to which the denied topic belongs, together with that topic. `None` if the denied
+    /// client does not seem to be that device.
     fn denied_own_topic(
         &self,
         refusal: &Refusal<'a>,
@@ -409,7 +427,7 @@ impl<'a> Clients<'a> {
         is_own.then_some((group, denied))
     }
 
-    /// The refusals that may be those of a device, the newest first.
+    /// Returns the refusals that may concern the device `name`, the newest first.
     pub fn related(&self, name: &str, sender: Sender<'_>) -> impl Iterator<Item = &Refusal<'a>> {
         let address = sender.visit.map(|visit| visit.address);
         self.refusals.iter().filter(move |refusal| {
@@ -424,12 +442,13 @@ impl<'a> Clients<'a> {
         })
     }
 
-    /// Whether a client that was turned away is the verdict of some device.
+    /// Whether a refused connection with this user name and address is the verdict of some device.
     pub fn is_identified(&self, refusal: &Refusal<'a>) -> bool {
         self.identified.contains(&(refusal.user(), &*refusal.error.address))
     }
 
-    /// Whether a client was turned away without a name, or with one that no user has, and is no device's verdict.
+    /// Whether a client was refused without a user name or with an unknown user name, and belongs to no
+    /// device.
     pub fn is_unidentified(&self, refusal: &Refusal<'a>) -> bool {
         refusal.is_at_door()
             && !self.is_identified(refusal)

@@ -10,22 +10,25 @@ use gatewayd_gateway::{DeviceEvidence, Heard, PublisherNames};
 use super::DeviceFacts;
 use crate::tiles::Entry;
 
-/// A topic without stored readings, or a refused client without a topic, leaves the list after so long without news.
+/// A topic without stored readings leaves the list of devices this long after its last message. So does a
+/// refused client without a topic, this long after its last refusal.
 pub(super) const FORGOTTEN_AFTER_MS: i64 = 86_400_000;
-/// A mistake that a device has made this often is part of its cycle, and no single try.
+/// A mistake that a device has made this many times counts as part of its regular cycle, rather than as a
+/// single attempt.
 const REPEATS_MIN: u64 = 3;
 
-/// A topic of a device. There may be tens of thousands, so it only borrows.
+/// A topic of a device. The struct only borrows its data, because there may be tens of thousands of topics.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Topic<'a> {
     pub device: &'a str,
     pub topic: &'a str,
-    /// With the replaced ones and the summaries, which [`DeviceFacts::series`] leaves out.
+    /// All series of the topic, including the replaced series and the summaries that [`DeviceFacts::series`]
+    /// leaves out.
     all_series: &'a [Arc<Entry>],
     pub heard: Option<Heard<'a>>,
 }
 
-/// The topics that have one name. A client that was refused before its first message has none.
+/// A device's name and its topics. A client that was refused before its first message has no topics.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Group<'a> {
     pub name: &'a str,
@@ -33,7 +36,8 @@ pub(super) struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
-    /// `all` are in the order of [`DeviceFacts::topics`].
+    /// Returns the device `name` with its topics from `all`, or without topics if there is no such device.
+    /// This is a binary search, so `all` must be sorted by device, as [`DeviceFacts::topics`] returns it.
     pub fn named(all: &'a [Topic<'a>], name: &'a str) -> Self {
         let from = &all[all.partition_point(|topic| topic.device < name)..];
         Self { name, topics: &from[..from.partition_point(|topic| topic.device == name)] }
@@ -44,14 +48,16 @@ impl<'a> Group<'a> {
             .map(|topics| Self { name: topics[0].device, topics })
     }
 
-    /// The user that it is named after, if it has topics and is not named after one of them.
+    /// Returns the device's name if that is a user name. `None` if the device has no topics, or is named
+    /// after its topic.
     pub fn own_login(&self) -> Option<&'a str> {
         self.topics.iter().any(|topic| topic.topic != self.name).then_some(self.name)
     }
 }
 
 impl<'a> DeviceFacts<'a> {
-    /// The topics of all devices, by device and then by topic. Those that the caller may not read are among them.
+    /// Returns the topics of all devices, sorted by device and then by topic. This includes topics that the
+    /// caller may not read.
     pub(super) fn topics(&self) -> Vec<Topic<'_>> {
         let stored = self.index.series().chunk_by(|one, other| one.origin.topic == other.origin.topic);
         let mut stored = stored.map(|series| (&*series[0].origin.topic, series)).peekable();
@@ -84,7 +90,9 @@ impl<'a> DeviceFacts<'a> {
         topics
     }
 
-    /// The name of the device that a topic belongs to. A user with a certificate is known only by its messages.
+    /// Returns the name of the device that a topic belongs to: a user name among the topic's levels, or else
+    /// the topic itself. A user with a certificate is not in the password file, and so is recognised only as
+    /// the publisher of `heard`.
     pub(super) fn device_of<'t>(&self, topic: &'t str, heard: Option<Heard<'_>>) -> &'t str {
         let publisher = heard.and_then(Heard::user);
         let levels = || topic.split('/').skip(1);
@@ -107,7 +115,8 @@ impl<'a> DeviceFacts<'a> {
         shared.contains(user)
     }
 
-    /// Stored commands and housekeeping are no readings, unless they have been given a name or limits.
+    /// Whether a topic has stored readings that make it part of a device. Stored commands and housekeeping
+    /// messages do not count, unless they have a name, limits or a no-data alarm.
     fn has_stored_readings(&self, topic: &Topic<'_>) -> bool {
         self.series(topic).any(|entry| {
             entry.caption.name.is_some()
@@ -117,9 +126,10 @@ impl<'a> DeviceFacts<'a> {
         })
     }
 
-    /// Whether a mistake that a device has made `count` times, last at `at_ms`, still stands. A later message ends it,
-    /// unless the device has been making it beside a working topic. Then it stands for `patience_ms`, or else for as
-    /// long as that topic takes to go stale.
+    /// Whether a mistake that a device has made `count` times, most recently at `at_ms`, still counts as its
+    /// fault. A later message from the device normally ends the fault. But if the device has repeated the
+    /// mistake while another of its topics worked, the fault lasts for `patience_ms`, or by default for as
+    /// long as the working topic takes to go stale.
     pub(super) fn still_stands(
         &self,
         group: Group<'_>,
@@ -144,7 +154,8 @@ impl<'a> DeviceFacts<'a> {
                 .is_some_and(|heard| is_recent(heard) && self.evidence.brings_readings(topic.topic, heard))
     }
 
-    /// A device with its own login keeps the unstored topics that it publishes to, such as a misspelt one.
+    /// Assigns each unstored topic, such as a misspelt topic, to the device that published on it, if that
+    /// device has its own login.
     fn join_stray_topics<'t>(&'t self, topics: &mut [Topic<'t>]) {
         let sender = |topic: &Topic<'t>| {
             let is_stray = topic.all_series.is_empty() && topic.device == topic.topic;
@@ -160,7 +171,8 @@ impl<'a> DeviceFacts<'a> {
         }
     }
 
-    /// The series of a topic that stand for a present sensor.
+    /// Returns the series of a topic that stand for a current sensor. Replaced and retired series, summaries
+    /// and Sparkplug births are left out.
     pub(super) fn series<'t>(&self, topic: &Topic<'t>) -> impl Iterator<Item = &'t Arc<Entry>> + use<'t, 'a> {
         let (index, summaries) = (self.index, self.gateway.captions().summaries());
         topic.all_series.iter().filter(move |entry| {
@@ -176,14 +188,15 @@ impl<'a> DeviceFacts<'a> {
         self.evidence.publisher(topic.heard?)
     }
 
-    /// When a topic's last message arrived. Without one in this run, that is the time of its newest reading.
+    /// When a topic's last message arrived. If the topic has had no message since the start, returns the time
+    /// of its newest reading.
     pub(super) fn last_ms(&self, topic: &Topic<'_>) -> Option<i64> {
         let stored =
             || self.series(topic).map(|entry| entry.extent.last).filter(|ms| *ms <= self.now_ms).max();
         topic.heard.map(Heard::at_ms).or_else(stored)
     }
 
-    /// The topic of a device that has had its last message.
+    /// Returns the topic among `topics` that has had the most recent message.
     pub(super) fn newest<'t>(
         &self,
         topics: impl IntoIterator<Item = &'t Topic<'t>>,
@@ -196,7 +209,8 @@ impl<'a> DeviceFacts<'a> {
         group.topics.iter().filter(|topic| self.may_read(topic.topic))
     }
 
-    /// Whether a topic's tiles are all stale. The index may be half a minute old, so a later message overrules it.
+    /// Whether all tiles of a topic are stale. The index may be half a minute old, so a recent message on the
+    /// topic overrules the index.
     pub(super) fn is_stale(&self, topic: &Topic<'_>) -> bool {
         let age_ms = topic.heard.map_or(i64::MAX, |heard| self.now_ms - heard.at_ms());
         self.series(topic).all(|entry| entry.is_stale && age_ms > entry.stale_after_ms(None))

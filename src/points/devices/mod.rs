@@ -31,7 +31,7 @@ pub use answers::{DevicePage, FoundDevice, add_to_trace};
 use sources::Source;
 use verdict::RuleFindings;
 
-/// Who asks about devices.
+/// The caller of a device route, with the rights that decide what the caller may see.
 #[derive(Clone, Copy, Debug)]
 pub struct Asker<'a> {
     pub inspector: &'a Inspector,
@@ -39,7 +39,7 @@ pub struct Asker<'a> {
     pub allowed: Option<&'a Allowed>,
 }
 
-/// All that the verdicts of one moment are made of, for one caller.
+/// A snapshot of all the facts from which verdicts are made, as one caller may see them.
 #[derive(Debug)]
 pub struct DeviceFacts<'a> {
     gateway: &'a Gateway,
@@ -47,10 +47,10 @@ pub struct DeviceFacts<'a> {
     index: &'a Index,
     unreadable: &'a UnreadableTopics,
     allowed: Option<&'a Allowed>,
-    /// By topic.
+    /// The polls and drivers, by the topic on which they publish.
     sources: BTreeMap<String, Source>,
     rules: RuleFindings<'a>,
-    /// See [`Self::is_shared_login`]. Few requests need it.
+    /// The cache of [`Self::is_shared_login`]. It is filled on first use, because few requests need it.
     shared_logins: OnceCell<BTreeSet<String>>,
     now_ms: i64,
 }

@@ -13,7 +13,7 @@ use crate::tiles::Index;
 /// The poll or driver that publishes on a topic.
 #[derive(Debug)]
 pub(super) struct Source {
-    /// Its table in the configuration, such as `poll.meter`.
+    /// The table that configures the poll or driver, such as `poll.meter`.
     pub table: String,
     pub failure: Option<SourceFailure>,
 }
@@ -25,7 +25,8 @@ pub(super) struct SourceFailure {
     pub fix: String,
 }
 
-/// The sources by topic. A driver's own words may name any of its topics, so they are withheld if `is_restricted`.
+/// Returns the polls and drivers by topic. A driver's own error texts may name any of its topics, so these
+/// texts are withheld if `is_restricted` says that the ACL hides topics from the caller.
 pub(super) fn all(
     gateway: &Gateway,
     evidence: &DeviceEvidence<'_>,
@@ -76,8 +77,9 @@ pub(super) fn all(
     sources
 }
 
-/// One failed cycle is common on a serial line, so a unit fails only once its poll has a problem. `outage` says why
-/// the bus is down, which the unit's own error does not.
+/// Returns the failure of a polled unit. One failed cycle is common on a serial line, so a unit counts as
+/// failing only once its poll has a problem. `outage` says why the bus is down, which the unit's own error
+/// does not say.
 fn unit_failure(poll: &PollStatus, unit: &PolledUnit, outage: Option<&str>) -> Option<SourceFailure> {
     let error = unit.error.as_ref().filter(|_| poll.error.is_some())?;
     let error = outage.filter(|_| error.ends_with(" is down")).unwrap_or(error);

@@ -16,10 +16,11 @@ use super::clients::Refusal;
 use super::grouping::{Group, Topic};
 use super::sources::SourceFailure;
 
-/// A probe that fails for one or two readings is no fault.
+/// A fault of a topic becomes a verdict only after this many messages, since a probe may fail for one or two
+/// readings.
 const MISREADINGS_MIN: u64 = 3;
 
-/// In the order of [`Device::VERDICTS`], which is the worst first.
+/// The verdict of a device. The variants are in the order of [`Device::VERDICTS`], the worst first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Verdict {
     HandshakeFailed,
@@ -50,7 +51,7 @@ impl Verdict {
         self < Self::NeverSeen
     }
 
-    /// How far the messages of a device with this verdict get.
+    /// Returns the steps from `connect` to `report`, each with the state that this verdict implies.
     pub fn steps(self) -> Vec<DeviceStep> {
         let [passed, failed, unknown] = ["passed", "failed", "unknown"];
         let states = match self {
@@ -80,8 +81,8 @@ impl Verdict {
 pub(super) struct RuleFindings<'a> {
     silences: BTreeMap<Box<str>, OpenAlarm<'a>>,
     misreadings: BTreeMap<&'a str, Misreading<'a>>,
-    /// The tiles whose limits meet a text such as `20.6 °C`, or no such field. Unlike a misreading, that is known again
-    /// after a restart.
+    /// The tiles whose limits cannot apply, because the value is a text such as `20.6 °C`, or the field is
+    /// missing. Unlike a misreading, this is known again right after a restart.
     unwatched: BTreeMap<&'a str, UnwatchedTile<'a>>,
 }
 
@@ -108,7 +109,7 @@ impl<'a> RuleFindings<'a> {
     }
 }
 
-/// The evidence that decides a verdict. Only the devices that are shown have it put into words.
+/// The evidence that decides a verdict. It is turned into text only for the devices that are shown.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause<'a> {
     Refused(Refusal<'a>),
@@ -116,17 +117,17 @@ pub(super) enum Cause<'a> {
     Undecoded(&'a str, &'a UnreadableTopic),
     Misread(&'a Misreading<'a>),
     Unwatched(&'a UnwatchedTile<'a>),
-    /// No route takes this topic.
+    /// No ingest route stores this topic.
     Unrouted(&'a str),
     /// The collections cannot be written, for this reason.
     StoringFails(&'a str),
     Silent(&'a OpenAlarm<'a>),
     NeverSeen,
     Quiet,
-    /// A route takes this topic, and the index has no series of it.
+    /// A route stores this topic, but the index has no series for the topic yet.
     AwaitsReading(&'a str),
     NotHeardSinceStart,
-    /// The last message on each of its topics has no payload.
+    /// The last message on each of the device's topics has an empty payload.
     Empty,
     Reports,
 }
@@ -148,14 +149,16 @@ impl Cause<'_> {
     }
 }
 
-/// A text such as `[I] wifi connected` only begins like JSON.
+/// Whether a payload is a log line with a leading tag, such as `[I] wifi connected`. Such a line begins like
+/// a JSON array, but must not be reported as broken JSON.
 fn is_log_line(payload: &[u8]) -> bool {
     let after_tag = payload.strip_prefix(b"[").and_then(|rest| rest.split(|byte| *byte == b']').nth(1));
     after_tag.is_some_and(|text| text.starts_with(b" ") || text.starts_with(b"["))
 }
 
 impl DeviceFacts<'_> {
-    /// Judges a device by the topics that the caller may read. `refusal` is the one that its client is blamed for.
+    /// Finds the cause of a device's verdict, from the topics that the caller may read. `refusal` is the
+    /// refusal that has been assigned to the device, if there is any.
     pub(super) fn judge<'t>(&'t self, group: Group<'t>, refusal: Option<Refusal<'t>>) -> Cause<'t> {
         if let Some(refusal) = refusal {
             return Cause::Refused(refusal);
@@ -203,7 +206,9 @@ impl DeviceFacts<'_> {
         }
     }
 
-    /// Why the readings of a topic cannot be fetched or used, if that is so.
+    /// Returns why a topic yields no usable readings: its poll or driver fails, its payloads cannot be
+    /// decoded, or rules and limits cannot use its values. `None` if there is no such fault. A fault in the
+    /// payloads is also ignored once the device has moved on to another topic.
     fn reading_fault<'t>(
         &'t self,
         topic: &Topic<'t>,

@@ -84,7 +84,7 @@ pub(crate) struct Alarms {
     pub table: Table<Watch>,
     pub mutes: Mutes,
     pub survey: Survey,
-    /// The points of the built-in rule whose last values were unreadable.
+    /// The streaks of unreadable values of points. Only the built-in rule for limits has any.
     pub unreadable: Streaks,
     /// The series that owns each alarm topic.
     owners: BTreeMap<Arc<str>, u32>,

@@ -222,8 +222,8 @@ impl Alarms {
         }
     }
 
-    /// Extends or ends the streak of a point's unreadable values. A sound payload without the field does neither, since
-    /// many devices send their fields in separate messages.
+    /// Extends or ends the streak of a point's unreadable values. A valid payload that lacks the field does
+    /// not change a streak of bad values, since many devices send their fields in separate messages.
     fn note_readability(&mut self, step: &Step<'_>, extractor: &Extractor, item: &Item<'_>, has_field: bool) {
         let (sensor, key) = (item.origin, extractor.key.as_str());
         let value = if has_field { extractor.value(item).unwrap_or_default() } else { Value::Missing };

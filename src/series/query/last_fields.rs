@@ -62,7 +62,8 @@ pub struct LastFields {
     /// The time of the reading for [`Self::note_beside`]. A search goes on until there, since that may have the only
     /// value of a field.
     beside_ms: Option<i64>,
-    /// The field `value` is a whole payload of plain text. It is only noted for a series with limits.
+    /// True if the field `value` holds a whole payload of plain text. This is recorded only for a series with
+    /// limits.
     has_bare_text: bool,
 }
 
@@ -88,7 +89,8 @@ impl<'k> SoughtFields<'k> {
         }
     }
 
-    /// Whether the limits of a field cannot be compared with a value. An older number is then shown in its place.
+    /// Whether the field `key` has limits that need a number, and `value` is not usable as a number. The
+    /// field's previous number is then shown instead.
     fn is_unreadable(&self, key: &str, value: &Value) -> bool {
         self.numeric.iter().any(|numeric| numeric == key) && comparable_number(value).is_none()
     }
@@ -217,8 +219,9 @@ impl LastFields {
         Ok(())
     }
 
-    /// A word such as `ERR` in place of a document must not become the main value of a sensor that has a number for its
-    /// limits. A door that sends `open`, and its battery level in between, keeps its word.
+    /// Removes a plain-text payload such as `ERR` from the values of a sensor that has a number for its
+    /// limits, so that the text does not become the sensor's main value. The text stays if the numbers are
+    /// only housekeeping, as with a door that sends `open` and, in between, its battery level.
     fn drop_bare_text(&mut self, sought: &SoughtFields<'_>) {
         let is_measured = |key: &String| !is_housekeeping(key) && self.has_readable(key, sought);
         if self.has_bare_text && !sought.has(DEFAULT_FIELD) && sought.numeric.iter().any(is_measured) {

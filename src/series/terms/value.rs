@@ -122,7 +122,8 @@ pub(crate) fn number_in(text: &str) -> Option<f64> {
     text.trim().parse().ok().filter(|number: &f64| number.is_finite())
 }
 
-/// Whether a text is a word that devices send when they have no value. It says nothing about the type of its field.
+/// Whether a text is a word that devices send when they have no value. Such a word says nothing about the
+/// type of its field.
 pub(crate) fn is_placeholder(text: &str) -> bool {
     const WORDS: [&str; 10] =
         ["", "-", "error", "n/a", "nan", "none", "null", "offline", "unavailable", "unknown"];

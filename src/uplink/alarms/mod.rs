@@ -84,7 +84,7 @@ pub(crate) struct Alarms {
     restate_at: Option<Mono>,
     /// The alarms to be saved differ from those in the saved state.
     has_changed: bool,
-    /// An urgent alarm has entered the spool since the sender last caught up with it.
+    /// True if an urgent alarm has entered the spool since the sender last caught up with the spool.
     pub has_urgent: bool,
 }
 
@@ -404,7 +404,8 @@ fn may_be_parked(parked_topics: &BTreeSet<u32>, topic: &str) -> bool {
     parked_topics.len() >= PARKED_TOPICS_MAX || parked_topics.contains(&crc32fast::hash(topic.as_bytes()))
 }
 
-/// True for an alarm message that is worth extra traffic, which a reminder is not.
+/// True for an alarm message that justifies an early batch or connection. A reminder of an open alarm does
+/// not.
 pub(crate) fn is_urgent_alarm(message: &Message) -> bool {
     AlarmMessage::is_alarm(&message.body) && !is_reminder(message)
 }

@@ -53,7 +53,8 @@ pub trait UplinkControl {
     /// The spools of the bridges that may carry the messages of set-points.
     fn bridge_spools(&self) -> Vec<SpoolIndex>;
 
-    /// Whether the reason of a working uplink may name the topic of a message that the remote broker has discarded.
+    /// Whether the `reason` in a working uplink's status may name the topic of a message that the remote
+    /// broker has discarded.
     fn has_discarded_topic(&self, name: &str) -> bool;
 
     /// A link for a test. It consumes nothing.

@@ -3,7 +3,8 @@
 use crate::Uplinks;
 use crate::terms::{Dial, Ending};
 
-/// These calls of [`Uplinks`] are a trait so that the frozen library does not gain them.
+/// The calls by which the daemon learns how to watch and close an uplink's socket. They are a trait, and not
+/// methods of [`Uplinks`], so that they do not become part of the frozen library.
 pub trait UplinkSockets {
     /// True while a message or a report that was sent on this connection has no answer.
     fn awaits_confirm(&self, dial: Dial) -> bool;

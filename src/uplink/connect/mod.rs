@@ -31,8 +31,8 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 const DENIED_PAUSE: Duration = Duration::from_secs(30);
 /// A connection that had nothing to send resets the back-off if it lasted this long.
 const PROVEN_AFTER: Duration = Duration::from_secs(30);
-/// A pause is at most the time since a connection last worked, divided by this. So a line with brief coverage is tried
-/// often, and a long outage seldom.
+/// The pause before a reconnect is at most the time since a connection last worked, divided by this number.
+/// So the uplink retries often on a line with patchy coverage, and seldom during a long outage.
 const OUTAGE_PER_PAUSE: u32 = 16;
 /// Changes of the network cause at most one attempt in this time.
 const EARLY_RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -80,7 +80,8 @@ pub(crate) struct Connector {
     /// Rounds over all URLs that failed in a row.
     rounds_failed: u32,
     early_retry_not_before: Mono,
-    /// When the last connection that worked has ended. `None` after a refusal, which no coverage cures.
+    /// When the last working connection ended. `None` after a refusal by the remote broker, which quick
+    /// retries would not cure.
     worked_until: Option<Mono>,
 }
 
@@ -385,15 +386,17 @@ impl Connector {
         }
     }
 
-    /// The remote broker's answer ends the connection. During the login that is a refusal, as by a broker that is busy.
-    /// The line works then, so the pauses need not stay short.
+    /// Call this when an answer of the remote broker ends the connection. During the login, such an answer is
+    /// a refusal, for example by a busy broker. The network works in that case, so the pauses between
+    /// attempts need not stay short.
     pub fn note_refusal_if_logging_in(&mut self) {
         if self.connection.as_ref().is_some_and(|connection| !connection.is_ready()) {
             self.worked_until = None;
         }
     }
 
-    /// The back-off with the lower ceiling that applies soon after a working connection.
+    /// Returns `backoff` with its longest pause lowered according to [`OUTAGE_PER_PAUSE`], if a connection
+    /// has worked recently.
     fn shortened(&self, now: Mono, backoff: Backoff) -> Backoff {
         let Some(worked_until) = self.worked_until else { return backoff };
         let ceiling = (now.since(worked_until) / OUTAGE_PER_PAUSE).max(backoff.first);

@@ -43,7 +43,8 @@ pub(crate) struct Shared {
     pub lines: Lines,
     pub random: Random,
     pub outputs: VecDeque<UplinkOutput>,
-    /// The connections that `outputs` closes in another way than the orderly one.
+    /// How to end each connection that `outputs` closes. A connection without an entry ends as
+    /// [`Ending::Orderly`].
     pub endings: BTreeMap<Dial, Ending>,
     pub last_number: u64,
     /// An uplink waits for the body of a status report.

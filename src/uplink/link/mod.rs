@@ -103,7 +103,8 @@ pub trait Link: fmt::Debug {
         false
     }
 
-    /// The gateway has not read the connection until `now`, so the far end's silence counts only from then on.
+    /// Restarts the timer for the remote broker's silence at `now`, because the gateway itself has not been
+    /// reading the connection until then.
     fn reset_silence(&mut self, _now: Mono) {}
 
     /// When [`Link::handle_timeout`] has something to do.

@@ -78,7 +78,8 @@ impl Machine {
     }
 }
 
-/// What the status reports say of a backfill that is about to end. `None` if the backfill has sent nothing.
+/// Returns the range of offsets that status reports list for a backfill that is about to end. `None` if the
+/// backfill has sent nothing.
 fn confirmed_offsets(context: &UplinkContext<'_>, done: &ReplayJob) -> Option<ConfirmedRange> {
     let (first, last) = done.offsets?;
     let of_job = (Wall(done.first_ms.cast_unsigned()), Some(Wall(done.last_ms.cast_unsigned())));

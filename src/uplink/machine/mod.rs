@@ -80,9 +80,10 @@ pub(crate) struct Machine {
     /// The spool's count of dropped messages at the last report; `None` before the first.
     reported_drops: Option<u64>,
     report_not_before: Mono,
-    /// No alarm opens a resting connection before this.
+    /// The earliest time at which an alarm may make the uplink connect before `connect_interval` is over.
     alarm_connect_not_before: Mono,
-    /// No connection is opened while the last one may still deliver messages, which would arrive behind newer ones.
+    /// The time until which the previous connection may still deliver messages. No new connection is opened
+    /// before then, because those messages would arrive after newer messages.
     drain_ends_at: Mono,
     /// How many messages had been confirmed or parked at the last poll.
     pub settled_seen: u64,
@@ -219,7 +220,8 @@ impl Machine {
         self.receiver.disconnected();
     }
 
-    /// Has the socket that is about to be closed aborted, if the next connection will repeat messages that it holds.
+    /// Chooses how to end the connection if it still has unconfirmed messages. The next connection resends
+    /// those messages, so late copies from this connection are unwanted. See [`Ending`] for the choices.
     fn abort_if_unconfirmed(&mut self, context: &mut UplinkContext<'_>) {
         let Some(connection) = self.connector.connection.as_ref().filter(|_| self.sender.has_in_flight())
         else {
@@ -471,7 +473,8 @@ impl Machine {
             .or_else(|| self.report_at(context.config))
     }
 
-    /// From when on a waiting alarm may open a resting connection. `None` if no alarm waits for that.
+    /// Returns the earliest time at which a waiting alarm may make the uplink connect before
+    /// `connect_interval` is over. `None` if no alarm needs that.
     fn alarm_connect_at(&mut self, context: &mut UplinkContext<'_>) -> Option<Mono> {
         if !context.config.options.connect_for_alarms {
             return None;

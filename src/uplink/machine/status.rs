@@ -294,7 +294,8 @@ impl Machine {
         )
     }
 
-    /// True when the uplink has logged in again, but has yet to show that messages get through.
+    /// True if the uplink has logged in again after a connection ended with unconfirmed messages, and no
+    /// message has been confirmed since.
     fn stays_unconfirmed(&self, state: State) -> bool {
         state == State::Running && self.sender.unconfirmed.is_some()
     }

@@ -26,7 +26,8 @@ pub(super) enum Progress {
 }
 
 impl Progress {
-    /// The answer for the lines that have been published.
+    /// The answer to the remote broker for the lines of the batch that have been published so far. `None`
+    /// while the batch is still being unpacked.
     pub const fn answer(&self) -> Option<&Handled> {
         match self {
             Self::Unpacking(_) => None,

@@ -42,7 +42,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Publishes the far end's messages in the local broker, and answers them in order.
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
-    /// When a message was last answered on this connection.
+    /// When the uplink last acknowledged or rejected an inbound message on this connection.
     pub answered_at: Option<Mono>,
     /// The number of received messages, by the name of their result.
     pub tally: BTreeMap<&'static str, u64>,
@@ -175,8 +175,8 @@ impl Receiver {
         !self.waiting.is_empty() && self.retry_at.is_none() && !is_held_back()
     }
 
-    /// True while the answer to the last published message waits for a write. A route with an interval needs none, so its
-    /// readings go on during an outage of the flash.
+    /// True while the acknowledgement of the last published message waits for a write to flash. A route whose
+    /// `durability` is an interval needs no such write, so its readings keep flowing while the flash fails.
     fn awaits_flash(&self, broker: &Broker) -> bool {
         let of_batch = self.batch.as_ref().and_then(Progress::answer);
         let mut answers = self.owed.back().map(|(_, handled)| handled).into_iter().chain(of_batch);

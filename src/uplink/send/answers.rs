@@ -288,7 +288,8 @@ impl Sender {
         self.give_back(context, staged.into(), Settlement::Release);
     }
 
-    /// An alarm that goes back to the spool may open a resting connection again.
+    /// Sets `has_urgent` if a parcel that goes back to the spool contains an urgent alarm, so that the alarm
+    /// can cause another early connection.
     fn note_returned(&mut self, parcel: &Parcel) {
         self.alarms.has_urgent |=
             parcel.items.iter().any(|item| item.is_alarm && is_urgent_alarm(&item.held.message));

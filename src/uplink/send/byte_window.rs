@@ -8,22 +8,27 @@ use gatewayd_base::time::Mono;
 
 use super::line_window::BULK_TIME;
 
-/// This much is always allowed. It takes four seconds at 64 kbit/s, and holds the default `in_flight` of small readings.
+/// The smallest limit. This many bytes take four seconds at 64 kbit/s, and are enough for the default
+/// `in_flight` of small readings.
 const BYTES_MIN: usize = 32 * 1024;
-/// A confirm shows a queue when it takes this much longer than the quickest. A broker's syncs vary by less.
+/// If a confirm takes this much longer than the quickest confirm, data is taken to be piling up on the
+/// network path, and the limit shrinks. The time that a remote broker needs for a disk sync varies by less
+/// than this.
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// The limit of one connection.
+/// The limit on the unanswered payload bytes of one connection.
 #[derive(Debug, Default)]
 pub(super) struct ByteWindow {
     unanswered: usize,
-    /// The highest value of `unanswered`. The limit grows only as far as it was put to the test.
+    /// The highest value that `unanswered` has had. The limit normally grows to at most twice this value,
+    /// because a larger limit would be untested.
     peak: usize,
-    /// [`BYTES_MIN`] applies while this is less.
+    /// The current limit in bytes. If this is below [`BYTES_MIN`], that minimum applies instead.
     limit: usize,
-    /// When the latest answer began, and the bytes that it has confirmed. An answer is the confirms within [`BULK_TIME`].
+    /// When the latest group of confirms began, and how many bytes the group has confirmed. A group is the
+    /// confirms that arrive within [`BULK_TIME`].
     answer: Option<(Mono, usize)>,
-    /// A confirm has shown a queue.
+    /// True once a confirm has been late by more than [`QUEUE_TIME_MAX`].
     has_queued: bool,
 }
 
@@ -41,7 +46,8 @@ impl ByteWindow {
         self.unanswered -= bytes;
     }
 
-    /// Counts a confirm that has taken `queue_time` longer than the quickest one.
+    /// Adjusts the limit for the confirm of `bytes`, which has taken `queue_time` longer than the quickest
+    /// confirm.
     pub fn confirmed(&mut self, now: Mono, bytes: usize, queue_time: Duration) {
         let limit = self.limit.max(BYTES_MIN);
         if queue_time > QUEUE_TIME_MAX {

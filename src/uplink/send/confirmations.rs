@@ -11,7 +11,7 @@ use gatewayd_documents::{ConfirmedMessages, ConfirmedRange};
 use crate::context::parcel::Parcel;
 use crate::context::{Context, UplinkContext};
 
-/// The most ranges of serial numbers in a report, and the most backfills.
+/// The most ranges of serial numbers in a report. The next constant limits the backfills in the same way.
 const SERIAL_RANGES_MAX: usize = 16;
 const BACKFILLS_MAX: usize = 4;
 /// After a report, this many ranges are kept for the next reports, in case the remote broker loses that report.
@@ -21,15 +21,17 @@ const BACKFILLS_KEPT: usize = 1;
 /// The confirmed messages of one uplink. They are counted only while the uplink has the key `report`.
 #[derive(Debug, Default)]
 pub(crate) struct Confirmations {
-    /// The number of the memo.
+    /// The number of the memo in which these counts are saved.
     memo: u64,
     /// See [`ConfirmedMessages::total`].
     total: u64,
     serials: Ranges<SERIAL_RANGES_MAX>,
     backfills: Ranges<BACKFILLS_MAX>,
-    /// `total` already shows that counting has paused.
+    /// True if `total` has already been raised by one, to show that messages were sent without the key
+    /// `report`.
     is_pause_noted: bool,
-    /// The last report had `until_ms`. A consumer can place no range in time without that, and skips the report.
+    /// True if the last report had `until_ms`. Without that field, a consumer cannot tell when the ranges
+    /// were sent, and so skips the report.
     was_report_usable: bool,
     first_batch: u64,
     has_started_untrusted: bool,
@@ -42,8 +44,9 @@ struct Ranges<const MAX: usize>(Vec<Range>);
 #[derive(Debug)]
 struct Range {
     confirmed: ConfirmedRange,
-    /// The range began on this connection, and after the last report. Only such ranges are joined across a gap: the gap
-    /// then has no message that arrived without its confirmation, which would hide an absent message from a count.
+    /// True if the range began on this connection, and after the last report. Only such ranges may be merged
+    /// across a gap. Any other gap might contain a message that arrived without being confirmed, and that
+    /// extra message would hide a missing message from the consumer's count.
     is_joinable: bool,
 }
 
@@ -67,7 +70,8 @@ impl<const MAX: usize> Ranges<MAX> {
         self.keep_bound();
     }
 
-    /// False if the same range is listed already.
+    /// Inserts a range in order. Returns false, and changes nothing, if a range with the same bounds is
+    /// listed already.
     fn add(&mut self, confirmed: ConfirmedRange) -> bool {
         let bounds = |range: &ConfirmedRange| (range.first, range.last);
         let Err(at) = self.0.binary_search_by_key(&bounds(&confirmed), |range| bounds(&range.confirmed))
@@ -79,7 +83,8 @@ impl<const MAX: usize> Ranges<MAX> {
         true
     }
 
-    /// Joins the nearest two ranges that allow it, or else forgets the lowest range.
+    /// Keeps the list within `MAX` ranges: merges the two closest ranges that may be merged, or else forgets
+    /// the lowest range.
     fn keep_bound(&mut self) {
         if self.0.len() <= MAX {
             return;
@@ -180,7 +185,8 @@ impl Confirmations {
         context.broker.put_memo(context.now, self.memo, None);
     }
 
-    /// Counts the messages of a confirmed parcel. Replayed readings have no serial number: a backfill counts its own.
+    /// Counts the messages of a confirmed parcel. Replayed readings are skipped, because they have no serial
+    /// number. [`Self::backfilled`] counts the readings of a backfill.
     pub fn confirmed(&mut self, context: &mut UplinkContext<'_>, parcel: &Parcel) {
         if context.config.report.is_none() {
             if !std::mem::replace(&mut self.is_pause_noted, true) {
@@ -197,8 +203,8 @@ impl Confirmations {
         self.save(context.broker, &context.config.name);
     }
 
-    /// Counts the readings of a backfill that has ended. Their confirmations cannot be counted, since a backfill may
-    /// send a reading twice.
+    /// Counts the readings of a backfill that has ended. The readings are not counted confirm by confirm,
+    /// since a backfill may send a reading twice.
     pub fn backfilled(&mut self, context: &mut UplinkContext<'_>, offsets: ConfirmedRange) {
         let readings = offsets.messages;
         if context.config.report.is_some() && self.backfills.add(offsets) {
@@ -207,12 +213,14 @@ impl Confirmations {
         }
     }
 
-    /// The connection has ended, so the messages in flight may have arrived without a confirmation.
+    /// Stops merging the existing ranges across gaps. The connection has ended, so the messages in flight may
+    /// have arrived without a confirmation.
     pub fn disconnected(&mut self) {
         self.serials.end_joining();
     }
 
-    /// Makes this part of a status report. `until_ms` is that of the same report.
+    /// Returns the member `confirmed` of a status report. `until_ms` is the field of that name in the same
+    /// report.
     pub fn report(&mut self, context: &UplinkContext<'_>, until_ms: Option<u64>) -> ConfirmedMessages {
         self.was_report_usable = until_ms.is_some();
         if self.was_report_usable {
@@ -238,7 +246,8 @@ impl Confirmations {
         }
     }
 
-    /// The remote broker has confirmed the last report, so later reports can be shorter.
+    /// Forgets all but the newest ranges once the remote broker has confirmed a usable report, so that later
+    /// reports are shorter.
     pub fn report_confirmed(&mut self) {
         if self.was_report_usable {
             self.serials.keep_highest(SERIAL_RANGES_KEPT);
@@ -276,7 +285,8 @@ mod tests {
 
     use super::*;
 
-    /// Serial numbers in three lanes, of which some are skipped.
+    /// Adds serial numbers from three interleaved lanes to `ranges`, and skips one number in `skip_one_in` at
+    /// random. Returns the added numbers.
     fn confirm_some(ranges: &mut Ranges<8>, random: &mut Random, skip_one_in: u64) -> BTreeSet<u64> {
         let (mut lanes, mut confirmed) = ([0..100, 100..200, 200..300], BTreeSet::new());
         for _ in 0..400 {

@@ -11,11 +11,12 @@ use crate::alarms::is_urgent_alarm;
 use crate::context::UplinkContext;
 use crate::context::parcel::{Item, Parcel, find_key};
 
-/// Alarms may end the wait of this many batches in a row.
+/// This many batches in a row may be sent early because they contain an alarm.
 const EARLY_BATCHES_MAX: u32 = 12;
 /// The time after which one more early batch is allowed.
 const EARLY_BATCH_INTERVAL: Duration = Duration::from_mins(5);
-/// Lingering messages leave when they reach this size. A larger write saves no more overhead, and no alarm could pass it.
+/// Lingering messages are sent once they reach this size. A larger write would save no more overhead, and
+/// would delay an alarm behind it.
 const LINGERING_BYTES_MAX: u64 = 32 * 1024;
 
 /// A token bucket for the batches that alarms send early, so that a flapping contact does not undo the saving.
@@ -26,7 +27,8 @@ pub(super) struct EarlyBatches {
 }
 
 impl EarlyBatches {
-    /// Returns when a batch with an alarm leaves. Takes a token if that is before `due_at`, its ordinary time.
+    /// Returns when to send a batch that contains an alarm. Takes a token if that is before `due_at`, the
+    /// batch's ordinary time.
     fn advance(&mut self, now: Mono, due_at: Mono) -> Mono {
         let allowed_at =
             now + self.full_at.since(now).saturating_sub(EARLY_BATCH_INTERVAL * (EARLY_BATCHES_MAX - 1));
@@ -98,7 +100,8 @@ impl Sender {
         self.stage_lingering();
     }
 
-    /// Keeps a single message for the rest of its `linger`. One that must not wait takes the earlier ones along.
+    /// Holds back a single message until its `linger` is over. A message that must not wait, such as an
+    /// alarm, is staged at once, together with the messages that linger before it.
     fn linger(&mut self, context: &UplinkContext<'_>, parcel: Parcel) {
         let item = parcel.first();
         // The time in the spool counts, so a backlog does not wait. Neither does a message from before a step of the clock.

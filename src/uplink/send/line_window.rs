@@ -13,7 +13,8 @@ use gatewayd_config::uplink::Uplink;
 use super::byte_window::ByteWindow;
 use crate::context::parcel::Parcel;
 
-/// So many messages or batches are always allowed. The default of `in_flight` is no more.
+/// This many messages or batches in flight are always allowed. The default of `in_flight` does not exceed
+/// this number.
 const MESSAGES_MIN: usize = 200;
 const BATCHES_MIN: usize = 16;
 /// The time for which a message may queue in front of the line.
@@ -31,8 +32,8 @@ pub(super) struct LineWindow {
     bytes: ByteWindow,
     /// The mean would include the time in the queue.
     shortest_round_trip: Option<Duration>,
-    /// The shortest round trip since the window was last empty. Unlike the shortest of all, it follows a line that gets
-    /// slower.
+    /// The shortest round trip since the window was last empty. Unlike the shortest round trip of the whole
+    /// connection, this value rises when the line gets slower.
     unqueued_round_trip: Option<Duration>,
     last_confirm_at: Mono,
     /// The time of that confirm on a clock that skips long silences.

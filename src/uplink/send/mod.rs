@@ -117,7 +117,7 @@ struct Unsynced {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Sender {
     pub tally: Tally,
-    /// When the parcel was sent that was confirmed last.
+    /// When the most recently confirmed parcel was sent.
     pub confirmed_sent_at: Mono,
     pub confirmations: Confirmations,
     pub throttle: Option<Throttle>,
@@ -168,7 +168,8 @@ pub(crate) struct Sender {
     /// answered. Each connection begins with one parcel, and each confirm doubles their number.
     singles_left: usize,
     search_doublings: u32,
-    /// Why a connection has ended with unconfirmed messages, until a message is confirmed or none waits.
+    /// The reason why a connection ended with unconfirmed messages. It is cleared once a message is
+    /// confirmed, or no message waits.
     pub unconfirmed: Option<Reason>,
     cuts: Cuts,
     failures: Failures,

@@ -86,20 +86,24 @@ pub(crate) fn never_expires(config: &Uplink) -> bool {
     config.downlink.as_ref().is_some_and(|downlink| downlink.expire == NEVER_EXPIRES)
 }
 
-/// How the driver ends a socket after it has sent the last bytes.
+/// How the daemon ends a socket after it has sent the last bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Ending {
     /// The kernel goes on delivering what the socket holds.
     #[default]
     Orderly,
-    /// The socket is reset. The next connection repeats its messages, and late copies would arrive behind newer ones.
+    /// The socket is reset. The next connection resends the unconfirmed messages, so late copies from this
+    /// socket would arrive after newer messages.
     Abort,
-    /// As `Abort`, but acknowledgements of commands may wait behind the messages, and get time to arrive.
+    /// Like `Abort`, but the socket first gets up to [`DRAIN_TIMEOUT`] to send its data, because
+    /// acknowledgements of commands may be waiting behind the messages.
     DrainAndAbort,
-    /// As `DrainAndAbort`, but the kernel then goes on delivering. No alarm is among the messages, so a late copy does
-    /// less harm than a command that comes twice.
+    /// Like `DrainAndAbort`, but the socket is then closed normally, so the kernel goes on delivering. This
+    /// is used if no alarm is unconfirmed: a late copy of a message then does less harm than a command that
+    /// comes twice.
     DrainAndClose,
 }
 
-/// The time for which a connection drains before it ends. A slow line holds a few seconds of messages.
+/// The longest time that a closing connection gets to send its remaining data. A slow line may have a few
+/// seconds of messages queued.
 pub const DRAIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(8);

@@ -47,8 +47,8 @@ impl LossSpans {
         }
     }
 
-    /// Ends the backfill of `messages` dropped messages. If it is proven, returns the shares to settle, and the number of
-    /// messages that it has made up for.
+    /// Ends the backfill of `messages` dropped messages. If the backfill is proven complete, returns the
+    /// shares of the loss receipts to settle, and the number of messages that the backfill has replaced.
     pub(crate) fn finish_backfill(
         &mut self,
         messages: u64,
@@ -93,7 +93,7 @@ impl LossSpans {
         }
     }
 
-    /// The spans that a backfill can still prove.
+    /// The spans whose dropped messages a backfill can still provably replace.
     fn provable(&self) -> impl Iterator<Item = &LossSpan> {
         let has_backfill = self.account.doubts.has_backfill() && !self.account.is_suspended;
         let is_provable =
@@ -111,8 +111,8 @@ impl LossSpans {
         self.provable().map(LossSpan::undoubted).fold(0, u64::saturating_add)
     }
 
-    /// The dropped messages that a backfill has still to send, whether or not it can prove them, and those that it has
-    /// failed to prove and nobody has acknowledged.
+    /// The number of dropped messages that a backfill has still to send, provably or not, plus those whose
+    /// backfill could not be proven complete and whose loss nobody has acknowledged.
     pub(super) fn unsettled(&self) -> u64 {
         if !self.account.doubts.has_backfill() {
             return 0;
@@ -121,7 +121,8 @@ impl LossSpans {
         spans.map(|span| span.messages).fold(self.account.unproven, u64::saturating_add)
     }
 
-    /// Forgets what only waiting and owed messages need. True if the record must be written.
+    /// Forgets the bookkeeping that is needed only while messages wait in the spool or for a backfill.
+    /// Returns true if the account's record must be written.
     pub(crate) fn note_empty_spool(&mut self) -> bool {
         if self.to_backfill() == 0 {
             self.account.doubts.repeats.clear();

@@ -78,7 +78,8 @@ const MINOR_LOSSES: &str =
 minor_losses = \"warning\"
 ";
 
-/// The files of one uplink. The password and the CA come with the TOML string by which the drop-in names them.
+/// The files of one uplink. `password` and `ca` each hold a path, and the TOML string by which the drop-in
+/// refers to that path.
 struct UplinkFiles {
     drop_in: PathBuf,
     password: (PathBuf, String),
@@ -95,7 +96,8 @@ impl UplinkFiles {
         Ok(Self { is_written: change.has_written(&drop_in)?, drop_in, password, ca })
     }
 
-    /// Whether an earlier run has written this password or CA. A file that the drop-in does not name is a person's.
+    /// Whether an earlier run has written this password file or CA file. A file to which the drop-in does not
+    /// refer counts as hand-written.
     fn owns(&self, change: &Change<'_>, (path, _): &(PathBuf, String)) -> Result<bool, Failure> {
         let text = change.files.text(&self.drop_in)?.filter(|_| self.is_written).unwrap_or_default();
         Ok(text.contains(&format!("/{}\"", path.file_name().unwrap_or_default().display())))
@@ -107,7 +109,7 @@ fn checked_name(given: Given<'_>) -> Result<String, Failure> {
     NAME.1(&name).map_err(|why| Failure(Exit::Usage, format!("{name:?} {why}")))
 }
 
-/// Where a file has a table for an uplink or a bridge of this name.
+/// Returns where the configuration already declares an uplink or a bridge of this name, if it does.
 fn place_of_table(change: &Change<'_>, name: &str) -> Option<String> {
     ["uplink", "bridge"].into_iter().find_map(|section| change.place_of(&key_path(&[section, name])))
 }
@@ -186,8 +188,8 @@ fn read_ca(file: &Path, io: &Io<'_>) -> Result<Vec<u8>, Failure> {
     Err(Failure(Exit::Usage, format!("--ca: {} {why}", file.display())))
 }
 
-/// Plans the password or the CA. Without new `content`, the file of an earlier run stays only if `keeps_old`.
-/// Returns whether the uplink has the file afterwards.
+/// Plans the password file or the CA file. Without new `content`, the file of an earlier run is removed,
+/// unless `keeps_old` is set. Returns whether the uplink has the file afterwards.
 fn plan_file(
     change: &mut Change<'_>,
     files: &UplinkFiles,
@@ -215,7 +217,8 @@ fn plan_file(
     Ok(has_file)
 }
 
-/// `minor_losses` also applies to earlier drops, so it must not silence a loss that nobody has acknowledged.
+/// Plans a drop-in that sets `health.minor_losses = "warning"`, unless that key is set already. The key also
+/// applies to earlier drops, so this only adds a note if there may be losses that nobody has acknowledged.
 fn plan_minor_losses(change: &mut Change<'_>) -> Result<(), Failure> {
     let file = change.drop_in("losses");
     if change.place_of("health.minor_losses").is_some() || file.symlink_metadata().is_ok() {
@@ -235,7 +238,8 @@ fn plan_minor_losses(change: &mut Change<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Has the gateway run `uplink test --saved`, so that the test has the gateway's own rights and view of the network.
+/// Asks the gateway to run `uplink test --saved`, so that the test has the gateway's own rights and view of
+/// the network.
 fn test(change: &Change<'_>, uplink: &NewUplink, io: &mut Io<'_>) -> Result<(), Failure> {
     let route = Route::of(Operation::Uplink(Test));
     let parameters = [("saved", true.to_string()), ("send", uplink.can_send_test().to_string())];
@@ -268,7 +272,8 @@ fn test(change: &Change<'_>, uplink: &NewUplink, io: &mut Io<'_>) -> Result<(), 
     .into())
 }
 
-/// Says what the remote side must bind or subscribe to. The test cannot show that for batches and reports.
+/// Returns lines that tell the user what to bind or subscribe to at the remote broker. The test cannot check
+/// that for batches and reports.
 fn consumer_instructions(change: &Change<'_>, uplink: &NewUplink) -> Vec<String> {
     let needed = if uplink.is_mqtt() {
         let gateway_id = change.status.as_ref().map_or("+", |status| &status.id);
@@ -353,7 +358,7 @@ pub(crate) fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Resu
     print_lines(&[line], io)
 }
 
-/// Empties the spool and the queue of parked messages. Returns the number of messages.
+/// Purges the uplink's spool and its queue of parked messages. Returns the number of purged messages.
 fn purge(change: &Change<'_>, name: &str) -> Result<usize, Failure> {
     let (spool, parked) = (format!("amq.uplink.{name}/"), format!("{name}.unroutable"));
     let mut count = 0;

@@ -7,7 +7,7 @@ use gatewayd_base::message::swap_separators;
 use gatewayd_base::text::shell_word;
 use gatewayd_documents::UplinkTestStep;
 
-/// What RabbitMQ lacks. A new server that lacks one of these also lacks those below it.
+/// What RabbitMQ lacks for the uplink. A new server that lacks one of these also lacks the later variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Missing {
     VirtualHost,
@@ -35,7 +35,8 @@ impl Missing {
     }
 }
 
-/// Shell commands for the server, which add what is `missing` and all that a new server needs after that.
+/// Returns shell commands for the RabbitMQ server. They add what is `missing`, and everything else that a new
+/// server needs after that.
 pub(super) fn commands(uplink: &NewUplink, missing: Missing) -> String {
     let virtual_host = if uplink.url.path.is_empty() { "/" } else { &uplink.url.path };
     let user = shell_word(uplink.url.user.as_deref().unwrap_or("guest"));
@@ -86,8 +87,9 @@ fn key_pattern(uplink: &NewUplink) -> String {
     format!("^({})$", binding_keys(uplink).iter().map(of_key).collect::<Vec<_>>().join("|"))
 }
 
-/// A quorum queue is on disk before RabbitMQ confirms a message. By default, RabbitMQ 4 would drop a message after 20
-/// attempts to deliver it.
+/// Returns RabbitMQ definitions for the queue `readings` and its bindings. The queue is a quorum queue, so a
+/// message is on disk before RabbitMQ confirms it. The delivery limit is raised, because RabbitMQ 4 would
+/// otherwise drop a message after 20 attempts to deliver it.
 fn definitions(uplink: &NewUplink, virtual_host: &str) -> String {
     let arguments = json!({"x-queue-type": "quorum", "x-delivery-limit": 1_000_000_000});
     let queue = json!({

@@ -25,7 +25,8 @@ pub(super) struct NewUplink {
 }
 
 impl NewUplink {
-    /// Checks the arguments. No message repeats the URL, because a malformed URL may hold a password anywhere.
+    /// Checks the arguments. No error message quotes the URL, because a malformed URL may hold a password
+    /// anywhere.
     pub fn new(given: Given<'_>, filters: Vec<String>) -> Result<Self, String> {
         let uplink = Self {
             name: given.word("NAME"),
@@ -106,8 +107,8 @@ impl NewUplink {
         !self.is_mqtt() && !self.url.is_azure()
     }
 
-    /// Whether the test message would take the way of the uplink's own messages. The test message is never a batch, and
-    /// gets its topic from a filter with a wildcard.
+    /// Whether a test message would be routed like the uplink's real messages. That needs an uplink without
+    /// batches, and a filter with a wildcard from which the test topic is made.
     pub fn can_send_test(&self) -> bool {
         !self.is_metered && self.filters.iter().any(|filter| filter.contains(['+', '#']))
     }
@@ -132,7 +133,8 @@ impl NewUplink {
         format!("uplink-{}", self.name)
     }
 
-    /// The uplink's tables. `password_file` and `ca_file` are TOML strings.
+    /// Returns the TOML text of the uplink's tables. `password_file` and `ca_file` are already quoted as TOML
+    /// strings.
     pub fn text(&self, password_file: Option<&String>, ca_file: Option<&String>) -> String {
         let Self { name, protocol, is_metered, report, is_insecure, .. } = self;
         let tls_table = self.tls_table();
@@ -199,7 +201,8 @@ impl NewUplink {
         lines.join("\n") + "\n"
     }
 
-    /// The user has a key of its own, so that a later file can change `url` alone.
+    /// Returns the URL without the user name. The user name goes into the key `user`, so that a later file
+    /// can change `url` alone.
     fn url_without_user(&self) -> String {
         let Url { scheme, path, .. } = &self.url;
         let host = self.url.host_header();

@@ -24,9 +24,11 @@ fn client_of(queue: &str) -> Option<&str> {
     rest.strip_suffix("qos0").or_else(|| rest.strip_suffix("qos1"))
 }
 
-/// Removes the sessions' queues and bindings, because a session has its own queue here and nobody would read these.
+/// Removes the queues and bindings of MQTT sessions. In gatewayd a session has its own queue, so nobody would
+/// read the imported queues.
 ///
-/// Returns the exchanges other than `amq.topic` to which the sessions were bound, which shows `mqtt.exchange`.
+/// Returns the exchanges other than `amq.topic` to which the sessions were bound. These reveal RabbitMQ's
+/// setting `mqtt.exchange`.
 pub(super) fn leave_out_sessions(definitions: &mut Definitions, draft: &mut Draft) -> BTreeSet<String> {
     let sessions: Vec<_> =
         definitions.queues.extract_if(.., |queue| client_of(&queue.name).is_some()).collect();
@@ -56,9 +58,11 @@ pub(super) fn leave_out_sessions(definitions: &mut Definitions, draft: &mut Draf
     sources.filter(|source| !source.is_empty() && source != SHARED_EXCHANGE).collect_tree()
 }
 
-/// Says what the operator must do so that MQTT devices work as before. `exchanges` is from [`leave_out_sessions`].
+/// Adds remarks on what the operator must do so that MQTT devices work as before. `exchanges` is the result
+/// of [`leave_out_sessions`].
 ///
-/// The bindings are printed and not written, because they let users reach queues and topics that they could not.
+/// The bindings are only suggested, and not written, because they would let users reach queues and topics
+/// that those users could not reach before.
 pub(super) fn remark(exchanges: &BTreeSet<String>, draft: &mut Draft) {
     let binding = |source: &str| format!("`{{ exchange = {}, key = \"#\" }}`", quoted(source));
     let table = |name: &str| format!("[{}]", key_path(&["exchange", name]));

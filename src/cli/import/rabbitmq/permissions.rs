@@ -195,7 +195,8 @@ impl<'a> Grant<'a> {
         }
     }
 
-    /// The filters for one side of the user's topic permission on `exchange`. Without one, every topic is allowed.
+    /// Returns the topic filters for the read or the write `side` of the user's topic permission on
+    /// `exchange`. A user without a topic permission may use every topic.
     fn filters(
         &self,
         exchange: &str,

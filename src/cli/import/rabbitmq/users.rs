@@ -23,7 +23,8 @@ pub(super) fn leave_out_guest(definitions: &mut Definitions, draft: &mut Draft) 
     definitions.permissions.retain(|permission| permission.user != GUEST);
 }
 
-/// `mqtt_exchanges` are those that MQTT devices used in place of `amq.topic`.
+/// Converts RabbitMQ's users and their permissions. `mqtt_exchanges` are the exchanges that MQTT devices used
+/// in place of `amq.topic`.
 pub(super) fn convert(
     definitions: &Definitions,
     mqtt_exchanges: &BTreeSet<String>,

@@ -84,7 +84,8 @@ pub(super) fn fit(report: &mut SiteReport) -> String {
     }
 }
 
-/// Removes the oldest range, if there is any. A consumer that has not seen the range notices that by the total.
+/// Removes the oldest confirmed range, if there is any. A consumer that has never seen the range can tell
+/// from `total` that a range is missing.
 fn remove_range(confirmed: &mut ConfirmedMessages) -> Option<ConfirmedRange> {
     let ranges = if confirmed.serials.is_empty() { &mut confirmed.backfills } else { &mut confirmed.serials };
     (!ranges.is_empty()).then(|| ranges.remove(0))

@@ -113,12 +113,15 @@ impl Service for Workers {
 }
 
 impl Workers {
-    /// The user of the waiting request with this consumer handle.
+    /// Returns the user of the waiting HTTP request for messages (a *take*) that has this consumer handle.
+    /// The outer `None` means that there is no such request, and the inner `None` that the request has no
+    /// user.
     pub(crate) fn take_user(&self, handle: u64) -> Option<&Option<String>> {
         self.takes.get(&handle).map(|take| &take.user)
     }
 
-    /// The user who holds the delivery with this tag.
+    /// Returns the user of the HTTP worker that holds the delivery with this tag. The outer `None` means that
+    /// there is no such delivery, and the inner `None` that the worker has no user.
     pub(crate) fn lease_user(&self, tag: u64) -> Option<&Option<String>> {
         self.leases.get(&tag).map(|lease| &lease.user)
     }

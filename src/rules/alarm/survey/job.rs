@@ -86,7 +86,7 @@ pub(super) struct SurveyedPoint {
     pub is_comparable: bool,
     /// A later reading has had no such value.
     pub is_left_out: bool,
-    /// Its last value is a text that its limits cannot be compared with.
+    /// The point's last value is a text that its limits cannot be compared with.
     pub is_text: bool,
     /// Its last valid value, if that is beyond its limits.
     pub beyond: Option<StoredReading>,

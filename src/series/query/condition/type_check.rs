@@ -196,10 +196,12 @@ impl TypeCheck {
         parts.retain(|part| part.failing_field().is_none_or(|field| !uses[field].is_evaluated));
     }
 
-    /// Checks one reading by itself, on a check that has [observed](Self::observe) none. Calls `each` with `None` for
-    /// every field that some part accepts, and with the mismatch for every field that all parts reject.
+    /// Checks the types in a single reading. Use this only on a check that has not [observed](Self::observe)
+    /// any reading. Calls `each` with `None` for every field that some part of the rule accepts, and with the
+    /// mismatch for every field that all parts reject.
     ///
-    /// Null, a word such as `"unavailable"`, a tag, and a value that guards exclude are neither accepted nor rejected.
+    /// Null, a word such as `"unavailable"`, a tag, and a value that guards exclude are neither accepted nor
+    /// rejected.
     pub fn inspect(
         &mut self,
         item: &Item<'_>,
@@ -285,7 +287,8 @@ impl Part {
         })
     }
 
-    /// In `wanted != actual`, the word may turn out to be a field.
+    /// Treats the bare word on the right of a comparison as a field once a reading has a field of that name,
+    /// as with `actual` in `wanted != actual`.
     fn resolve_word(&mut self, positions: &[usize], values: &[Option<Field<'_>>]) {
         if let Test::Judgement(Node::Compare(_, _, right), _) | Test::Selection(Node::Compare(_, _, right), _) =
             &mut self.test

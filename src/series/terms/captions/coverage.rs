@@ -105,7 +105,7 @@ impl Captions {
 }
 
 impl SeriesCaption {
-    /// Whether the limits that a tile misses would apply to the field with this key.
+    /// Whether the limits that fail to apply to `tile` would apply to the field with this key.
     #[must_use]
     pub fn is_meant_by(&self, tile: &Unwatched, key: &str) -> bool {
         tile.point.as_deref().is_none_or(|point| point == key)

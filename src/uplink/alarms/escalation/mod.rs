@@ -380,7 +380,7 @@ impl Escalation {
         Some(alarm)
     }
 
-    /// True while an alarm waits for its time.
+    /// True while a held alarm waits for its escalation.
     pub fn has_timers(&self) -> bool {
         !self.timers.is_empty()
     }
