@@ -22,10 +22,10 @@ def blocks(page, language):
 
 
 def configurations():
-    """Every TOML block of the manual, except the board's setup file, which test_board_setup.py applies."""
+    """Every TOML block of the manual, except the board's setup file, which the tests of the board apply."""
     pages = [page for pattern in ["*.md", "board/*.md", "docs/**/*.md", "examples/**/*.md"] for page in sorted(ROOT.glob(pattern))]
     found = [(page, block) for page in pages for block in blocks(page, "toml")]
-    return [(page, block) for page, block in found if not block.startswith("hostname =")]
+    return [(page, block) for page, block in found if not block.startswith(("hostname =", "wipe ="))]
 
 
 PACKAGED = (ROOT / "config/gateway.toml").read_text()
