@@ -27,6 +27,7 @@ documents! {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub jump: Option<CounterJump>,
         /// For `no_value`, why results are null, for `other_type`, which types differ, and for `omitted_fields`, a field that is left out, as part of a sentence.
+        /// Left out if the notice is of another kind.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub reason: Option<String>,
     }

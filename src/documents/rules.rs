@@ -45,7 +45,7 @@ documents! {
         /// Series that are silent now.
         pub silent: usize,
         /// The inputs of a computed rule, those without a value first, and at most 256. Only the list of rules has
-        /// them, and only for a user who may read all topics.
+        /// them, and only for a user who may read all topics. Left out if there are none to show.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub inputs: Vec<RuleInput>,
     }

@@ -23,8 +23,8 @@ documents! {
         pub uptime_s: u64,
         /// Version of gatewayd.
         pub version: String,
-        /// The date of the operating system's newest package, as 2026-12-29. Left out unless `GATEWAYD_SYSTEM_DATE` is
-        /// set, as it is in the board image.
+        /// The date of the operating system's newest package, as 2026-12-29. Left out if `GATEWAYD_SYSTEM_DATE` is
+        /// not set; the board image sets that variable.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub system_date: Option<String>,
         /// The hash of the confirmed configuration.
@@ -49,7 +49,7 @@ documents! {
         pub lost_messages: u64,
         /// Those of them that nobody has acknowledged at the site.
         pub lost_unacknowledged: u64,
-        /// Those of the lost messages that were not serious. Left out unless the site has `health.minor_losses = "warning"`.
+        /// Those of the lost messages that were not serious. Left out if the site lacks `health.minor_losses = "warning"`.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub lost_minor: Option<u64>,
         /// Problems, the critical ones first.
@@ -60,7 +60,8 @@ documents! {
         pub uplinks: Vec<ReportedUplink>,
         /// How far the receiver of this report has the messages of the uplink that carries it.
         pub completeness: Option<Completeness>,
-        /// Which messages the remote broker of the reporting uplink has confirmed.
+        /// Which messages the remote broker of the reporting uplink has confirmed. Left out if the site does
+        /// not count them.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub confirmed: Option<ConfirmedMessages>,
     }
@@ -84,11 +85,11 @@ documents! {
         pub first_write: u64,
         /// The number of the last write that is on flash.
         pub last_write: u64,
-        /// The first serial number since the gateway started. Left out unless the clock was untrusted at the
+        /// The first serial number since the gateway started. Left out if the clock was trusted at the
         /// start.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub first_serial: Option<u64>,
-        /// The serial number that the next message gets. Left out together with `first_serial`.
+        /// The serial number that the next message gets. Left out if `first_serial` is left out.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub next_serial: Option<u64>,
     }
@@ -101,11 +102,11 @@ documents! {
         pub last: u64,
         /// How many messages in the range were confirmed.
         pub messages: u64,
-        /// For a backfill, when the first of the dropped messages arrived.
+        /// For a backfill, when the first of the dropped messages arrived. Left out if this is no backfill.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub from_ms: Option<u64>,
-        /// For a backfill, the millisecond after the last dropped message arrived. Left out until the clock
-        /// is trusted.
+        /// For a backfill, the millisecond after the last dropped message arrived. Left out if this is no
+        /// backfill, or if the clock is not trusted yet.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub to_ms: Option<u64>,
     }

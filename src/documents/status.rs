@@ -310,7 +310,7 @@ documents! {
         /// The uplink whose incident includes it. Left out if there is none.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub incident: Option<String>,
-        /// The grade of a loss: `asked_for`, `minor` or `serious`. Left out for other problems.
+        /// The grade of a loss: `asked_for`, `minor` or `serious`. Left out if the problem is no loss.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub grade: Option<String>,
     }
