@@ -4,6 +4,9 @@
   serial: [1, "{{ batch_size | default(1) }}"]
   vars:
     working_states: [running, idle, throttled]
+    accepted: "{{ accepted_changes | default([]) }}"
+    # This file stays at a site that has failed, so that a second run stops there too.
+    inputs_file: /etc/gateway-inputs-before-update.json
   tasks:
     - ansible.builtin.import_tasks: tasks/stop-after-failure.yml
 
@@ -11,6 +14,14 @@
     - name: Note which uplinks work
       ansible.builtin.command: gatewayd uplink ls --json
       register: before
+      changed_when: false
+      failed_when: false
+      check_mode: false
+
+    - name: Note which listeners, polls and drivers work
+      ansible.builtin.shell: |
+        cat {{ inputs_file }} || { gatewayd status --json && gatewayd poll ls --json && gatewayd driver ls --json; }
+      register: inputs_before
       changed_when: false
       failed_when: false
       check_mode: false
@@ -45,3 +56,26 @@
         - wanted is subset(after.stdout | from_json | selectattr('state', 'in', working_states) | map(attribute='name'))
       delay: 2
       retries: "{{ update_wait_s | int // 2 }}"
+
+    # A board checks these itself, unless its old image was too old or the update changes the storage format.
+    - name: Wait for the listeners, polls and drivers that worked before
+      when: inputs_before.rc == 0 and 'all' not in accepted and not ansible_check_mode
+      ansible.builtin.shell:
+        cmd: |
+          umask 077
+          cat >{{ inputs_file }} || exit
+          # After a rollback, gatewayd may be too old to compare.
+          ! gatewayd trial compare --help >/dev/null 2>&1 ||
+              gatewayd trial compare {{ inputs_file }} {% for name in accepted %} --except {{ name | quote }}{% endfor %}
+        stdin: "{{ inputs_before.stdout }}"
+      register: inputs_after
+      changed_when: false
+      until: inputs_after.rc == 0
+      delay: 2
+      retries: "{{ update_wait_s | int // 2 }}"
+
+    - name: Remove the list of what worked before
+      ansible.builtin.file:
+        path: "{{ inputs_file }}"
+        state: absent
+      changed_when: false

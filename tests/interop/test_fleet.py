@@ -358,6 +358,18 @@ def test_a_package_is_rolled_out_once_and_no_further_than_a_site_that_it_breaks(
         assert Play(network, UPDATE, "-e update_wait_s=2", status=2).hosts == {"north": "failed"}
     assert versions() == ["3-1", "1-1"]
 
+    # This version is healthy too, but it lacks a listener. The roll-out stops until the owner accepts that.
+    build_package("3-2", working)
+    assert Play(network, UPDATE, "--limit north").hosts == {"north": "changed"}
+    Path("deaf.toml").write_text('listener.mqtt.enabled = false\n[uplink.central]\nurl = "amqp://127.0.0.1"\n')
+    build_package("4-1", f"{working} --config {network.folder}/deaf.toml")
+    for _ in range(2):
+        failed = Play(network, UPDATE, "-e update_wait_s=10", status=2)
+        assert failed.hosts == {"north": "failed"} and "listener mqtt is not open" in failed.output
+    assert versions() == ["4-1", "1-1"]
+    accepted = shlex.quote(json.dumps({"accepted_changes": ["listener mqtt"]}))
+    assert Play(network, UPDATE, f"-e {accepted}").hosts == {"north": "ok", "south": "changed"}
+
     build_package("2-2", working)
     assert Play(network, UPDATE).hosts == {"north": "changed", "south": "changed"}
     assert Play(network, UPDATE).hosts == {"north": "ok", "south": "ok"}

@@ -20,6 +20,8 @@ updates: "{{ playbook_dir }}/updates"
 # After an update these uplinks must work, and so must all that worked before it.
 required_uplinks: [central]
 update_wait_s: 120
+# The listeners, polls and drivers that an update is meant to end, such as ["driver heat"], or ["all"].
+accepted_changes: []
 
 # A board's writable partition, and the devices of its two slots.
 board_data: /data

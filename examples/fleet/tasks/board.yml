@@ -58,6 +58,12 @@
         rauc install {{ board_data }}/update.raucb
         echo "{{ bundle_file.stat.checksum }} $(sha256sum <{{ board_slots }}/{{ new_slot }})" >>{{ board_data }}/installed-bundle
 
+    # A board refuses the name of an input that it does not have, and an old image lacks the command.
+    - name: Accept the intended changes
+      ansible.builtin.command: gateway-accept {{ item }}
+      loop: "{{ accepted }}"
+      failed_when: false
+
     # An update that breaks the tunnel leaves the board unreachable until it has gone back, after ten minutes or more.
     - name: Reboot, and wait until the board has kept the update or gone back
       ansible.builtin.reboot:
