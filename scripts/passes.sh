@@ -34,7 +34,7 @@ describe_build() { # target-TARGET|deb-ARCHITECTURE
         deb-*)
             # shellcheck source=/dev/null
             target=$(. cross/targets.sh && target_of_architecture "${1#deb-}")
-            sources+=(packaging/{build-deb,debian} LICENSE)
+            sources+=(packaging/{build-deb,debian,sbom} LICENSE)
             pages=(CHANGELOG.md docs/upgrade.md) builds=("target-$target") tested=("dist/$target/gatewayd")
             made=("dist/gatewayd_*_${1#deb-}.deb")
             ;;

@@ -101,6 +101,13 @@ def test_a_refusal_comes_before_any_change(run, arguments, machine, advice):
     assert not calls
 
 
+@pytest.mark.parametrize("architecture", TARGETS)
+def test_the_limit_of_armhf_is_printed_before_the_build(run, architecture):
+    before_the_build = run("scripts/package", architecture)[0].partition("[1/3]")[0]
+    assert ("cross/build arm-unknown-linux-musleabihf" in before_the_build) == (architecture == "armhf")
+    assert "armhf needs ARMv7" in run("scripts/package", "--help")[0]
+
+
 def test_a_clone_with_a_space_in_its_path_is_refused(run, tmp_path):
     for folder in ["scripts", "cross", "packaging"]:
         shutil.copytree(tmp_path / folder, tmp_path / "My Projects" / folder)

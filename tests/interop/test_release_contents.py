@@ -33,6 +33,7 @@ def toolchain(folder, version):
     (folder / "bin/cargo").symlink_to(f"{sysroot}/bin/cargo")
     for name in ("zig", "LICENSE", "lib/libc/musl/COPYRIGHT", "lib/libunwind/LICENSE.TXT"):
         write(folder / "venv/bin" / name, f"the text of {name}")
+    write(folder / "venv/bin/lib/libc/musl/src/internal/version.h", '#define VERSION "1.2.5"')
     build = f"#!/bin/sh\ninstall -D /dev/null $CARGO_TARGET_DIR/{ARM}/dist/gatewayd"
     write(folder / "venv/bin/cargo-zigbuild", build)
     return {"GATEWAYD_CROSS_RUST": folder, "GATEWAYD_CROSS_DIR": folder, "CARGO_TARGET_DIR": folder / "target"}
