@@ -1,4 +1,5 @@
 # Builds the programs, packages and board images of a tag, and attaches them to a draft release.
+# The draft gets whatever was built, and its notes list what is missing.
 # CONTRIBUTING.md says how to set up the signing key, and how to make a release.
 name: Release
 
@@ -68,7 +69,8 @@ jobs:
     env:
       TARGET: ${{ matrix.target }}
     steps:
-      - name: Install Debian's tools
+      - &install-build-tools
+        name: Install Debian's tools
         run: |
           apt-get update
           apt-get install -y --no-install-recommends ca-certificates gcc git libc6-dev lintian openssl python3-venv qemu-user tzdata
@@ -83,26 +85,14 @@ jobs:
           python3 -m venv .venv
           grep -Eo '^(paho-mqtt|pika)==[^ ]+' tests/interop/requirements.txt | xargs .venv/bin/pip install
       - run: packaging/release "$TARGET"
-      - name: Build and pack the OPC UA driver
-        run: |
-          . cross/targets.sh
-          cross/build --driver opcua "$TARGET"
-          name=gatewayd-opcua-${GITHUB_REF_NAME#v}-$TARGET
-          mkdir assets "$name"
-          cp "drivers/opcua/dist/$TARGET"/{gatewayd-opcua,build.txt,third-party.txt} packaging/opcua/{copyright,gatewayd-opcua*} LICENSE "$name"
-          $(emulator_of "$TARGET") "$name/gatewayd-opcua" --version
-          tar --sort=name --owner=0 --group=0 --mtime="@$(git log -1 --format=%ct)" -czf "assets/$name.tar.gz" "$name"
-          if architecture=$(debian_architecture_of "$TARGET" 2>/dev/null); then
-            packaging/opcua/build-deb --out assets "$architecture"
-            lintian --fail-on error --suppress-tags initial-upload-closes-no-bugs assets/gatewayd-opcua_*.deb
-          fi
       # The archive has the paths that docs/reference/install.md uses. Unlike an artifact, it keeps the executable bit.
       - name: Pack the program
         run: |
           name=gatewayd-${GITHUB_REF_NAME#v}-$TARGET
-          mkdir "$name"
+          mkdir assets "$name"
           cp -r "dist/$TARGET"/{gatewayd,build.txt,third-party.txt} dist/{config,systemd,install.md} CHANGELOG.md LICENSE "$name"
           cp --parents packaging/gatewayd.init docs/upgrade.md "$name"
+          packaging/sbom "$name/gatewayd" "${GITHUB_REF_NAME#v}" <"$name/third-party.txt" | tee "$name/sbom.cdx.json" >"assets/$name.cdx.json"
           tar --sort=name --owner=0 --group=0 --mtime="@$(git log -1 --format=%ct)" -czf "assets/$name.tar.gz" "$name"
           find dist -maxdepth 1 -name '*.deb' -exec cp -t assets {} +
           cd assets
@@ -114,8 +104,53 @@ jobs:
           if-no-files-found: error
           retention-days: 7
 
+  # A job of its own, so that a driver that fails or hangs costs no program.
+  driver:
+    needs: version
+    strategy:
+      fail-fast: false
+      matrix:
+        target: ${{ fromJSON(needs.version.outputs.targets) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: debian:12
+      options: --init
+    env:
+      TARGET: ${{ matrix.target }}
+    steps:
+      - *install-build-tools
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: cross/setup "$TARGET"
+      - name: Build and pack the OPC UA driver
+        run: |
+          . cross/targets.sh
+          cross/build --driver opcua "$TARGET"
+          name=gatewayd-opcua-${GITHUB_REF_NAME#v}-$TARGET
+          mkdir assets "$name"
+          cp "drivers/opcua/dist/$TARGET"/{gatewayd-opcua,build.txt,third-party.txt} packaging/opcua/{copyright,gatewayd-opcua*} LICENSE "$name"
+          $(emulator_of "$TARGET") "$name/gatewayd-opcua" --version
+          packaging/sbom "$name/gatewayd-opcua" "${GITHUB_REF_NAME#v}" <"$name/third-party.txt" | tee "$name/sbom.cdx.json" >"assets/$name.cdx.json"
+          tar --sort=name --owner=0 --group=0 --mtime="@$(git log -1 --format=%ct)" -czf "assets/$name.tar.gz" "$name"
+          if architecture=$(debian_architecture_of "$TARGET" 2>/dev/null); then
+            packaging/opcua/build-deb --out assets "$architecture"
+            lintian --fail-on error --suppress-tags initial-upload-closes-no-bugs assets/gatewayd-opcua_*.deb
+          fi
+          cd assets
+          sha256sum gatewayd* >"$TARGET-opcua.sha256"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: ${{ matrix.target }}-opcua
+          path: assets
+          if-no-files-found: error
+          retention-days: 7
+
   images:
-    needs: programs
+    needs: [version, programs]
+    # The images need only two of the programs, so another target may have failed.
+    if: ${{ !cancelled() && needs.version.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # board/build mounts nothing, so the container needs no privileges.
@@ -175,30 +210,76 @@ jobs:
           if-no-files-found: error
           retention-days: 7
 
+  # This job does not wait for the images, whose environment may wait weeks for a reviewer.
   draft:
-    needs: [programs, images]
+    needs: [version, programs]
+    if: ${{ !cancelled() && needs.version.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    # Only this job may write to the repository, and it runs none of the repository's scripts.
+    # Only this job and the next may write to the repository, and they run none of the repository's scripts.
     permissions:
       contents: write
-    steps:
+    steps: &draft-steps
       - uses: actions/download-artifact@v8
         with:
           path: assets
           merge-multiple: true
       - name: Merge and verify the checksums
         run: |
+          if ! compgen -G "assets/gatewayd-${GITHUB_REF_NAME#v}-*.tar.gz" >/dev/null; then
+            echo "::error::No program was built, so there is nothing to release."
+            exit 1
+          fi
           cd assets
           sort -k2 ./*.sha256 >SHA256SUMS
           rm ./*.sha256
           sha256sum --check --strict SHA256SUMS
-      - name: Create the draft release
+      - name: Write the notes
+        env:
+          TARGETS: ${{ join(fromJSON(needs.version.outputs.targets), ' ') }}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          pages=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME
+          cat >notes.md <<END
+          See [what is new]($pages/CHANGELOG.md), and how to [install]($pages/docs/reference/install.md) or [upgrade]($pages/docs/upgrade.md).
+          The \`armhf\` packages need ARMv7. For a Raspberry Pi 1, Zero or Zero W, take the archive for \`arm-unknown-linux-musleabihf\`.
+          Each \`.cdx.json\` is the CycloneDX SBOM of the archive with the same name, and of that target's Debian package.
+          END
+          missing=()
+          for target in $TARGETS; do
+            [[ -f assets/gatewayd-$version-$target.tar.gz ]] || missing+=("gatewayd for \`$target\`")
+            [[ -f assets/gatewayd-opcua-$version-$target.tar.gz ]] || missing+=("the OPC UA driver for \`$target\`")
+          done
+          if compgen -G 'assets/debian-sources-*.tar' >/dev/null; then
+            echo "The source of the Debian packages in the images and updates is in \`debian-sources-*.tar\`." >>notes.md
+          else
+            missing+=("the board images and their updates")
+          fi
+          if ((${#missing[@]})); then
+            printf '\n**Missing from this release:**\n\n' >>notes.md
+            printf -- '- %s\n' "${missing[@]}" >>notes.md
+          fi
+      - name: Create or update the draft release
         env:
           GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
         run: |
-          pages=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME
-          gh release create "$GITHUB_REF_NAME" assets/* --repo "$GITHUB_REPOSITORY" --draft --verify-tag \
-            --title "gatewayd ${GITHUB_REF_NAME#v}" \
-            --notes "See [what is new]($pages/CHANGELOG.md), and how to [install]($pages/docs/reference/install.md) or [upgrade]($pages/docs/upgrade.md).
-          The source of the Debian packages in the images and updates is in \`debian-sources-*.tar\`."
+          if ! is_draft=$(gh release view "$GITHUB_REF_NAME" --json isDraft --jq .isDraft); then
+            gh release create "$GITHUB_REF_NAME" assets/* --draft --verify-tag --title "gatewayd ${GITHUB_REF_NAME#v}" --notes-file notes.md
+          elif [[ $is_draft == true ]]; then
+            gh release upload "$GITHUB_REF_NAME" assets/* --clobber
+            gh release edit "$GITHUB_REF_NAME" --notes-file notes.md
+          else
+            echo "::error::$GITHUB_REF_NAME is already published, so its files stay as they are."
+            exit 1
+          fi
+
+  # Adds the driver and the images to the draft, as far as they were built.
+  complete-draft:
+    needs: [version, draft, driver, images]
+    if: ${{ !cancelled() && needs.version.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+    steps: *draft-steps

@@ -1,0 +1,141 @@
+"""The release workflow's own shell steps, on stand-in programs and with a stand-in for gh. Nothing is compiled or uploaded."""
+
+import hashlib
+import os
+import re
+import shutil
+import subprocess
+import tarfile
+
+import pytest
+import yaml
+from helpers.gateway import ROOT
+from test_package_contents import NOTICES, PROGRAM, copy_packaging, valid_sbom
+from test_release_contents import ARM, run, write
+
+JOBS = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())["jobs"]
+ARMV6 = "arm-unknown-linux-musleabihf"
+TARGETS = [ARM, ARMV6]
+PROGRAMS, DRIVERS = TARGETS, [f"{target}-opcua" for target in TARGETS]
+VERSION = re.search(r'^version = "(.*)"', (ROOT / "drivers/opcua/Cargo.toml").read_text(), re.MULTILINE)[1]
+# Keeps the release in the folder $RELEASE. Like gh, it uploads only to a release that exists, and replaces a file only with --clobber.
+GH = """#!/bin/bash -e
+case $2 in
+    view) exec cat "$RELEASE/is-draft" ;;
+    create) mkdir "$RELEASE" "$RELEASE/files"; [[ " $* " == *" --draft "* ]]; echo true >"$RELEASE/is-draft" ;;
+    upload) [[ " $* " == *" --clobber "* ]] ;;
+esac
+for word; do
+    case $word in assets/*) cp "$word" "$RELEASE/files/" ;; notes.md) cp notes.md "$RELEASE/" ;; esac
+done
+"""
+
+
+def run_steps(steps, folder, **variables):
+    """Returns the output of the first step that fails, or None."""
+    names = {"GITHUB_REF_NAME": f"v{VERSION}", "GITHUB_SERVER_URL": "https://example.com", "GITHUB_REPOSITORY": "owner/gatewayd"}
+    for step in steps:
+        command = ["bash", "-eo", "pipefail", "-c", step["run"]]
+        done = subprocess.run(command, cwd=folder, env=os.environ | names | variables, capture_output=True, text=True, timeout=60)
+        if done.returncode:
+            return done.stdout + done.stderr
+    return None
+
+
+@pytest.fixture(scope="module")
+def artifacts(tmp_path_factory):
+    """A folder for each artifact that the jobs upload when all of them succeed."""
+    artifacts = tmp_path_factory.mktemp("artifacts")
+    for job, name, dist in (("programs", "gatewayd", "dist"), ("driver", "gatewayd-opcua", "drivers/opcua/dist")):
+        *_, pack, upload = JOBS[job]["steps"]
+        for target in TARGETS:
+            folder = tmp_path_factory.mktemp(job)
+            variables = {"PATH": copy_packaging(folder), "TARGET": target}
+            for file, text in {name: PROGRAM, "build.txt": "", "third-party.txt": NOTICES.format(name)}.items():
+                write(folder / dist / target / file, text)
+            for file in ("dist/config/gateway.toml", "dist/systemd/gatewayd.service", "dist/install.md", "cross/build", "bin/lintian"):
+                write(folder / file, "#!/bin/sh\n")
+            write(folder / "bin/git", "#!/bin/sh\necho 1800000000\n")
+            if (job, target) == ("programs", ARM):
+                run(folder / "packaging/build-deb", "--version", f"{VERSION}-1", "armhf", **variables)
+            assert run_steps([pack], folder, **variables) is None
+            shutil.move(folder / upload["with"]["path"], artifacts / upload["with"]["name"].replace("${{ matrix.target }}", target))
+    for file in ("rpi4.img.xz", "debian-sources-1.tar"):
+        write(artifacts / "images" / file, file)
+    run("bash", "-c", 'cd "$0" && sha256sum rpi4* debian* >images.sha256', artifacts / "images")
+    return artifacts
+
+
+@pytest.fixture
+def draft(artifacts, tmp_path, tmp_path_factory):
+    """Runs a job that writes the draft, with the named artifacts."""
+    write(tmp_path / "bin/gh", GH)
+    variables = {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}", "RELEASE": f"{tmp_path}/release", "TARGETS": " ".join(TARGETS)}
+
+    def draft(job, names):
+        folder = tmp_path_factory.mktemp(job)
+        for name in names:
+            shutil.copytree(artifacts / name, folder / "assets", dirs_exist_ok=True)
+        return run_steps([step for step in JOBS[job]["steps"] if "run" in step], folder, **variables)
+
+    return draft
+
+
+@pytest.mark.parametrize(
+    ("failed", "missing"),
+    [
+        ([], []),
+        (["images"], ["the board images and their updates"]),
+        (DRIVERS, [f"the OPC UA driver for `{target}`" for target in TARGETS]),
+        ([ARMV6], [f"gatewayd for `{ARMV6}`"]),
+    ],
+)
+def test_the_draft_has_what_was_built_and_lists_the_rest(draft, artifacts, tmp_path, failed, missing):
+    built = [name for name in (*PROGRAMS, *DRIVERS, "images") if name not in failed]
+    release = tmp_path / "release"
+    assert draft("draft", [name for name in built if name in PROGRAMS]) is None
+    assert (release / f"files/gatewayd_{VERSION}-1_armhf.deb").exists()
+    assert "- the board images" in (release / "notes.md").read_text()
+
+    assert draft("complete-draft", built) is None
+    notes = (release / "notes.md").read_text()
+    assert re.findall(r"^- (.*)", notes, re.MULTILINE) == missing
+    assert ("Missing" in notes, "debian-sources" in notes) == (bool(missing), "images" in built)
+    files = {file.name for name in built for file in (artifacts / name).iterdir() if file.suffix != ".sha256"}
+    assert {file.name for file in (release / "files").iterdir()} == files | {"SHA256SUMS"}
+    assert set(run("env", "-C", release / "files", "sha256sum", "--check", "SHA256SUMS").split(": OK\n")) == files | {""}
+
+
+def test_no_program_gives_no_draft(draft, tmp_path):
+    assert "No program was built" in draft("draft", [])
+    assert "No program was built" in draft("complete-draft", DRIVERS)
+    assert not (tmp_path / "release").exists()
+
+
+def test_a_published_release_is_not_changed(draft, tmp_path):
+    assert draft("draft", PROGRAMS) is None
+    (tmp_path / "release/is-draft").write_text("false")
+    assert "already published" in draft("complete-draft", [*PROGRAMS, "images"])
+    assert not (tmp_path / "release/files/rpi4.img.xz").exists()
+
+
+@pytest.mark.parametrize("artifact", [*PROGRAMS, *DRIVERS])
+def test_each_archive_has_its_sbom_inside_and_beside_it(artifacts, artifact):
+    [file] = (artifacts / artifact).glob("*.tar.gz")
+    name = file.name.removesuffix(".tar.gz")
+    text = file.with_name(f"{name}.cdx.json").read_text()
+    program = valid_sbom(text)["metadata"]["component"]
+    with tarfile.open(file) as archive:
+        assert archive.extractfile(f"{name}/sbom.cdx.json").read().decode() == text
+        assert hashlib.sha256(archive.extractfile(f"{name}/{program['name']}").read()).hexdigest() == program["hashes"][0]["content"]
+    for package in file.parent.glob("*.deb"):
+        assert run("bash", "-c", 'dpkg-deb --fsys-tarfile "$0" | tar -xO --wildcards "*/sbom.cdx.json"', package) == text
+
+
+def test_the_draft_waits_only_for_the_programs_and_no_failed_build_skips_a_job():
+    assert (JOBS["programs"]["needs"], JOBS["draft"]["needs"]) == ("version", ["version", "programs"])
+    assert "opcua" not in str(JOBS["programs"])
+    assert {"draft", "driver", "images"} <= set(JOBS["complete-draft"]["needs"])
+    for job in ("images", "draft", "complete-draft"):
+        assert JOBS[job]["if"] == "${{ !cancelled() && needs.version.result == 'success' }}"
+    assert not any(JOBS[job]["strategy"]["fail-fast"] for job in ("programs", "driver"))
