@@ -210,7 +210,7 @@ jobs:
           if-no-files-found: error
           retention-days: 7
 
-  # This job does not wait for the images, whose environment may wait weeks for a reviewer.
+  # This job does not wait for the images, whose environment may wait days for a reviewer.
   draft:
     needs: [version, programs]
     if: ${{ !cancelled() && needs.version.result == 'success' }}
@@ -267,6 +267,12 @@ jobs:
           if ! is_draft=$(gh release view "$GITHUB_REF_NAME" --json isDraft --jq .isDraft); then
             gh release create "$GITHUB_REF_NAME" assets/* --draft --verify-tag --title "gatewayd ${GITHUB_REF_NAME#v}" --notes-file notes.md
           elif [[ $is_draft == true ]]; then
+            # After a moved tag, the draft has files of another commit. They are not deleted, as a person may have added them.
+            attached=$(gh release view "$GITHUB_REF_NAME" --json assets --jq '.assets[].name')
+            others=$(for file in $attached; do [[ -f assets/$file ]] || echo "- \`$file\`"; done)
+            if [[ -n $others ]]; then
+              printf '\n**Not from this run, and not in SHA256SUMS. Check or delete before publishing:**\n\n%s\n' "$others" >>notes.md
+            fi
             gh release upload "$GITHUB_REF_NAME" assets/* --clobber
             gh release edit "$GITHUB_REF_NAME" --notes-file notes.md
           else

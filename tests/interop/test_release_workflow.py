@@ -21,7 +21,7 @@ VERSION = re.search(r'^version = "(.*)"', (ROOT / "drivers/opcua/Cargo.toml").re
 # Keeps the release in the folder $RELEASE. Like gh, it uploads only to a release that exists, and replaces a file only with --clobber.
 GH = """#!/bin/bash -e
 case $2 in
-    view) exec cat "$RELEASE/is-draft" ;;
+    view) if [[ $5 == assets ]]; then exec ls "$RELEASE/files"; else exec cat "$RELEASE/is-draft"; fi ;;
     create) mkdir "$RELEASE" "$RELEASE/files"; [[ " $* " == *" --draft "* ]]; echo true >"$RELEASE/is-draft" ;;
     upload) [[ " $* " == *" --clobber "* ]] ;;
 esac
@@ -100,10 +100,21 @@ def test_the_draft_has_what_was_built_and_lists_the_rest(draft, artifacts, tmp_p
     assert draft("complete-draft", built) is None
     notes = (release / "notes.md").read_text()
     assert re.findall(r"^- (.*)", notes, re.MULTILINE) == missing
+    assert "Not from this run" not in notes
     assert ("Missing" in notes, "debian-sources" in notes) == (bool(missing), "images" in built)
     files = {file.name for name in built for file in (artifacts / name).iterdir() if file.suffix != ".sha256"}
     assert {file.name for file in (release / "files").iterdir()} == files | {"SHA256SUMS"}
     assert set(run("env", "-C", release / "files", "sha256sum", "--check", "SHA256SUMS").split(": OK\n")) == files | {""}
+
+
+def test_files_of_an_earlier_run_are_kept_and_named_in_the_notes(draft, artifacts, tmp_path):
+    """The tag was moved to another commit, and this time the images and one driver failed."""
+    assert draft("complete-draft", [*PROGRAMS, *DRIVERS, "images"]) is None
+    assert draft("complete-draft", [*PROGRAMS, DRIVERS[0]]) is None
+    stale = {file.name for name in (DRIVERS[1], "images") for file in (artifacts / name).iterdir() if file.suffix != ".sha256"}
+    listed = (tmp_path / "release/notes.md").read_text().partition("Not from this run")[2]
+    assert set(re.findall(r"^- `(.*)`", listed, re.MULTILINE)) == stale
+    assert stale < {file.name for file in (tmp_path / "release/files").iterdir()}
 
 
 def test_no_program_gives_no_draft(draft, tmp_path):
