@@ -38,26 +38,29 @@ def states(board):
     return [one["state"] for one in drivers + polls[0]["units"] + uplinks]
 
 
-def verdict(board, kind, then="true", checks_max=120):
-    """Installs an update, and returns the slot line of `gateway-where` once the trial is over."""
-    starts = board.starts()
-    board.ssh(rf"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX={checks_max}\n' >/etc/default/gateway-trial; sync")
+def install(board, kind, then="true"):
+    board.ssh(r"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX=120\n' >/etc/default/gateway-trial; sync")
     with update(board, kind).open("rb") as file:
         board.ssh(f"cd /data && cat >update.raucb && rauc install update.raucb && rm update.raucb && {then}", stdin=file)
     board.pull_plug()
     board.plug_in()
+
+
+def verdict(board):
+    """Returns the slot line of `gateway-where` once the trial is over."""
     is_over = 'slot=$(sed "s/.*slot=\\(.\\).*/\\1/" /proc/cmdline); cd /usr/lib/gateway-board'
     is_over += '; test "$(./boot-state get BOOT_TRIAL)" != $slot'
     wait(lambda: board.holds(is_over), "the trial does not end", pause_s=10)
     line = board.ssh("gateway-where | sed -n 's/^slot *//p'")
-    board.tell(f"started {board.starts().removeprefix(starts)}, and runs slot {line}")
+    board.tell(f"runs slot {line}")
     return line
 
 
 def stays(board, kind):
     """Returns what the trial has logged."""
     other = "B" if board.starts().endswith("A") else "A"
-    assert verdict(board, kind) == other
+    install(board, kind)
+    assert verdict(board) == other
     told = "journalctl -b -o cat -u gateway-trial | grep 'healthy and stays'"
     wait(lambda: board.holds(told), "the verdict is not logged")
     said = board.ssh(told)
@@ -75,7 +78,12 @@ def an_update_brings_the_driver_of_an_offline_site(board):
 
 def an_update_without_the_sites_driver_goes_back(board):
     slot = board.starts()[-1]
-    line = verdict(board, "good", checks_max=14)
+    install(board, "good")
+    # A fixed number of checks could end before a slow emulator has started the gateway.
+    wait(lambda: board.holds("gatewayd status --check --ignore-losses"), "the gateway does not start", pause_s=10)
+    shorten = r"printf 'CHECKS_IN_A_ROW=1\nCHECKS_MAX=1\n' >/etc/default/gateway-trial"
+    board.holds(f"{shorten}; systemctl --no-block restart gateway-trial")
+    line = verdict(board)
     assert line.startswith(f"{slot}, because") and "driver heat is down" in line, line
     wait(lambda: states(board)[:2] == ["ok", "ok"], "the readings do not return")
 
@@ -89,7 +97,8 @@ def a_good_update_stays_on_an_offline_site_with_a_meter_switched_off(board):
 def an_update_without_the_driver_stays_if_the_owner_accepts_that(board):
     """The command follows the installation, as in the manual."""
     other = "B" if board.starts().endswith("A") else "A"
-    assert verdict(board, "good", then="gateway-accept driver heat") == other
+    install(board, "good", then="gateway-accept driver heat")
+    assert verdict(board) == other
     assert states(board)[0] == "down"
 
 
