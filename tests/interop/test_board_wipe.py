@@ -196,6 +196,33 @@ def test_an_edited_example_is_removed_with_its_passwords(board):
     assert board.has(*FIRMWARE) == [True, True, False]
 
 
+def test_copies_of_setup_files_are_removed_from_all_folders_of_the_drive(board):
+    for name in (".Trashes/501/gateway-setup.toml", "old/gateway-setup.example.toml", "user-data.bak"):
+        board.put(f"boot/{name}", "former")
+    board.run(COMMAND, "erase", "hall-2")
+    board.boot()
+    board.assert_wiped_once()
+
+
+@pytest.mark.parametrize("failing", ["mount", "shred"])
+def test_a_damaged_boot_partition_does_not_keep_the_data(board, failing):
+    board.run(COMMAND, "erase", "hall-2")
+    board.stand_in(failing, "exit 1")
+    done = board.run(SCRIPTS / "wipe", "finish")
+    assert done.returncode == 1 and "Repair" in done.stdout and board.is_pending()
+    assert not [path for path in (board.root / "data").rglob("*") if not path.is_dir()]
+    (board.root / "bin" / failing).unlink()
+    board.stand_in("mount", "")
+    board.boot()
+    board.assert_wiped_once()
+
+
+def test_a_wipe_ends_although_its_result_cannot_be_written(board):
+    board.run(COMMAND, "erase", "hall-2")
+    board.stand_in("fstrim", f'mkdir "$BOARD_ROOT/{RESULT}"')
+    assert "the board was wiped" in board.boot() and board.has("data/.wiping") == [False]
+
+
 def audit_line(kind, fields):
     return f"2027-01-03T04:00:00+00:00 hall-2 gatewayd[7]: an event audit={kind} {fields}\n"
 
