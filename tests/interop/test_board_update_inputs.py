@@ -91,8 +91,9 @@ class Driver(socketserver.StreamRequestHandler):
     def handle(self):
         lines = {"good": {"a": 1, "b": 2}, "partial": {"a": 1, "_errors": {"b": "no"}}, "failing": {"_problem": "no"}}
         with contextlib.suppress(ConnectionError):
-            if self.server.condition in lines:
-                self.wfile.write(json.dumps(lines[self.server.condition]).encode() + b"\n")
+            # Any other word of a condition is sent as a line that is not JSON.
+            words = [word for word in self.server.condition.split() if word != "quiet"]
+            self.wfile.write("".join(f"{json.dumps(lines[w]) if w in lines else w}\n" for w in words).encode())
             self.rfile.read()
 
 
@@ -208,6 +209,27 @@ def test_a_slow_poll_that_started_before_its_network_gets_a_second_try(gateway):
     update.put("bin/systemctl", '#!/bin/sh\ncase $* in *restart*) echo "$*" ;; reboot) echo rebooted ;; esac')
     with running(gateway, site, "after"):
         assert update.trial("B", "judge", checks_max=4).count("try-restart gatewayd") == 1
+
+
+def test_a_driver_with_bad_lines_is_judged_by_its_readings(gateway):
+    changes = {
+        "same-banner": ("banner good", "banner good"),
+        "never-worked": ("traceback", "off"),
+        "new-bad-line": ("good", "good nan"),
+        "lost-field": ("banner good", "banner partial"),
+        "lost-all": ("partial", "traceback"),
+    }
+    site = [Input("driver", name, *change) for name, change in changes.items()]
+    with running(gateway, site, "before"):
+        status, polls, drivers = (json.loads(gateway.verb(f"{verb} --json")) for verb in ("status", "poll ls", "driver ls"))
+    # Three cycles after a banner, the gateway has forgotten it.
+    for driver in drivers:
+        if changes[driver["name"]][0] == "banner good":
+            driver["state"] = "ok"
+    Path("before.json").write_text("".join(map(json.dumps, (status, polls, drivers))))
+    with running(gateway, site, "after"):
+        faults = gateway.verb("trial compare before.json", status=1).splitlines()
+    assert {fault.split()[1] for fault in faults} == {"new-bad-line", "lost-field", "lost-all"}
 
 
 def test_a_damaged_list_is_refused(gateway):

@@ -59,13 +59,17 @@ impl Inputs {
             poll_fault(poll, demanded.filter(is_back).count(), count)
         });
 
-        let delivers = |driver: &DriverStatus| matches!(driver.state.as_str(), "ok" | "degraded");
         let worked = self.drivers.iter().filter(|before| delivers(before) || is_listening(before));
         let drivers =
             worked.filter_map(|before| match now.drivers.iter().find(|driver| driver.name == before.name) {
                 None => Some(format!("driver {} is not configured", before.name)),
                 Some(driver) if is_listening(driver) => None,
-                Some(driver) if driver.state == "down" => Some(format!("driver {} is down", driver.name)),
+                Some(driver) if driver.state == "disabled" || has_only_known_bad_lines(before, driver) => {
+                    None
+                }
+                Some(driver) if !delivers(driver) => {
+                    Some(format!("driver {} is {}", driver.name, driver.state))
+                }
                 Some(driver) => driver_fault(before, driver),
             });
         listeners.chain(polls).chain(drivers).collect()
@@ -91,6 +95,23 @@ fn good_units(poll: &PollStatus) -> usize {
 
 fn is_partial(unit: &PolledUnit) -> bool {
     unit.state == "degraded" && unit.answer_age_ms.is_some()
+}
+
+/// A driver that sends only bad lines, or skips every cycle, is `degraded` too, although it has never answered.
+fn delivers(driver: &DriverStatus) -> bool {
+    matches!(driver.state.as_str(), "ok" | "degraded") && driver.answer_age_ms.is_some()
+}
+
+/// True for a driver that delivers, and whose only trouble is no more malformed lines than it had sent before.
+///
+/// A banner at each start makes a driver `degraded` for three cycles, which can take longer than any trial.
+fn has_only_known_bad_lines(before: &DriverStatus, now: &DriverStatus) -> bool {
+    let is_harmless = |(kind, count): (&String, &u64)| match kind.as_str() {
+        "connection" => true,
+        "malformed" => Some(count) <= before.failures.get(kind),
+        _ => *count == 0,
+    };
+    delivers(now) && now.skipped == 0 && now.failures.iter().all(is_harmless)
 }
 
 /// True for a driver that sends when it likes, and waits for its first reading. That can take longer than any trial.
