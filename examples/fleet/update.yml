@@ -18,9 +18,10 @@
       failed_when: false
       check_mode: false
 
+    # A power cut can leave the file empty.
     - name: Note which listeners, polls and drivers work
       ansible.builtin.shell: |
-        cat {{ inputs_file }} || { gatewayd status --json && gatewayd poll ls --json && gatewayd driver ls --json; }
+        grep -s . {{ inputs_file }} || { gatewayd status --json && gatewayd poll ls --json && gatewayd driver ls --json; }
       register: inputs_before
       changed_when: false
       failed_when: false

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 from helpers.gateway import HOST, ROOT, run, until, unused_ports
 from helpers.seeds import chosen_seed
 from test_board_update import Update
@@ -237,3 +238,13 @@ def test_a_damaged_list_is_refused(gateway):
     for text in ["", "{}[][]", '{"listeners": []}[]', "\0"]:
         Path("before.json").write_text(text)
         assert "must hold the output" in gateway.verb("trial compare before.json", status=1)
+
+
+def test_the_playbook_replaces_a_list_that_a_power_cut_has_left_empty(tmp_path):
+    (play,) = yaml.safe_load((ROOT / "examples/fleet/update.yml").read_text())
+    (task,) = (task for task in play["tasks"] if task.get("register") == "inputs_before")
+    file = tmp_path / "before.json"
+    script = "gatewayd() { echo $1; }\n" + task["ansible.builtin.shell"].replace("{{ inputs_file }}", str(file))
+    for saved, listed in [("", ["status", "poll", "driver"]), ("saved\n", ["saved"])]:
+        file.write_text(saved)
+        assert run("sh", "-c", script).split() == listed

@@ -20,7 +20,7 @@
     msg: "{{ bundle }} is missing. board/build makes it."
   when: not bundle_file.stat.exists
 
-# A bundle with only Debian's security updates keeps its version. So the file installed-bundle records which bundle
+# A bundle with another overlay or program keeps its version. So the file installed-bundle records which bundle
 # made which content of a slot, and a second run need not upload anything.
 - name: Find the running slot, and the bundle that it came from
   ansible.builtin.shell: |
