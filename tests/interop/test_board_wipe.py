@@ -179,6 +179,11 @@ def test_a_doubtful_setup_file_wipes_nothing(board, text, reason):
     assert reason in board.apply(text) and not board.is_pending()
 
 
+def test_a_user_or_a_file_may_be_named_wipe():
+    check = "import setup_text; setup_text.check_shape({'files': {'wipe': 'text'}, 'users': {'wipe': 'a password'}})"
+    subprocess.run([sys.executable, "-B", "-c", check], cwd=SCRIPTS, check=True)
+
+
 def test_a_setup_file_that_an_older_system_has_refused_does_not_wipe_after_the_update(board):
     board.put("boot/gateway-setup.toml", 'wipe = "erase hall-2"')
     board.put(RESULT, "gateway-setup.toml was NOT applied: wipe is unknown; the keys are hostname")

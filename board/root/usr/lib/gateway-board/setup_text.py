@@ -124,7 +124,9 @@ def check_headings(text: str) -> None:
 def check_keys(table: Table, where: str, forms: dict[str, Any]) -> None:
     """Also makes a list of a single text where a list is expected."""
     for key, value in table.items():
-        require(not (where and key in KEYS), f"{key} stands inside [{where[:-1]}]: move it above the first [table]")
+        # A user or a file may be named wipe, so only the words of a request show that this key is misplaced.
+        is_setting = key in KEYS and (key != "wipe" or str(value).startswith("erase "))
+        require(not (where and is_setting), f"{key} stands inside [{where[:-1]}]: move it above the first [table]")
         require(key in forms, f"{where}{key} is unknown; the keys are {', '.join(forms)}")
         if forms[key] is list and isinstance(value, str):
             table[key] = value = [value]
