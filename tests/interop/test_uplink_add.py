@@ -152,7 +152,8 @@ def test_rm_keeps_waiting_messages_unless_told_and_the_setting_for_losses(gatewa
     assert "1 message" in gateway.verb("uplink rm cloud", status=1)
     same((files(), uplinks(gateway)[0]["waiting_messages"]), (before, 1))
 
-    gateway.verb("uplink rm cloud --drop-messages")
+    said = gateway.verb("uplink rm cloud --drop-messages")
+    assert "messages dropped: 1" in said and "after a week" not in said, said
     until(lambda: not uplinks(gateway), "the end of the spool")
     (kept,) = files().values()
     same(tomllib.loads(kept.decode()), {"health": {"minor_losses": "warning"}})

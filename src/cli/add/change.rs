@@ -42,6 +42,8 @@ pub(crate) struct Change<'a> {
     pub files: PlannedFiles<'a>,
     /// Lines for standard error, which are printed once the change is applied. Begin each with `note:` or `warning:`.
     pub notes: Vec<String>,
+    /// The beginning of a reload warning that is not shown, because the command itself removes its cause.
+    pub omitted_warning: Option<String>,
     pub is_dry_run: bool,
     pub target: &'a Target,
     places: KeyLocations,
@@ -88,6 +90,7 @@ impl<'a> Change<'a> {
             status: None,
             files: PlannedFiles::new(installed),
             notes: Vec::new(),
+            omitted_warning: None,
             is_dry_run: given.flag("dry-run"),
             target,
             places,
@@ -327,6 +330,8 @@ impl<'a> Change<'a> {
         for (member, label) in [("warnings", "warning:"), ("needs_restart", "note: a restart is needed for")]
         {
             let texts = reloaded[member].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let omitted = self.omitted_warning.as_deref();
+            let texts = texts.filter(|text| omitted.is_none_or(|beginning| !text.starts_with(beginning)));
             self.notes.extend(texts.map(|text| format!("{label} {text}")));
         }
         self.status = self.get(Operation::Status, &[], &[]).ok().or_else(|| self.status.take());

@@ -342,6 +342,8 @@ pub(crate) fn remove(given: Given<'_>, target: &Target, io: &mut Io<'_>) -> Resu
             change.files.set(path, None, secrecy)?;
         }
     }
+    // That warning would promise to keep the messages for a week.
+    change.omitted_warning = drops_messages.then(|| format!("uplink {name} is no longer configured"));
     change.apply(io)?;
 
     let line = match running_uplink(&change, &name) {
