@@ -79,7 +79,8 @@ pub(super) fn convert(conf: &Conf, source: &dyn ConfigSource, draft: &mut Draft)
 /// Whether a line of an ACL file allows publishing to any of [`BRIDGE_STATES`].
 fn lets_bridges_write_their_state(line: &str) -> bool {
     let words: Vec<_> = line.split_whitespace().collect();
-    let (["topic" | "pattern", "write" | "readwrite", filter] | ["topic" | "pattern", filter]) = words[..] else {
+    let (["topic" | "pattern", "write" | "readwrite", filter] | ["topic" | "pattern", filter]) = words[..]
+    else {
         return false;
     };
     let both = TopicFilter::parse(filter).ok().zip(TopicFilter::parse(BRIDGE_STATES).ok());
