@@ -170,6 +170,7 @@ part_package() {
     step drivers/opcua/check package dist/gatewayd_*_amd64.deb
     previous=$(packaging/build-previous)
     step as_root packaging/test-upgrade "$previous" dist/gatewayd_*_amd64.deb
+    step as_root packaging/test-upgrade-in-outage "$previous" dist/gatewayd_*_amd64.deb
     step as_root packaging/test-with-centre "$previous" dist/gatewayd_*_amd64.deb
 }
 
@@ -249,7 +250,7 @@ describe_part() {
         ubifs) sources+=(tests/ubifs) ;;
         container) sources+=(packaging/{Containerfile,test-container}) ;;
         package)
-            sources+=(drivers/opcua packaging tests/previous/commit tests/interop/programs/transcript.py LICENSE)
+            sources+=(drivers/opcua examples/uplink packaging tests/previous/commit tests/interop/programs/transcript.py LICENSE)
             pages=(CHANGELOG.md docs/upgrade.md docs/guides/getting-started.md)
             tested=('dist/gatewayd_*_amd64.deb') builds=(deb-amd64)
             ;;
