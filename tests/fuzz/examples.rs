@@ -192,6 +192,8 @@ pub fn questions() -> Vec<Vec<u8>> {
         (3, b"tile=m/a&name=Meat&field_name=air&calibration=-0.4&calibrated_at=2h"),
         (3, b"topic=m/%23&in_group=Cold&field=v&high=8&hysteresis=1&remind=1h&hours=mon-fri+18:00-06:00;sat&time_zone=UTC"),
         (3, br#"tile=m/a&exempt=yes&fields={"v":{"stands_for":"t","valid_min":-60,"severity":"info"},"s":{"unit":null}}"#),
+        (4, b"br, gzip;q=0.8\nidentity;q=0.5, *;q=0"),
+        (4, br#""other", W/"5d41""#),
     ])
 }
 

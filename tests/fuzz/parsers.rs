@@ -7,6 +7,7 @@ use gatewayd_auth::{Acl, Users};
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_config::{ConfigSource, SiteConfig};
 use gatewayd_gateway::mosquitto_db;
+use gatewayd_http::negotiation::{accepts_gzip, names_tag};
 use gatewayd_ingest::{Collector, Routing, Taken};
 use gatewayd_protocols::stream::Selector;
 use gatewayd_series::{Bucket, Condition, Item, Query, SeriesStore, Sink};
@@ -113,6 +114,7 @@ pub fn question(input: &[u8]) -> bool {
             1 => Condition::parse(text).is_ok_and(|condition| matches_a_reading(condition, store)),
             2 => Selector::default().sql(text, NOW).is_ok(),
             3 => captions::request(world, text),
+            4 => accepts_gzip(text.lines()) | names_tag(text.lines(), "W/\"5d41\""),
             _ => false,
         }
     })

@@ -30,6 +30,7 @@ const CLOCK_NOTE_KEY: &[u8] = b"\x0a\xff\xff\xff\xff\x01r\x01a";
 
 const RECORD_ROW: u8 = 6;
 const MEMO_RECORD: u8 = 12;
+const CONFIRMATIONS_SERVICE: u8 = 5;
 const LOSS_SPANS_SERVICE: u8 = 254;
 const ACCOUNTS_SERVICE: u8 = 253;
 
@@ -42,6 +43,11 @@ pub fn record(input: &[u8]) -> bool {
         Some((2, content)) => clock_note(content),
         Some((3, content)) => loss_spans(content),
         Some((4, content)) => account(content),
+        Some((5, content)) => {
+            // No status shows whether this memo was understood.
+            drop(status_with_memos(&[0; 3], &[], content));
+            false
+        }
         _ => false,
     }
 }
@@ -102,20 +108,27 @@ fn clock_note(content: &[u8]) -> bool {
 }
 
 fn loss_spans(content: &[u8]) -> bool {
-    !status_with_memos(content, &[]).missed.is_empty()
+    !status_with_memos(content, &[], &[]).missed.is_empty()
 }
 
 fn account(content: &[u8]) -> bool {
-    status_with_memos(&[0; 3], content).completeness.state_id.starts_with("00000000")
+    status_with_memos(&[0; 3], content, &[]).completeness.state_id.starts_with("00000000")
 }
 
-/// The status of a bridge whose spool has these loss spans and this account.
-fn status_with_memos(spans: &[u8], account: &[u8]) -> UplinkStatus {
+/// The status of a bridge whose spool has these loss spans, this account and these confirmed messages.
+fn status_with_memos(spans: &[u8], account: &[u8], confirmed: &[u8]) -> UplinkStatus {
+    let mut named_confirmed = Vec::new();
+    put_bytes(&mut named_confirmed, b"u");
+    named_confirmed.extend_from_slice(confirmed);
     let mut named_spans = Vec::new();
     put_bytes(&mut named_spans, b"amq.uplink.u");
     named_spans.extend_from_slice(spans);
     let mut batch = BatchBuilder::new(BatchNumber(1));
-    for (service, content) in [(LOSS_SPANS_SERVICE, &*named_spans), (ACCOUNTS_SERVICE, account)] {
+    for (service, content) in [
+        (LOSS_SPANS_SERVICE, &*named_spans),
+        (ACCOUNTS_SERVICE, account),
+        (CONFIRMATIONS_SERVICE, &named_confirmed),
+    ] {
         let mut row = vec![MEMO_RECORD];
         put_integer(&mut row, *MemoGroup::of_service(service).start());
         row.push(1);

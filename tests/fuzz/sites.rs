@@ -24,6 +24,11 @@ pub fn examples() -> Vec<Vec<u8>> {
         format!(
             r#"{{{head},"trial":{{"reason":"{text}"}},"problems":[{{"critical":true}}],"alarms":[{alarms}]}}"#
         ),
+        format!(
+            r#"{{{head},"system_date":"2026-12-29","confirmed":{{"total":9,"starts":2,"first_write":1,"last_write":7,
+            "serials":[{{"first":1,"last":5,"messages":5}}],"first_serial":1,"next_serial":6,"backfill_from_ms":3,
+            "backfills":[{{"first":2,"last":5,"messages":4,"from_ms":1,"to_ms":2}}]}}}}"#
+        ),
         r#"{"gateway":"north","uplink":"cloud","reason":"queue_bound","messages":20}"#.to_owned(),
     ];
     examples.map(String::into_bytes).to_vec()
