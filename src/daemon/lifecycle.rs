@@ -413,7 +413,12 @@ pub(super) fn recover_on(
     let mut started = gatewayd_gateway::start(host, site, &mut lines);
     notices::log(lines);
     if let Ok(Started { gateway, .. }) = &mut started {
-        gateway.set_system_date(std::env::var("GATEWAYD_SYSTEM_DATE").ok().filter(|date| !date.is_empty()));
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the board image passes its date in the unit's environment"
+        )]
+        let date = std::env::var("GATEWAYD_SYSTEM_DATE");
+        gateway.set_system_date(date.ok().filter(|date| !date.is_empty()));
     }
     started.map_err(|error| match error {
         StartError::Format { what, writer } => RunError::Format { what, writer },
