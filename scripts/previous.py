@@ -89,9 +89,11 @@ def unpack(commit: str) -> Path:
     partial.mkdir(parents=True)
     archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=partial, check=True)
-    # Some of the tests ask git for the list of sources.
+    # Some of the tests ask git for the list of sources, or for the time of the last commit.
     output_of("git", "init", "--quiet", cwd=partial)
     output_of("git", "add", "--all", "--force", cwd=partial)
+    identity = ["-c", "user.name=previous", "-c", "user.email=previous@gatewayd.invalid", "-c", "commit.gpgsign=false"]
+    output_of("git", *identity, "commit", "--quiet", "--no-verify", "--message", commit, cwd=partial)
     for tools in [".venv", ".node"]:
         (partial / tools).symlink_to(ROOT / tools)
     # A new version number is no difference.
