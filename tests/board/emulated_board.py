@@ -150,7 +150,8 @@ def a_good_update_stays_and_only_then_migrates(board):
     checksums = "cd /data/gatewayd && cksum gateway.journal *.redb"
     board.ssh("gatewayd backup /data/kept.backup && systemctl stop gatewayd && rm /data/gatewayd/*")
     with (TESTS / "program/released/0.1.0/killed.tar.gz").open("rb") as file:
-        board.ssh("cd /data && cat >old.tgz && python3 -m tarfile -e old.tgz && mv state/* gatewayd", stdin=file)
+        unpack = "cat >old.tgz && python3 -m tarfile -e old.tgz old && mv old/state/* gatewayd"
+        board.ssh(f"cd /data && {unpack}", stdin=file)
     board.ssh("chown -R gatewayd: /data/gatewayd; echo CHECKS_IN_A_ROW=999 >/etc/default/gateway-trial; sync")
     before = board.ssh(checksums)
     board.install(update("good"))
