@@ -423,7 +423,11 @@ fn running(status: &Status, grouping: Grouping, found: &mut Findings) {
         count => format!(", {count} unacknowledged: see gatewayd losses ls"),
     };
     let lost = status.drops.as_ref().map_or(status.lost.messages, |drops| drops.lost);
-    let text = format!("losses: {lost} messages since the start{then}");
+    let owed = match status.drops.as_ref().map_or(0, |drops| drops.to_backfill) {
+        0 => String::new(),
+        count => format!(", {count} still to backfill"),
+    };
+    let text = format!("losses: {lost} messages since the start{owed}{then}");
     let is_in_incidents = is_grouped && single().all(|problem| problem.name != ProblemKind::Loss.name());
     let level = if is_in_incidents && !then.is_empty() {
         Level::Note

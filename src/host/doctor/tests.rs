@@ -57,6 +57,17 @@ fn a_gateway_that_has_just_begun_is_well() {
 }
 
 #[test]
+fn drops_that_a_backfill_still_owes_are_named_beside_the_losses() {
+    let scratch = Scratch::new("doctor-backfill");
+    let mut status = status();
+    status["lost"] = json!({ "messages": 40, "unacknowledged": 40 });
+    status["drops"] = json!({ "backfilled": 0, "to_backfill": 40, "lost": 0 });
+    let (_, lines) = report(&config(&scratch), NOW, &[("/api/v1/status", status)], &scratch);
+    let expected = "losses: 0 messages since the start, 40 still to backfill, 40 unacknowledged";
+    assert!(lines.iter().any(|line| line.contains(expected)), "{lines:?}");
+}
+
+#[test]
 fn what_is_wrong_is_told_with_what_to_do() {
     let scratch = Scratch::new("doctor");
     let acl = scratch.path("acl");
