@@ -23,6 +23,11 @@ pytest.register_assert_rewrite("helpers")
 from helpers.gateway import PORTS, PROGRAM, TARGET, Gateway, unused_ports  # noqa: E402
 
 
+def pytest_collection_finish():
+    # Otherwise the garbage collection after each test walks all imported client libraries, which takes 0.2 s.
+    gc.freeze()
+
+
 @pytest.fixture
 def gateway(monkeypatch):
     assert PROGRAM.exists(), f"{PROGRAM} is missing: run `cargo build`, or set GATEWAYD_PROGRAM"
