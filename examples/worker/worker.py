@@ -47,6 +47,8 @@ def consume(url: str, database: sqlite3.Connection, sensors: Collection[str]) ->
 
 def main(url: str, path: str, *sensors: str) -> None:
     database = sqlite3.connect(path)
+    # By default SQLite does not sync the removal of its journal, so a power cut can undo the last commit.
+    database.execute("PRAGMA synchronous = EXTRA")
     database.executescript(SCHEMA)
     while True:
         try:

@@ -5,6 +5,7 @@ import sqlite3
 import subprocess
 import sys
 from contextlib import closing, contextmanager
+from itertools import pairwise
 from pathlib import Path
 
 import pika
@@ -28,8 +29,8 @@ def url(gateway):
 
 
 @contextmanager
-def running(*arguments, **options):
-    with subprocess.Popen([sys.executable, *arguments], text=True, **options) as process:
+def running(*arguments, prefix=(), **options):
+    with subprocess.Popen([*prefix, sys.executable, *arguments], text=True, **options) as process:
         try:
             yield process
         finally:
@@ -77,6 +78,23 @@ def test_the_worker_stores_each_reading_once_and_in_order_across_an_outage(gatew
 
     assert rows("SELECT time_ms FROM readings ORDER BY rowid") == [(1,), (2,), (3,), (9,), (4,)]
     assert rows("SELECT * FROM latest") == [("sensors.fish", 9, 4.5)]
+
+
+def test_the_worker_acknowledges_only_while_all_its_changes_are_synced(gateway):
+    start_with(gateway, blocks(GUIDE, "toml")[0])
+    device = Paho()
+    for time_ms in [1, 2, 3]:
+        send(device, "fish", time_ms)
+
+    # With -D the worker itself is the child process, and the tracer ends with it.
+    strace = ["strace", "-D", "-o", "calls", "-e", "trace=pwrite64,unlink,unlinkat,fsync,fdatasync,sendto"]
+    with running(EXAMPLE / "worker.py", url(gateway), "readings.db", "sensors.fish", prefix=strace):
+        until(lambda: len(rows("SELECT * FROM readings")) == 3 and not peek(gateway, "work"), "all are acknowledged")
+    until(lambda: "+++ killed" in Path("calls").read_text(), "the trace is complete")
+
+    calls = [line.partition("(")[0] for line in Path("calls").read_text().splitlines()]
+    before_sending = [call for call, following in pairwise(calls) if following == "sendto" and call != "sendto"]
+    assert len(before_sending) >= 3 and set(before_sending) <= {"fsync", "fdatasync"}, before_sending
 
 
 def test_a_dead_letter_is_explained_and_put_back_after_the_fix(gateway):
