@@ -78,7 +78,9 @@ def readings_are_acknowledged(board):
 
 
 def trials_are_shortened(board):
-    board.ssh(r"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX=14\n' >/etc/default/gateway-trial; sync")
+    # A trial must outlast the start of the network, which can take more than 14 checks on the emulated ARM board.
+    checks_max = 14 if board.is_pc else 28
+    board.ssh(rf"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX={checks_max}\n' >/etc/default/gateway-trial; sync")
 
 
 def watchdogs_are_fed(board):
