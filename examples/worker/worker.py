@@ -1,6 +1,7 @@
 """worker.py URL DATABASE SENSOR...: stores the readings of these sensors in SQLite. See docs/guides/write-a-worker.md."""
 
 import json
+import os
 import sqlite3
 import sys
 import time
@@ -50,6 +51,10 @@ def main(url: str, path: str, *sensors: str) -> None:
     # By default SQLite does not sync the removal of its journal, so a power cut can undo the last commit.
     database.execute("PRAGMA synchronous = EXTRA")
     database.executescript(SCHEMA)
+    # The last run may have been killed before that sync, and a duplicate is acknowledged without another commit.
+    folder = os.open(os.path.dirname(os.path.realpath(path)), os.O_RDONLY)
+    os.fsync(folder)
+    os.close(folder)
     while True:
         try:
             consume(url, database, sensors)

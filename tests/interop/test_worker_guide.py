@@ -94,7 +94,8 @@ def test_the_worker_acknowledges_only_while_all_its_changes_are_synced(gateway):
 
     calls = [line.partition("(")[0] for line in Path("calls").read_text().splitlines()]
     before_sending = [call for call, following in pairwise(calls) if following == "sendto" and call != "sendto"]
-    assert len(before_sending) >= 3 and set(before_sending) <= {"fsync", "fdatasync"}, before_sending
+    # The first sync is that of the start, before the login. Each of the others precedes an acknowledgement.
+    assert len(before_sending) == 4 and set(before_sending) <= {"fsync", "fdatasync"}, before_sending
 
 
 def test_a_dead_letter_is_explained_and_put_back_after_the_fix(gateway):
