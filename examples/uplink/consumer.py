@@ -130,6 +130,9 @@ class Database:
                 self.execute(f"ALTER TABLE unreadable ADD COLUMN {column}")
             self.execute("UPDATE unreadable SET to_ms = 0 WHERE properties LIKE ?", "%'message_id': '%/%/test-%")
         self.connection.commit()
+        if isinstance(self.connection, sqlite3.Connection):
+            # The last run may have been killed before its sync, and a duplicate is acknowledged without another write.
+            self.execute("PRAGMA wal_checkpoint").fetchall()
 
 
 def now_ms() -> int:

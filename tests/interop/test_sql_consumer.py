@@ -192,3 +192,15 @@ def test_the_table_has_each_reading_once_when_it_is_called_complete(gateway, req
         sites["north"].kill().set("storage", path=str(gateway.folder / "new-card")).start()
         consumer.wait_for(lost, north="unknown")
         consumer.wait_for(kills)
+
+
+def test_a_start_syncs_what_a_killed_consumer_has_written_but_not_synced(sqlite):
+    """The restarted consumer finds those rows, and acknowledges their messages as duplicates without another sync."""
+    start = "import os, sys, consumer; database = consumer.Database(sys.argv[1]); database.make_tables()"
+    unsynced = "database.execute('PRAGMA synchronous = OFF'); database.insert('lost_reports', 'north', 'cloud', 1, 2); database.connection.commit()"
+    environment = os.environ | {"PYTHONPATH": str(CONSUMER.parent)}
+    run(sys.executable, "-c", f"{start}; {unsynced}; os._exit(0)", sqlite, env=environment)
+
+    traced = ["strace", "-y", "-o", "calls", "-e", "trace=fsync,fdatasync"]
+    run(*traced, sys.executable, "-c", f"{start}; os._exit(0)", sqlite, env=environment)
+    assert f"{sqlite}-wal>" in Path("calls").read_text()
