@@ -25,6 +25,21 @@ jobs:
           persist-credentials: false
       - run: .ci/run
 
+  # .ci/run only checks the types for 32-bit ARM. This job builds the program and runs it under qemu.
+  armv7:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+      options: --init
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: scripts/setup
+      - run: cross/light armv7-unknown-linux-musleabihf
+
   dependencies:
     runs-on: ubuntu-24.04
     steps:
