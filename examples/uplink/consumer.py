@@ -122,6 +122,11 @@ class Database:
         return self.execute(query, *values).fetchone()[0]
 
     def make_tables(self) -> None:
+        if isinstance(self.connection, sqlite3.Connection):
+            # Otherwise each change of a table is committed alone, and a kill could leave half of an upgrade.
+            self.execute("BEGIN IMMEDIATE")
+            # A write forces a sync. The last run may have been killed before its own, and duplicates write nothing.
+            self.execute(f"PRAGMA user_version = {self.value('PRAGMA user_version')}")
         for statement in SCHEMA:
             self.execute(statement)
         if len(self.execute("SELECT * FROM unreadable LIMIT 0").description) == 3:
@@ -130,9 +135,6 @@ class Database:
                 self.execute(f"ALTER TABLE unreadable ADD COLUMN {column}")
             self.execute("UPDATE unreadable SET to_ms = 0 WHERE properties LIKE ?", "%'message_id': '%/%/test-%")
         self.connection.commit()
-        if isinstance(self.connection, sqlite3.Connection):
-            # The last run may have been killed before its sync, and a duplicate is acknowledged without another write.
-            self.execute("PRAGMA wal_checkpoint").fetchall()
 
 
 def now_ms() -> int:

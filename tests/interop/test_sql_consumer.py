@@ -194,13 +194,27 @@ def test_the_table_has_each_reading_once_when_it_is_called_complete(gateway, req
         consumer.wait_for(kills)
 
 
+def make_tables(path, before="pass", after="pass", wrapper=()):
+    """Starts the consumer's database in a process that ends without closing it, as after a kill."""
+    script = f"import os, sys, consumer; database = consumer.Database(sys.argv[1]); {before}; database.make_tables(); {after}; os._exit(0)"
+    run(*wrapper, sys.executable, "-c", script, path, env=os.environ | {"PYTHONPATH": str(CONSUMER.parent)})
+
+
 def test_a_start_syncs_what_a_killed_consumer_has_written_but_not_synced(sqlite):
     """The restarted consumer finds those rows, and acknowledges their messages as duplicates without another sync."""
-    start = "import os, sys, consumer; database = consumer.Database(sys.argv[1]); database.make_tables()"
-    unsynced = "database.execute('PRAGMA synchronous = OFF'); database.insert('lost_reports', 'north', 'cloud', 1, 2); database.connection.commit()"
-    environment = os.environ | {"PYTHONPATH": str(CONSUMER.parent)}
-    run(sys.executable, "-c", f"{start}; {unsynced}; os._exit(0)", sqlite, env=environment)
-
-    traced = ["strace", "-y", "-o", "calls", "-e", "trace=fsync,fdatasync"]
-    run(*traced, sys.executable, "-c", f"{start}; os._exit(0)", sqlite, env=environment)
+    make_tables(sqlite, after="database.execute('PRAGMA wal_checkpoint(TRUNCATE)')")
+    with contextlib.closing(example.Database(sqlite).connection) as reader:
+        # A checkpoint would sync nothing while this query is open.
+        reader.executescript("BEGIN; SELECT * FROM readings")
+        unsynced = "database.execute('PRAGMA synchronous = OFF'); database.insert('lost_reports', 'north', 'cloud', 1, 2)"
+        make_tables(sqlite, after=f"{unsynced}; database.connection.commit()")
+        make_tables(sqlite, wrapper=["strace", "-y", "-o", "calls", "-e", "trace=fsync,fdatasync"])
     assert f"{sqlite}-wal>" in Path("calls").read_text()
+
+
+def test_a_kill_during_the_upgrade_from_0_9_0_leaves_no_table_half_changed(sqlite):
+    with contextlib.closing(example.Database(sqlite).connection) as connection:
+        connection.execute("CREATE TABLE unreadable (properties TEXT, error TEXT, body_base64 TEXT)")
+        make_tables(sqlite, before="database.connection.set_trace_callback(lambda sql: 'ADD COLUMN from_ms' in sql and os._exit(0))")
+        make_tables(sqlite)
+        assert len(connection.execute("PRAGMA table_info(unreadable)").fetchall()) == 6
