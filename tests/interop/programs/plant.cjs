@@ -1,5 +1,6 @@
 // What the page's test and its benchmark share: Chromium, and MQTT clients cheap enough to run by the thousand.
 const { once } = require("node:events");
+const fs = require("node:fs");
 const net = require("node:net");
 const { chromium } = require("../../../.node/node_modules/playwright-core");
 
@@ -36,4 +37,7 @@ exports.persistentDevice = (address, name, ...login) => connect(address, name, l
 
 /** A browser that can reach loopback addresses alone. */
 exports.browser = () =>
-  chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*"] });
+  chromium.launch({
+    executablePath: ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"].find(fs.existsSync),
+    args: ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*"],
+  });
