@@ -97,6 +97,8 @@ def test_whole_site(gateway, caplog):
     try:
         kills, peak = disturb(gateway)
         until(lambda: site.failures or all(site.acknowledged[way] for way in [*SENSORS, "influx", "camera"]), "every way in")
+        # On a busy machine, each query so far may have ended in a kill.
+        until(lambda: site.failures or site.rounds["panel"], "an answer for the panel")
         site.is_sensing = False
 
         def readings():
@@ -118,7 +120,7 @@ def test_whole_site(gateway, caplog):
     same({receipt["queue"] for receipt in receipts} - {"away"}, set(), "queues with losses")
     assert sum(receipt["messages"] for receipt in receipts) + get("status")["sessions"]["queued"] >= pictures
 
-    assert site.rounds["bystander"] <= kills + 1 and site.rounds["line"] > 1 and site.rounds["panel"] > 0, site.rounds
+    assert site.rounds["bystander"] <= kills + 1 and site.rounds["line"] > 1, site.rounds
     peak = max(peak, peak_bytes(gateway))
     assert peak < MEMORY_CAP_BYTES
     waits_s.sort()
