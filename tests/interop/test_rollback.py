@@ -1,5 +1,5 @@
 """A site goes back to the previous release in the middle of an outage, by the changelog's section "Rolling back to VERSION".
-No waiting message or alarm may be lost or repeated.
+No waiting message or alarm may be lost or repeated. The upgrade before it must wake nobody at a sound site.
 
 packaging/test-upgrade-in-outage rolls back a site that has only been upgraded."""
 
@@ -12,7 +12,7 @@ from os import EX_CONFIG
 import pytest
 from helpers import amqp091
 from helpers.clients import Mqtt, string
-from helpers.gateway import HOST, PROGRAM, ROOT, run, until, unused_ports
+from helpers.gateway import HOST, PROGRAM, PROGRAMS, ROOT, run, until, unused_ports
 from pika import PlainCredentials
 from test_alarms import webhook
 from test_mixed_versions import previous_program  # noqa: F401
@@ -198,3 +198,40 @@ def test_the_changelog_names_what_to_delete_from_a_file_of_your_own(gateway, pre
     centre.start()
     gateway.verb("uplink flush central")
     until(lambda: len(centre.verb("query readings --format jsonl").splitlines()) == len(ROOMS), "the spooled readings")
+
+
+@pytest.mark.parametrize("days_off", [0, 2])
+def test_a_sound_site_hears_nothing_of_its_upgrade(gateway, previous_program, days_off):  # noqa: F811
+    services = {name: Service() for name in ["ntfy", "by_hand"]}
+    set_up(use(gateway, previous_program))
+    gateway.set("health", raise_after="0s")
+    gateway.set("rule.warm", **{"raise": "value > 20"})
+    gateway.set("rule.dead", silent="1h", topics=["sensors/room0"])
+    gateway.set("uplink.by_hand", url=f"http://{services['by_hand'].address}", source=["alarms/#"])
+    gateway.set("uplink.by_hand.json", message="{text}")
+    for service in services.values():
+        service.connect()
+    gateway.start()
+    gateway.verb("device add radio --topic sensors --password-stdin", input="radio")
+    server = f"--server http://{services['ntfy'].address} --insecure"
+    gateway.verb(f"notify add ntfy {server} --no-test --password-stdin", input="a-topic")
+    sensors = Sensors(user="radio")
+    points = {"cellar": "--low 2", "room0": "--no-data 1h", "room1": "--valid-min -50", "door": "--states 0=open,4=shut"}
+    for room, options in points.items():
+        sensors.publish(room, 4)
+        gateway.verb(f"point set --topic sensors/{room} --field value --high 8 {options}")
+        sensors.publish(room, 4)
+    assert ask(gateway, "status")["problems"] == []
+
+    run("cc", "-shared", "-fPIC", "-o", "ahead.so", PROGRAMS / "years_ahead.c")
+    use(gateway.stop(), PROGRAM).start(["env", "LD_PRELOAD=./ahead.so", f"AHEAD_DAYS={days_off}"])
+    gateway.verb("status --strict")
+    for room in points:
+        sensors.publish(room, 4)
+
+    # A true alarm shows that both recipients listen, and comes after whatever the start has published.
+    for value, changes in [(9, ["raised"]), (4, ["raised", "ok"])]:
+        sensors.publish("cellar", value)
+        until_all_hear(services, {"cellar": changes})
+        assert [service.heard() for service in services.values()] == [{"cellar": changes}] * 2
+    assert ask(gateway, "status")["problems"] == ask(gateway, "alarm ls") == []
