@@ -186,35 +186,67 @@ fn the_backlog_of_a_bridge_switches_nothing_and_a_fresh_reading_does() {
     }
 }
 
-#[test]
-fn an_alarm_from_the_backlog_of_a_bridge_switches_once_a_fresh_reading_confirms_it() {
-    for alarm in [
-        "[rule.low]\nraise = 'value < 5'",
-        "[rule.low]\nraise = 'value < 5'\nfor = '1s'",
-        "[caption.room]\ntopic = 'sensors/room'\nlow = { value = 5 }",
-    ] {
-        let far = Daemon::started("alarm-far", "");
-        let settings = format!(
-            "[bridge.far]\nurl = 'mqtt://{}'\ntopics = ['sensors/# in 1']\n\
-             [ingest.readings]\ntopics = 'sensors/#'\n[ingest.alarms]\ntopics = 'alarms/#'\n\
+const LOW: &str = "[rule.low]\ncollection = 'readings'\nraise = 'value < 5'";
+
+fn low_limit(sensor: &str) -> String {
+    format!("[caption.room]\ntopic = 'sensors/{sensor}'\nlow = {{ value = 5 }}")
+}
+
+/// The rule `low`, as an alarm on the alarms of `first`.
+fn low_after(first: &str) -> String {
+    format!(
+        "[rule.low]\ncollection = 'alarms'\ntopics = ['alarms/{first}/#']\nraise = \"state = 'raised'\"\n"
+    )
+}
+
+/// `route` has further keys for the route of the alarms.
+fn check_alarm_from_backlog(route: &str, alarm: &str, sensor: &str) {
+    let sensor = format!("sensors/{sensor}");
+    let far = Daemon::started("alarm-far", "");
+    let settings = format!(
+        "[bridge.far]\nurl = 'mqtt://{}'\ntopics = ['sensors/# in 1']\n\
+             [ingest.readings]\ntopics = 'sensors/#'\n[ingest.alarms]\ntopics = 'alarms/#'\n{route}\n\
              [rule.cold]\ncollection = 'alarms'\ntopics = ['alarms/low/#', 'alarms/_limits/sensors/room/+']\n\
              fields.value = '1'\npublish = 'cmd/set/heater'\n\
              [setpoint.heater]\ntopic = 'heater'\nvalues = [0, 1]\nusers = ['rule.cold']\n\
-             send.topic = 'heater/set'\nverify = '0s'\n{alarm}",
-            far.mqtt()
-        );
-        let mut daemon = Daemon::started("alarm-near", &settings);
-        wait_until("the bridge runs", || printed(&daemon, &["uplink", "ls"]).contains("running"));
-        crate::support::mqtt::leave_session(&daemon, "results", "results/set/#");
-        daemon.terminate();
-        Client::new(&far).publish("sensors/room", "4");
+             send.topic = 'heater/set'\nverify = '0s'\nexpire = '2s'\n{alarm}",
+        far.mqtt()
+    );
+    let mut daemon = Daemon::started("alarm-near", &settings);
+    wait_until("the bridge runs", || printed(&daemon, &["uplink", "ls"]).contains("running"));
+    crate::support::mqtt::leave_session(&daemon, "results", "results/set/#");
+    daemon.terminate();
+    Client::new(&far).publish(&sensor, "4");
 
-        daemon.start_listening();
-        let result = next(&mut Client::persistent(&daemon, "results"));
-        assert!(result["reason"].to_string().contains("waited at a remote broker"), "{alarm}: {result}");
+    daemon.start_listening();
+    let result = next(&mut Client::persistent(&daemon, "results"));
+    assert!(result["reason"].to_string().contains("waited at a remote broker"), "{alarm}: {result}");
 
-        let mut heater = Client::named(&daemon, "heater").subscribed("heater/set", 0);
-        Client::new(&daemon).publish("sensors/room", "3");
-        assert_eq!(heater.receive(), "1", "{alarm}");
+    if !route.is_empty() {
+        // The alarm is then older than `expire`, but its confirmation is not.
+        std::thread::sleep(std::time::Duration::from_millis(2100));
+    }
+    let mut heater = Client::named(&daemon, "heater").subscribed("heater/set", 0);
+    Client::new(&daemon).publish(&sensor, "3");
+    assert_eq!(heater.receive(), "1", "{alarm}");
+}
+
+#[test]
+fn an_alarm_from_the_backlog_of_a_bridge_switches_once_a_fresh_reading_confirms_it() {
+    for alarm in [LOW, &format!("{LOW}\nfor = '1s'"), &low_limit("room")] {
+        check_alarm_from_backlog("", alarm, "room");
+    }
+}
+
+#[test]
+fn an_alarm_on_an_alarm_from_a_backlog_waits_for_a_fresh_reading_too() {
+    check_alarm_from_backlog("", &(low_after("first") + &LOW.replace("low", "first")), "room");
+    check_alarm_from_backlog("", &(low_after("_limits") + &low_limit("hall")), "hall");
+}
+
+#[test]
+fn the_time_of_an_alarm_from_a_backlog_does_not_make_its_reading_fresh() {
+    for alarm in [LOW, &(low_after("first") + &LOW.replace("low", "first"))] {
+        check_alarm_from_backlog("time = 'time'", alarm, "room");
     }
 }

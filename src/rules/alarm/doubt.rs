@@ -1,7 +1,10 @@
 //! Keeps a reading that may not command from doing so through its alarm, which another rule can turn into a command.
 //!
 //! The alarm's messages carry the reading's mark, so set-points refuse what follows from them. The first fresh, valid
-//! reading that confirms the state has the message repeated without the mark.
+//! reading that confirms the state has the message repeated without the mark. An alarm on such a message takes it
+//! as a reading with that mark, and so passes on both.
+
+use std::collections::BTreeSet;
 
 use gatewayd_broker::{ReadingKey, Sent};
 use gatewayd_config::Config;
@@ -40,43 +43,83 @@ impl Doubt {
     }
 }
 
-/// The filters with which rules that may command take the messages below `alarms`, which is a filter too.
-fn listening_filters<'c>(config: &'c Config, alarms: &str) -> Vec<&'c str> {
-    let mut filters = Vec::new();
-    for (name, rule) in config.rules.iter().filter(|_| !config.setpoints.is_empty()) {
-        let routes = config.routes.iter().filter(|route| route.collection == rule.collection);
-        let is_stored = routes.flat_map(|route| &route.filters).any(|filter| overlap(&filter.plain, alarms));
+/// The collections and filters of the readings that may lead to a command, through any number of alarms.
+fn commanding_inputs(config: &Config) -> Vec<Input<'_>> {
+    let commands = |name: &str, rule: &Rule| {
         let user = format!("rule.{name}");
-        let commands = || config.setpoints.values().any(|setpoint| setpoint.users.contains(&user));
-        if is_stored && (commands() || feeds_rule(config, name, rule)) {
-            let topics = rule.topics.iter().map(|filter| filter.plain.as_str());
-            filters.extend(topics.filter(|filter| overlap(filter, alarms)));
+        config.setpoints.values().any(|setpoint| setpoint.users.contains(&user))
+            || feeds_rule(config, name, rule)
+    };
+    let mut inputs = BTreeSet::new();
+    let mut others = Vec::new();
+    for (name, rule) in config.rules.iter().filter(|_| !config.setpoints.is_empty()) {
+        if commands(name, rule) {
+            inputs.extend(inputs_of(rule));
+        } else if rule.kind() == RuleKind::Alarm {
+            others.push((alarm_topics(name, rule), rule));
         }
     }
-    filters
+    loop {
+        let known = Vec::from_iter(inputs.iter().cloned());
+        for (_, rule) in others.iter().filter(|(alarms, _)| takers(config, &known, alarms).next().is_some()) {
+            inputs.extend(inputs_of(rule));
+        }
+        inputs.extend(limited_sensors(config, &known).into_iter().map(|sensor| (None, sensor)));
+        if inputs.len() == known.len() {
+            return known;
+        }
+    }
 }
 
-/// Whether this is an alarm rule of whose messages another rule may make commands.
-#[must_use]
-pub fn is_commanding_alarm(config: &Config, name: &str, rule: &Rule) -> bool {
+/// A collection, or `None` for any, and a filter.
+type Input<'c> = (Option<&'c str>, &'c str);
+
+fn inputs_of(rule: &Rule) -> impl Iterator<Item = Input<'_>> {
+    rule.topics.iter().map(|filter| (Some(rule.collection.as_str()), filter.plain.as_str()))
+}
+
+/// The filters of those inputs that take messages below `alarms`, which is a filter too.
+fn takers<'c>(config: &Config, inputs: &[Input<'c>], alarms: &str) -> impl Iterator<Item = &'c str> {
+    let is_stored = move |collection: Option<&str>| {
+        let routes =
+            config.routes.iter().filter(|route| collection.is_none_or(|name| route.collection == name));
+        routes.flat_map(|route| &route.filters).any(|filter| overlap(&filter.plain, alarms))
+    };
+    let taking =
+        inputs.iter().filter(move |(collection, filter)| overlap(filter, alarms) && is_stored(*collection));
+    taking.map(|(_, filter)| *filter)
+}
+
+/// A filter for the messages of an alarm rule.
+fn alarm_topics(name: &str, rule: &Rule) -> String {
     let topics =
         rule.output_topic().expand(|key, topic| topic.push_str(if key == "name" { name } else { "+" }));
     let fixed = topics.split('/').take_while(|level| !level.contains('+'));
-    let alarms = fixed.chain(["#"]).collect::<Vec<_>>().join("/");
-    rule.kind() == RuleKind::Alarm && !listening_filters(config, &alarms).is_empty()
+    fixed.chain(["#"]).collect::<Vec<_>>().join("/")
 }
 
-/// Filters for the sensors of whose limits' alarms a rule may make commands.
-#[must_use]
-pub fn commanding_limits(config: &Config) -> Vec<String> {
-    let mut sensors = Vec::new();
-    for filter in listening_filters(config, &format!("alarms/{LIMITS_RULE}/#")) {
+/// Filters for the sensors whose limits' alarms these inputs take.
+fn limited_sensors<'c>(config: &Config, inputs: &[Input<'c>]) -> Vec<&'c str> {
+    let (mut sensors, alarms) = (Vec::new(), format!("alarms/{LIMITS_RULE}/#"));
+    for filter in takers(config, inputs, &alarms) {
         // The sensor's topic is followed by its tags, and may be by its collection.
         let rest = filter.splitn(3, '/').nth(2).unwrap_or("#");
-        let shorter = rest.match_indices('/').filter_map(|(at, _)| rest.get(..at));
-        sensors.extend(shorter.chain([rest]).map(str::to_owned));
+        sensors.extend(rest.match_indices('/').filter_map(|(at, _)| rest.get(..at)).chain([rest]));
     }
     sensors
+}
+
+/// Whether this is an alarm rule whose messages may lead to commands.
+#[must_use]
+pub fn is_commanding_alarm(config: &Config, name: &str, rule: &Rule) -> bool {
+    rule.kind() == RuleKind::Alarm
+        && takers(config, &commanding_inputs(config), &alarm_topics(name, rule)).next().is_some()
+}
+
+/// Filters for the sensors whose limits' alarms may lead to commands.
+#[must_use]
+pub fn commanding_limits(config: &Config) -> Vec<String> {
+    limited_sensors(config, &commanding_inputs(config)).into_iter().map(str::to_owned).collect()
 }
 
 impl Alarms {
@@ -86,6 +129,10 @@ impl Alarms {
         if watch.alarm().told.awaits_confirmation && watch.phase.wait().is_none() {
             watch.alarm_mut().told.awaits_confirmation = false;
             watch.alarm_mut().reading = shown(step.plan, item);
+            // A route may take this for the message's timestamp, from which a command's age counts.
+            let change = &mut watch.alarm_mut().change;
+            change.time_ms = step.moment.wall_ms;
+            change.is_estimated |= !step.moment.is_trusted;
             if !watch.alarm().told.is_withheld {
                 step.emit(watch.message(step.plan, origin));
             }

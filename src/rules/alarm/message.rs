@@ -88,6 +88,7 @@ impl Watch {
         let message = Output {
             payload: report.to_json().into(),
             time_ms: spell.end_ms(),
+            sent: self.alarm().doubt.map(Doubt::sent),
             retain: false,
             ..self.empty_message()
         };

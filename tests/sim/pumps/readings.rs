@@ -124,6 +124,10 @@ fn an_invalid_value_commands_through_no_chain_of_rules_and_the_next_valid_one_do
         format!("{listener}\n{WELL}\nraise = 'cm < 20'\nremind = '1m'"),
         format!("{listener}\n{WELL}\nraise = 'cm < 20'\nfor = '10s'\nremind = '1m'"),
         format!(
+            "{listener}\n[rule.low]\ntopics = ['alarms/first/#']\nraise = \"state = 'raised'\"\nremind = '1m'\n\
+             [rule.first]\ntopics = ['sensors/well']\nraise = 'cm < 20'"
+        ),
+        format!(
             "topics = ['sensors/copy']\nwhere = 'x < 20'\ndeadband = {{ value = 0 }}\n{COMMAND}\n\
              {WELL}\nfields.x = 'cm'\npublish = 'sensors/copy'"
         ),

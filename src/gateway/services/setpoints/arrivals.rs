@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Mono;
 use gatewayd_broker::{ReadingKey, Sent, ServiceMessage, TopicIndex, mqtt_levels};
 use gatewayd_config::Config;
@@ -31,12 +32,14 @@ pub(crate) struct Arrival {
     pub was_queued: bool,
     /// See [`ReadingKey::is_invalid`].
     pub is_invalid: bool,
+    /// A rule has made it from a reading without a timestamp, so a time in its payload does not tell its age.
+    pub is_undated: bool,
 }
 
 impl Arrival {
     /// Where a reading has waited for a time that nothing tells, as the reason for refusing its command.
     pub const fn wait(self, reading: ReadingKey) -> Option<&'static str> {
-        if reading.has_timestamp {
+        if reading.has_timestamp && !self.is_undated {
             None
         } else if self.was_retained {
             Some("its reading was retained at a remote broker, and may be of any age")
@@ -94,9 +97,15 @@ impl Arrivals {
             Sent::Now if PROTOCOLS.first_arrival(message).is_none() => local,
             Sent::Reread(cycle_began) => Arrival { reread_of: Some(cycle_began), ..local },
             Sent::Retained => Arrival { was_retained: true, ..Arrival::default() },
-            Sent::Queued => Arrival { was_queued: true, ..Arrival::default() },
+            Sent::Queued => {
+                let is_undated = received.interface == Some(Interface::Rule);
+                Arrival { was_queued: true, is_undated, ..Arrival::default() }
+            }
             // Passing through a rule makes a reading neither younger nor local.
-            Sent::Reading(reading) => self.find(reading),
+            Sent::Reading(reading) => {
+                let arrival = self.find(reading);
+                Arrival { is_undated: arrival.is_undated || !reading.has_timestamp, ..arrival }
+            }
             _ => Arrival::default(),
         };
 
