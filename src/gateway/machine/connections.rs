@@ -215,6 +215,7 @@ impl Gateway {
         self.outputs.push_back(GatewayOutput::Joined { connection: id });
         let (services, context) = &mut self.lend_to_services(now);
         services.rules.note_joined(context, id);
+        services.setpoints.note_joined(context, id);
         self.renew_deadline(id);
     }
 

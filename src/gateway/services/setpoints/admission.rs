@@ -103,7 +103,8 @@ impl Run<'_, '_> {
             return Ok(());
         }
         let is_safe = order.setpoint.safe_value.as_ref().is_some_and(|safe| safe.means(&order.value));
-        if !is_safe && self.state.senders.is_overruled_repeat(command, &order) {
+        if self.state.senders.note_repeat(self.context.now, self.context.broker, command, &order) && !is_safe
+        {
             let reason = "it was sent again with DUP, and another command has come since its first copy";
             return Err(refused(Untimely, reason));
         }

@@ -164,7 +164,7 @@ impl Command {
             arrival,
             is_live,
             time_to_live_ms: message.time_to_live_ms,
-            packet: Packet::of(received),
+            packet: Packet::of(context, received),
             reply: Reply::to_sender(context, received, &properties),
         }
     }

@@ -32,6 +32,7 @@ mod writer;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
@@ -161,6 +162,10 @@ impl Service for Setpoints {
 }
 
 impl Setpoints {
+    pub(crate) fn note_joined(&mut self, context: &mut ServiceContext<'_>, connection: ConnectionId) {
+        self.senders.note_joined(context, connection);
+    }
+
     pub(crate) fn devices_in_conflict(&self, now: Mono) -> impl Iterator<Item = &String> {
         self.queues.iter().filter(move |(_, queue)| queue.conflict.is_open(now)).map(|(name, _)| name)
     }
