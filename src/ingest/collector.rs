@@ -169,17 +169,25 @@ impl Collector {
             let mut taken = taken;
             let payload = std::mem::take(&mut taken.payload);
             let mut reading = taken.reading(origin, payload, None);
-            self.sites.part(&mut reading, &taken);
+            self.sites.part(&mut reading, &taken, Some(outlet.store));
             outlet.add_message(std::iter::once(reading), twins);
             return;
         }
 
         let mut decoder = Decoder::new(&taken, own_route, origin);
-        let parted = |mut reading: Reading| {
-            self.sites.part(&mut reading, &taken);
-            reading
-        };
-        let pushed = decoder.points().map(|points| outlet.add_message(points.map(parted), twins));
+        let pushed = decoder.points().map(|points| {
+            let may_look_up = self.sites.may_look_up(&taken);
+            let mut parted = |mut reading: Reading, store: Option<&mut SeriesStore>| {
+                self.sites.part(&mut reading, &taken, store);
+                reading
+            };
+            if may_look_up {
+                let readings: Vec<_> = points.map(|reading| parted(reading, Some(outlet.store))).collect();
+                outlet.add_message(readings.into_iter(), twins);
+            } else {
+                outlet.add_message(points.map(|reading| parted(reading, None)), twins);
+            }
+        });
         if pushed.is_some() {
             let faults = decoder.into_faults();
             self.note(&taken, route, &faults);
@@ -192,7 +200,7 @@ impl Collector {
         let mut outcome = decoder.decode(&mut self.births, Some(outlet.store));
         route = self.try_later_routes(&taken, route, &mut outcome, |decoder| decoder);
         let own_route = route.map(|at| &self.routes[at]);
-        outcome.readings.iter_mut().for_each(|reading| self.sites.part(reading, &taken));
+        outcome.readings.iter_mut().for_each(|reading| self.sites.part(reading, &taken, Some(outlet.store)));
         if taken.may_repeat && skip_if_unchanged(outlet.store, &outcome.readings) {
             return;
         }

@@ -3,13 +3,16 @@
 //!
 //! The tagged series are the record of that decision, so it lasts as long as they do. Who writes to an untagged series
 //! is in a note of the store, so that a restart gives the series to nobody else.
+//!
+//! What a site sent before it was parted stays in the untagged series. A repeat of that gets no tag, so that the store
+//! knows it there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::hash_map::Map;
-use gatewayd_series::{FlushTo, Note, NoteChange, Origin, Reading, SeriesStore};
+use gatewayd_series::{FlushTo, Note, NoteChange, Origin, Reading, SeriesStore, has_reading};
 
 use super::collector::Taken;
 
@@ -32,6 +35,9 @@ const LOCAL_GAP_MS_MAX: i64 = 2 * 3_600_000;
 struct Writers {
     /// The [`stable_hash`] and the last arrival of each gateway, in the order of their first readings.
     gateways: Vec<(u64, i64)>,
+    /// The latest time among each gateway's readings in the series. A parted gateway stays here as long as the series
+    /// lasts. An equal reading after that time is another site's, and no sign of a repeat.
+    newest_ms: BTreeMap<u64, i64>,
     /// The last arrival of a reading that no gateway has forwarded.
     local_ms: Option<i64>,
 }
@@ -52,10 +58,14 @@ impl Sites {
     pub fn restore(&mut self, notes: &[Note]) {
         for (name, content) in notes {
             let Some(Ok(series)) = name.strip_prefix(NOTE_PREFIX).map(<[u8; 8]>::try_from) else { continue };
-            let pairs = content.as_chunks::<8>().0.as_chunks::<2>().0.iter();
-            let gateways =
-                pairs.map(|[gateway, ms]| (u64::from_le_bytes(*gateway), i64::from_le_bytes(*ms))).collect();
-            self.watched.insert(u64::from_le_bytes(series), Writers { gateways, local_ms: None });
+            let Some((count, pairs)) = content.split_first_chunk::<8>() else { continue };
+            let pairs = pairs.as_chunks::<8>().0.as_chunks::<2>().0.iter();
+            let mut pairs =
+                pairs.map(|[gateway, ms]| (u64::from_le_bytes(*gateway), i64::from_le_bytes(*ms)));
+            let count = usize::try_from(u64::from_le_bytes(*count)).unwrap_or(usize::MAX);
+            let gateways = pairs.by_ref().take(count).collect();
+            let writers = Writers { gateways, newest_ms: pairs.collect(), local_ms: None };
+            self.watched.insert(u64::from_le_bytes(series), writers);
         }
     }
 
@@ -64,8 +74,13 @@ impl Sites {
         let due = self.unsaved.iter().filter(|(_, cause)| is_flushed(cause.as_ref(), parts));
         due.map(|(series, _)| {
             let content = self.watched.get(series).map(|writers| {
-                let pairs = writers.gateways.iter();
-                pairs.flat_map(|(gateway, ms)| [gateway.to_le_bytes(), ms.to_le_bytes()]).flatten().collect()
+                let newest = writers.newest_ms.iter().map(|(gateway, ms)| (*gateway, *ms));
+                let pairs = writers.gateways.iter().copied().chain(newest);
+                let words = pairs.flat_map(|(gateway, ms)| [gateway.to_le_bytes(), ms.to_le_bytes()]);
+                std::iter::once((writers.gateways.len() as u64).to_le_bytes())
+                    .chain(words)
+                    .flatten()
+                    .collect()
             });
             ([NOTE_PREFIX, &series.to_le_bytes()].concat(), content)
         })
@@ -82,38 +97,79 @@ impl Sites {
         if message.gateway.is_none() || std::mem::replace(&mut self.has_read_store, true) {
             return;
         }
+        let mut unused: BTreeSet<u64> = self
+            .watched
+            .iter()
+            .filter(|(_, writers)| writers.gateways.is_empty())
+            .map(|(key, _)| *key)
+            .collect();
         for (_, series) in store.series() {
-            if let Some(origin) = series.origin.as_ref()
-                && let Some(site) = origin.tag(SITE_TAG)
-            {
+            let Some(origin) = series.origin.as_ref() else { continue };
+            if let Some(site) = origin.tag(SITE_TAG) {
                 let mut shared = Origin::clone(origin);
                 shared.tags.retain(|(name, _)| **name != *SITE_TAG);
                 self.parted.insert((series_key(&series.collection, &shared), stable_hash([site])), ());
+            } else if !unused.is_empty() {
+                unused.remove(&series_key(&series.collection, origin));
             }
         }
+        for series in unused {
+            self.watched.remove(&series);
+            self.unsaved.entry(series).or_default();
+        }
+    }
+
+    /// Whether [`Self::part`] needs the store for a message.
+    pub fn may_look_up(&self, message: &Taken) -> bool {
+        message.gateway.is_some() && !self.parted.is_empty()
     }
 
     /// Gives a reading the tag of its site if it needs one. A gateway to which nothing is forwarded has nothing to do.
     #[inline]
-    pub fn part(&mut self, reading: &mut Reading, message: &Taken) {
+    pub fn part(&mut self, reading: &mut Reading, message: &Taken, store: Option<&mut SeriesStore>) {
         // A gateway may replay what it has got from others, which says nothing about where the sensor is.
         let is_evidence = message.freshness != Freshness::History;
-        match message.gateway.as_deref() {
-            Some(site) => self.part_forwarded(reading, site, is_evidence),
-            None if is_evidence && !self.watched.is_empty() => self.note_local(reading),
-            None => {}
+        let Some(site) = message.gateway.as_deref() else {
+            if is_evidence && !self.watched.is_empty() {
+                self.note_local(reading);
+            }
+            return;
+        };
+        let Err(at) = reading.origin.tags.binary_search_by(|(name, _)| (**name).cmp(SITE_TAG)) else {
+            return;
+        };
+        let (series, gateway) = (series_key(&reading.collection, &reading.origin), stable_hash([site]));
+        if !self.parted.contains_key(&(series, gateway)) {
+            if is_evidence {
+                self.note_turn(series, gateway, reading);
+            }
+            self.note_time(series, gateway, reading.time().ms);
+            return;
+        }
+
+        let newest_ms = self.watched.get(&series).and_then(|writers| writers.newest_ms.get(&gateway));
+        let may_be_known = newest_ms.is_some_and(|newest_ms| reading.time().ms <= *newest_ms);
+        if !store.is_some_and(|store| may_be_known && is_stored(store, reading, message)) {
+            reading.origin.tags.insert(at, (SITE_TAG.into(), site.into()));
         }
     }
 
-    fn part_forwarded(&mut self, reading: &mut Reading, site: &str, is_evidence: bool) {
-        let Reading { collection, origin, received_at, sequence, .. } = reading;
-        let Err(at) = origin.tags.binary_search_by(|(name, _)| (**name).cmp(SITE_TAG)) else { return };
-        let (series, gateway) = (series_key(collection, origin), stable_hash([site]));
-        if self.parted.contains_key(&(series, gateway)) {
-            origin.tags.insert(at, (SITE_TAG.into(), site.into()));
-            return;
+    fn note_time(&mut self, series: u64, gateway: u64, time_ms: i64) {
+        let Some(Writers { gateways, newest_ms, .. }) = self.watched.get_mut(&series) else { return };
+        let Some(own) = gateways.iter().position(|(known, _)| *known == gateway) else { return };
+        let is_newer = newest_ms.get(&gateway).map_or(newest_ms.len() < 2 * GATEWAYS_MAX, |ms| *ms < time_ms);
+        if is_newer {
+            newest_ms.insert(gateway, time_ms);
+            // Only a later gateway can be parted after a restart without a further reading of its own.
+            if own > 0 {
+                self.unsaved.entry(series).or_default();
+            }
         }
-        if !is_evidence || self.watched.len() >= WATCHED_MAX && !self.watched.contains_key(&series) {
+    }
+
+    fn note_turn(&mut self, series: u64, gateway: u64, reading: &Reading) {
+        let Reading { collection, received_at, sequence, .. } = reading;
+        if self.watched.len() >= WATCHED_MAX && !self.watched.contains_key(&series) {
             return;
         }
 
@@ -138,7 +194,7 @@ impl Sites {
     /// A local sensor has no ID for a tag, so it keeps the series. A single message may be somebody's test.
     fn note_local(&mut self, reading: &Reading) {
         let (series, time_ms) = (series_key(&reading.collection, &reading.origin), reading.received_at);
-        let Some(Writers { gateways, local_ms }) = self.watched.get_mut(&series) else { return };
+        let Some(Writers { gateways, local_ms, .. }) = self.watched.get_mut(&series) else { return };
         let previous_ms =
             local_ms.replace(time_ms).filter(|ms| time_ms.saturating_sub(*ms) <= LOCAL_GAP_MS_MAX);
         let Some(previous_ms) = previous_ms else { return };
@@ -157,15 +213,24 @@ impl Sites {
     }
 
     pub fn forget_quiet(&mut self, now_ms: i64) {
-        self.watched.retain(|series, writers| {
-            let count = writers.gateways.len();
-            writers.gateways.retain(|(_, last_ms)| now_ms.saturating_sub(*last_ms) < REMEMBERED_MS);
-            if writers.gateways.len() < count || count == 0 {
+        self.watched.retain(|series, Writers { gateways, newest_ms, .. }| {
+            let is_quiet = |(_, last_ms): &mut (u64, i64)| now_ms.saturating_sub(*last_ms) >= REMEMBERED_MS;
+            for (gateway, _) in gateways.extract_if(.., is_quiet) {
+                if !self.parted.contains_key(&(*series, gateway)) {
+                    newest_ms.remove(&gateway);
+                }
                 self.unsaved.entry(*series).or_default();
             }
-            !writers.gateways.is_empty()
+            !gateways.is_empty() || !newest_ms.is_empty()
         });
     }
+}
+
+/// Whether the series of a reading has it, also under the time that takes the place of a wrong clock's.
+fn is_stored(store: &mut SeriesStore, reading: &Reading, message: &Taken) -> bool {
+    let timestamp = message.arrival_timestamp();
+    has_reading(store, reading)
+        || timestamp != reading.timestamp && has_reading(store, &Reading { timestamp, ..reading.clone() })
 }
 
 /// A note waits for the message that has changed it. Otherwise the messages that a start takes again after a power cut

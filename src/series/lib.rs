@@ -66,7 +66,7 @@ pub use storage::records::retention::{Cause, Expiry, Removal};
 pub use storage::store::damage::repair;
 pub use storage::store::intake::cached::skip_if_unchanged;
 pub use storage::store::intake::freshness::{clocks_set_back, last_timestamp_ms};
-pub use storage::store::intake::repeats::{Simultaneous, Twins, flushed_span_ms, simultaneous};
+pub use storage::store::intake::repeats::{Simultaneous, Twins, flushed_span_ms, has_reading, simultaneous};
 pub use storage::store::notes::{Note, NoteChange};
 pub use storage::store::outlook::{Limit, Outlook};
 pub use storage::store::{OpenReport, SeriesStore, StartFacts, UNCONFIGURED_MAX, copy};

@@ -212,9 +212,8 @@ fn equal_readings_whose_identifiers_have_one_hash_are_each_stored_once() {
         let line = format!(r#"{{"id":"{serial}","topic":"sensors/a","time":{now_ms},"payload":{{"n":1}}}}"#);
         mqtt::publish(far, &format!("$batch/{gateway}/u"), &line);
     };
-    // The sites take no turns, which would give the later one its own series.
-    let (north, south) = ([("north", 1), ("north", 2)], [("south", 1)]);
-    for (gateway, millions) in [&north[..], &north, &south, &south].concat() {
+    let ids = [("north", 1), ("south", 1), ("north", 2)];
+    for (gateway, millions) in [ids, ids].concat() {
         send(&far, gateway, millions);
     }
     assert_eq!(stored(&far, "sensors/a").len(), 3);
@@ -223,10 +222,47 @@ fn equal_readings_whose_identifiers_have_one_hash_are_each_stored_once() {
     assert_eq!(stored(&far, "sensors/a").len(), 3);
     far.terminate();
     far.start_listening();
-    for (gateway, millions) in [&south[..], &north].concat() {
+    for (gateway, millions) in ids {
         send(&far, gateway, millions);
     }
     assert_eq!(stored(&far, "sensors/a").len(), 3);
+}
+
+#[test]
+fn a_parted_site_repeats_nothing_and_keeps_what_equals_a_reading_of_the_other() {
+    for is_restarted_before_split in [false, true] {
+        let route = "[ingest.readings]\ntopics = ['sensors/#']\ntime = 'ts'";
+        let mut far = Daemon::started("uplink-far", route);
+        let first_ms = jiff::Timestamp::now().as_millisecond() - 10_000;
+        let send = |far: &Daemon, gateway: &str, second: i64, n: u8| {
+            let time = first_ms + second * 1000;
+            let payload = format!(r#"{{"ts":{time},"n":{n}}}"#);
+            let line = format!(r#"{{"id":"{time}","topic":"sensors/a","time":{time},"payload":{payload}}}"#);
+            mqtt::publish(far, &format!("$batch/{gateway}/u"), &line);
+        };
+        let restart = |far: &mut Daemon| {
+            far.terminate();
+            far.start_listening();
+        };
+        send(&far, "north", 0, 1);
+        for second in [1, 3] {
+            send(&far, "south", second, 2);
+            if is_restarted_before_split {
+                restart(&mut far);
+            }
+        }
+        send(&far, "north", 4, 1);
+        for _ in 0..2 {
+            // Two repeats, a late reading, and one that equals north's.
+            for (second, n) in [(1, 2), (3, 2), (2, 2), (4, 1)] {
+                send(&far, "south", second, n);
+            }
+            assert_eq!(stored(&far, "sensors/a").len(), 6, "{is_restarted_before_split}");
+            let rows = get(&far, "/api/v1/collections/readings/query?topic=sensors/a&format=jsonl").body;
+            assert_eq!(rows.matches("south").count(), 2, "{rows}");
+            restart(&mut far);
+        }
+    }
 }
 
 #[test]

@@ -91,6 +91,28 @@ fn a_site_that_takes_turns_with_another_gets_its_own_series_and_alarm() {
 }
 
 #[test]
+fn a_replay_of_a_parted_site_stores_nothing_twice() {
+    Seeds::new(0..effort(3, 20)).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut network = Network::new("");
+        let sites = ["north", "south", "west"].map(|id| network.add(id, CENTRE, "mqtt5", ""));
+        for value in 0..20 {
+            network.sense(sites[usize::try_from(random.below(3)).unwrap()], value, 1, 700);
+            if random.below(6) == 0 {
+                network.restart(CENTRE, random.below(2) == 0);
+                network.pass(60_000);
+            }
+        }
+        for site in sites {
+            network.replay(site, "gatewayd replay readings --all").unwrap();
+        }
+        let mut values = network.parted().into_values().collect::<Vec<_>>().concat();
+        values.sort_unstable();
+        assert_eq!(values, Vec::from_iter(0..20));
+    });
+}
+
+#[test]
 fn a_new_site_that_reports_first_after_a_restart_does_not_take_the_series() {
     for (is_clean, wait_ms) in [(true, 0), (false, 0), (false, 7_200_000)] {
         let mut network = Network::new("");

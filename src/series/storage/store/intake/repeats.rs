@@ -492,6 +492,26 @@ impl SeriesStore {
     }
 }
 
+/// Whether an earlier message has brought a reading to the series of its origin, by whichever path.
+pub fn has_reading(store: &mut SeriesStore, reading: &Reading) -> bool {
+    let Some(ExactTime { ms: time, fraction_ns }) = reading.timestamp.time() else { return false };
+    let (payload, freshness) = (reading.payload.clone(), reading.freshness);
+    let mut row = Row { time, fraction_ns, measured: true, payload, freshness, ..Row::default() };
+    let mut arrival = Arrival::new(Twins::Kept, 1, store.stream_end(&reading.collection));
+    store.repeats.begin_reading(reading, &mut arrival);
+    let is_forwarded = matches!(reading.timestamp, Timestamp::FirstGateway { .. });
+
+    // The origin may use the shared series, or have used it before it got its own.
+    [Some(&reading.origin), None].into_iter().any(|origin| {
+        let Some(id) = store.registry.find(&reading.collection, origin) else { return false };
+        row.identity = origin.is_none().then(|| super::identity_of(&reading.origin));
+        store.is_repeat(id, &row, &mut arrival)
+            || is_forwarded
+                && store.count_earlier(id, &row, Lookup::Copies, &arrival)
+                    > store.count_earlier(id, &row, Lookup::CopiesOfPath, &arrival)
+    })
+}
+
 /// A reading on flash that has the series and the time of a new one.
 #[derive(Debug)]
 pub struct Simultaneous {
