@@ -17,7 +17,7 @@ use super::routes::{Call, Operation};
 const EVERY_MAX: i64 = 36_525 * 86_400_000;
 const WEEK_MS: i64 = 7 * 86_400_000;
 /// Aggregates, or fields to group by, of one query.
-const LIST_MAX: usize = 32;
+pub(crate) const LIST_MAX: usize = 32;
 
 /// The query of a request, and the format of its results.
 ///

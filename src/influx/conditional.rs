@@ -14,6 +14,7 @@ pub(super) fn function(name: &str, arguments: &[Expression]) -> Option<Function>
         ("time_in", _) => Some(Function::TimeIn),
         ("starts", _) => Some(Function::Starts),
         ("increase", 2) => Some(Function::Increase),
+        ("rate", 2) if !matches!(arguments[1], Expression::Duration(_)) => Some(Function::Rate),
         _ => None,
     }
 }
@@ -21,11 +22,11 @@ pub(super) fn function(name: &str, arguments: &[Expression]) -> Option<Function>
 /// `None` for a call without a condition.
 pub(super) fn aggregate(name: &str, arguments: &[Expression]) -> Result<Option<Aggregate>, Error> {
     let Some(function) = function(name, arguments) else { return Ok(None) };
-    let (counter, condition, gap_max_ms) = match (function == Function::Increase, arguments) {
+    let (counter, condition, gap_max_ms) = match (function.is_of_counters(), arguments) {
         (true, [Expression::Key(Names::One(field), _), condition]) => {
             (Some(FieldRef::of_listed(field)), condition, None)
         }
-        (true, _) => return refuse("expected field argument in increase()"),
+        (true, _) => return refuse(format!("expected field argument in {name}()")),
         (_, [condition]) => (None, condition, None),
         (_, [condition, Expression::Duration(gap_ns @ NS_PER_MS..)]) => {
             (None, condition, Some(gap_ns / NS_PER_MS))
@@ -47,7 +48,14 @@ const CONDITION: &str = "CONDITION) and take that condition out of WHERE";
 /// Names both meanings of an aggregate.
 pub(super) fn refusal(doubt: &Doubt) -> Error {
     let modes = match doubt.term.field.as_ref().filter(|_| doubt.term.function.is_of_counters()) {
-        Some(counter) => format!("write increase(\"{}\", {CONDITION}", counter.key()),
+        Some(counter) => {
+            let function = Aggregate::of(doubt.term.function, None);
+            let own = doubt.term.condition_text().map(|own| format!("{own} AND ")).unwrap_or_default();
+            format!(
+                "write {function}(\"{}\", {own}{CONDITION}, in a statement that asks only for counters",
+                counter.key()
+            )
+        }
         None => "end the statement with step_over(false)".to_owned(),
     };
     Error(format!(

@@ -115,6 +115,45 @@ def test_the_command_for_a_plant_gives_its_truth(gateway, has_modes):
         assert first_row(influx(gateway, meant))["increase"] == pytest.approx(sum(kw["a"] for kw in power) / 60)
 
 
+@pytest.mark.parametrize("has_modes", [True, False])
+def test_a_mean_over_time_under_a_condition_has_both_meanings(gateway, has_modes):
+    rows, power = plant(random.Random(chosen_seed(1)), has_modes)
+    store(start(gateway), "sensors/a", rows)
+    running = [kw["a"] for kw in power if kw["a"]]
+    truth, end = pytest.approx(sum(running) / len(running), abs=0.01), T0 + 600 * MINUTE_MS
+    line = f"gatewayd query readings --until {end} --agg 'time_avg(kw)' --where \"id = 'a'\""
+    assert answer(gateway, meanings(gateway, line)[not has_modes]) == [{"time_avg(kw)": truth}]
+
+    statement = f"SELECT time_avg(kw) FROM readings WHERE time < {end}ms AND id = 'a'"
+    assert "two meanings" in influx(gateway, statement)["error"]
+    assert first_row(influx(gateway, f"{statement} step_over({str(not has_modes).lower()})")) == {"time_avg": truth}
+
+
+def test_the_command_for_modes_asks_all_that_was_asked(gateway):
+    rows, power = plant(random.Random(chosen_seed(1)), True)
+    store(start(gateway), "sensors/a", rows)
+    running = [kw["a"] for kw in power if kw["a"]]
+    kwh, mean = sum(running) / 60, sum(running) / len(running)
+    peak = max(row["kw"] for row in rows if row["id"] == "a")
+    line = f"gatewayd query readings --until {T0 + 600 * MINUTE_MS + 2}"
+    for asked, truth in [
+        ("'rate(kwh) * 3.6e3'", [mean]),
+        ("'increase(kwh) * 0.3,increase(kwh)'", [kwh * 0.3, kwh]),
+        ("'time_avg(kw),increase,max(kw)' --field kwh --rate-max 999/h", [kwh, mean, peak]),
+        ("'increase(kwh) / max(kw)'", [kwh, peak]),
+    ]:
+        modes = meanings(gateway, f"{line} --agg {asked} --where \"id = 'a'\"")[0]
+        found = [value for command in modes.split(" && ") for value in answer(gateway, command)[0].values()]
+        assert found == pytest.approx(truth, abs=0.01), modes
+    assert "calculate increase(kwh) / max(kw)" in refusal(gateway, f"{line} --agg 'increase(kwh) / max(kw)' --by id")
+    [row] = answer(gateway, meanings(gateway, f"{line} --agg 'rate(kwh) * 3600' --by id")[0])
+    assert len(row) == 2 and row["rate(kwh, id = 'a') * 3600"] == pytest.approx(mean, abs=0.01)
+
+    error = influx(gateway, "SELECT rate(kwh) FROM readings WHERE id = 'a'")["error"]
+    statement = f"SELECT {re.search(r'write (.*) and take', error)[1]} FROM readings"
+    assert first_row(influx(gateway, statement)) == {"rate": pytest.approx(mean / 3600, rel=0.001)}
+
+
 def test_a_refusal_comes_before_a_long_answer_and_plain_questions_get_none(gateway):
     rows = [{"time": T0 + at * 1000, "kwh": at, "mode": int(at < 5000)} for at in range(5002)]
     store(start(gateway), "sensors/pump", rows)

@@ -279,7 +279,7 @@ impl Site {
             let rest =
                 pick(&mut self.random, &["GROUP BY topic", "AND kwh > 1", "ORDER BY time DESC LIMIT 3"]);
             let statement = format!(
-                "SELECT {columns} FROM readings WHERE time >= {since_ms}ms AND time < {until_ms}ms {rest}"
+                "SELECT {columns} FROM readings WHERE time >= {since_ms}ms AND time < {until_ms}ms {rest} step_over(true)"
             );
 
             let (mut reader, mut plain) =

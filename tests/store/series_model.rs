@@ -245,13 +245,7 @@ fn slowly(
         Function::Max => numbers().reduce(f64::max),
         _ => {
             let (mut area, mut held_ms) = (0.0, 0.0);
-            let origins: BTreeSet<&Origin> = points
-                .iter()
-                .filter(|(time, item)| {
-                    (window.contains(time) && wants(query, item)) || query.takes_all_of(item.origin)
-                })
-                .map(|(_, item)| item.origin)
-                .collect();
+            let origins: BTreeSet<&Origin> = points.iter().map(|(_, item)| item.origin).collect();
             for origin in origins {
                 let own = points.iter().filter(|(_, item)| item.origin == origin);
                 let own = own.filter(|(_, item)| field.value(item) != Value::Missing);
@@ -292,7 +286,12 @@ fn compare(site: &mut Site, seed: u64) {
     ]);
     let condition = pick(&["", "", "value > 20", "pos.x < 3 or topic = '1'"]);
     let every_ms = site.random.one_in(3).then_some(40);
-    let query = Query { condition: Condition::parse(condition).ok(), every_ms, ..aggregates(names) };
+    let query = Query {
+        condition: Condition::parse(condition).ok(),
+        every_ms,
+        step_over: Some(true),
+        ..aggregates(names)
+    };
     let origins: Vec<Origin> = (0..site.topics).map(|topic| reading(0, topic, "").origin).collect();
     let points = site.points.iter().map(|((time, topic), versions)| {
         let origin = &origins[usize::try_from(*topic).expect("it is small")];
@@ -445,8 +444,8 @@ fn a_value_holds_in_a_group_and_under_a_condition_that_name_a_tag() {
         ("site = north", "10"),
         ("site != 'north'", "2"),
         ("topic = south", "2"),
-        ("site = north and value > 5", ""),
-        ("not exists(fault)", ""),
+        ("site = north and value > 5", "10"),
+        ("not exists(fault)", "6"),
     ] {
         let query = Query { condition: Condition::parse(text).ok(), ..later.clone() };
         assert_eq!(ask(&store, &query).0.concat(), expected, "{text}");
@@ -475,6 +474,7 @@ fn a_reading_of_another_device_on_the_topic_ends_no_value() {
             condition: Condition::parse(text).ok(),
             since: Some(NOW + minute * 60_000),
             until: Some(NOW + 3_600_000),
+            step_over: Some(true),
             ..aggregates("time_avg(value),time_avg(id)")
         };
         assert_eq!(ask(&store, &query).0, [expected], "{text}");

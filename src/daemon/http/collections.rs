@@ -82,13 +82,15 @@ pub(super) async fn query(
     let reach = super::tiles::narrow_query(state, call, &mut query).await?;
     let captions = super::tiles::csv_captions(state, call, &query, format).await?;
     let date_zone = collections::date_zone(call, &query);
-    let (gaps, by) = (QueryGaps::default(), query.by.clone());
+    let (gaps, aggregates, by) = (QueryGaps::default(), query.aggregates.clone(), query.by.clone());
     let pieces =
         core.series().query((query, reach, meters), format, date_zone, captions, gaps.clone(), ticket);
     let answer = async { stream_after_first_piece(pieces.await?, format.media_type(), permits).await };
     match Box::pin(answer).await {
         Err(ApiError::NotFound(_)) => Err(no_collection(core, call, may_list).await),
-        Err(ApiError::Doubt(doubt)) => Err(ApiError::BadRequest(meanings::refusal(call, &by, &doubt))),
+        Err(ApiError::Doubt(doubt)) => {
+            Err(ApiError::BadRequest(meanings::refusal(call, &aggregates, &by, &doubt)))
+        }
         answer => Ok(with_query_gaps(answer?, gaps, headers)),
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use gatewayd_base::text::excerpt;
-use gatewayd_series::{Member, Query, QueryError, Scan, Value};
+use gatewayd_series::{Aggregate, Member, Query, QueryError, Scan, Value};
 
 use super::windows::Windows;
 
@@ -53,9 +53,10 @@ impl Doubts {
         }
         let term = erased?;
         let modes = if term.function.is_of_counters() {
-            "move the condition into the aggregate, as in increase(FIELD, CONDITION)"
+            let function = Aggregate::of(term.function, None);
+            format!("move the condition into the aggregate, as in {function}(FIELD, CONDITION)")
         } else {
-            "set step_over = false"
+            "set step_over = false".to_owned()
         };
         Some(format!(
             "`{}` is null, because the readings that fail `where` may be of the same device or of another. For the modes \

@@ -76,12 +76,6 @@ impl Function {
         matches!(self, Self::Integral) || self.is_of_states()
     }
 
-    /// True when a held value ends once its series leaves the group or the condition. `time_avg` is more lenient,
-    /// since it lets a condition pick one of several devices in a series.
-    pub(crate) const fn is_strict(self) -> bool {
-        self.holds_values() && !matches!(self, Self::TimeAverage)
-    }
-
     /// True when it takes any text, number or boolean as a [`State`].
     #[must_use]
     pub const fn is_of_states(self) -> bool {
@@ -94,7 +88,7 @@ impl Function {
 pub enum Argument {
     None,
     State(State),
-    /// For `increase`, the steps that count. `time_in` and `starts` take it in place of a field, and have its first
+    /// For `increase` and `rate`, the steps that count. `time_in` and `starts` take it in place of a field, and have its first
     /// field as their own, so that a point's no-data limit applies.
     Condition(Box<Clause>),
     /// The time unit of the rate that is integrated.

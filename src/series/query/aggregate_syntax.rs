@@ -3,7 +3,8 @@
 //! ```text
 //! NAME | NAME(FIELD)        time_in([FIELD,] VALUE[, GAP])        integral([FIELD,] UNIT[, GAP])
 //!                           starts([FIELD,] VALUE[, GAP])
-//! increase(FIELD, CONDITION)        time_in(CONDITION[, GAP])        starts(CONDITION[, GAP])
+//! increase(FIELD, CONDITION)        time_in(CONDITION[, GAP])
+//! rate(FIELD, CONDITION)            starts(CONDITION[, GAP])
 //! ```
 //!
 //! Any other text may be a [`Calculation`].
@@ -100,7 +101,7 @@ impl Aggregate {
         parts
     }
 
-    /// `increase` of the `counter`, or else `time_in` or `starts`, with a condition in the language of `--where`.
+    /// `increase` or `rate` of the `counter`, or else `time_in` or `starts`, with a condition in the language of `--where`.
     ///
     /// # Errors
     /// What is wrong with the condition, as the end of a sentence about the aggregate.
@@ -120,7 +121,7 @@ impl Aggregate {
         };
         let wrong = |why: &str| format!("`{}` {why}", excerpt(text));
         match (Function::of_any_name(&name.trim().to_ascii_lowercase()), &split_at_commas(inside)[..]) {
-            (Some(function @ Function::Increase), [counter, condition]) => {
+            (Some(function @ (Function::Increase | Function::Rate)), [counter, condition]) => {
                 let read =
                     |path| Self::with_condition(function, Some(FieldRef::of_path(path)), condition).ok();
                 Path::parse(counter).and_then(read).map_or(of_field, Ok)
@@ -331,7 +332,8 @@ mod tests {
             ("increase(Energy, day and night)", "Energy, day and night"),
             ("increase(Energy, not billed)", "Energy, not billed"),
             ("increase(a = 1)", "a = 1"),
-            ("rate(a, b = 1)", "a, b = 1"),
+            ("avg(a, b = 1)", "a, b = 1"),
+            ("rate(a, b)", "a, b"),
         ] {
             let aggregate = Aggregate::read(text, None).unwrap();
             assert_eq!(aggregate.condition(), None, "{text}");

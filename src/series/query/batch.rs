@@ -265,7 +265,7 @@ impl<'m> Batch<'m> {
             parts.chunk,
         );
         let numbers: Vec<Option<&[f64]>> = field_refs.iter().map(Bound::numbers).collect();
-        let is_strict = query.aggregates.iter().any(|aggregate| aggregate.function.is_strict());
+        let holds_values = query.aggregates.iter().any(|aggregate| aggregate.function.holds_values());
 
         // Comparing a column with a number rules out most readings of a search, without evaluating the condition.
         let bounds =
@@ -290,7 +290,7 @@ impl<'m> Batch<'m> {
             let is_rejected = condition.is_some_and(|condition| !condition.holds(&field));
             if let Some(condition) = condition.filter(|_| parts.keeps_rejected) {
                 let bears_on = |own| !is_rejected || !condition.fails_apart_from(own, &field);
-                if !is_strict && !parts.projection.fields.iter().any(bears_on) {
+                if !holds_values && !parts.projection.fields.iter().any(bears_on) {
                     continue;
                 }
                 self.bearings.extend(parts.projection.fields.iter().map(bears_on));

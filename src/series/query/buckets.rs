@@ -106,7 +106,7 @@ pub(crate) fn run(
                 field,
                 aggregate.condition(),
                 aggregate.gap_max_ms,
-                aggregate.function.is_strict(),
+                aggregate.function.totals_held_values(),
                 view,
             ))
         }));
@@ -175,7 +175,6 @@ impl<'q> Buckets<'q> {
             states: needs[at]
                 .states
                 .then(|| aggregates_of(at).filter_map(Aggregate::state).cloned().collect()),
-            is_strict: aggregates_of(at).any(|aggregate| aggregate.function.is_strict()),
             steps_over: projection.query.step_over == Some(true),
             outlives_readings: aggregates_of(at).any(|aggregate| {
                 let field =

@@ -45,10 +45,8 @@ impl Calculation {
         let mut arithmetic = String::new();
         let mut rest = text;
         while let Some(next) = rest.chars().next() {
-            // The letters of `1e3` and `0xff` belong to their number.
-            let is_in_number = arithmetic.ends_with(|last: char| last.is_ascii_alphanumeric() || last == '.');
             let mut bytes = next.len_utf8();
-            if (next.is_alphabetic() || next == '_') && !is_in_number {
+            if begins_term(&arithmetic, next) {
                 bytes = call_bytes(rest);
                 arithmetic.push_str(&format!(" _{} ", terms.len()));
                 terms.push(Aggregate::read_call(rest.split_at(bytes).0, field)?);
@@ -76,7 +74,27 @@ impl Calculation {
     }
 }
 
+/// The letters of `1e3` and `0xff` belong to their number.
+fn begins_term(before: &str, next: char) -> bool {
+    (next.is_alphabetic() || next == '_')
+        && !before.ends_with(|last: char| last.is_ascii_alphanumeric() || last == '.')
+}
+
 impl Aggregate {
+    /// Its text with other calls in the place of its [`Aggregate::terms`].
+    #[must_use]
+    pub fn text_with(&self, calls: &[String]) -> String {
+        let Argument::Calculation(calculation) = &self.argument else { return calls.concat() };
+        let (mut text, mut rest, mut calls) = (String::new(), &*calculation.text, calls.iter());
+        while let Some(next) = rest.chars().next() {
+            let call = if begins_term(&text, next) { calls.next() } else { None };
+            let (own, after) = rest.split_at(call.map_or(next.len_utf8(), |_| call_bytes(rest)));
+            text.push_str(call.map_or(own, String::as_str));
+            rest = after;
+        }
+        text
+    }
+
     /// The aggregates that it calculates with, or else itself.
     #[must_use]
     pub fn terms(&self) -> &[Self] {
@@ -142,6 +160,9 @@ impl fmt::Display for NoValue<'_> {
                 "the fields of `{}` are missing, or have another type; a field's name with a comma needs double quotes",
                 name()
             ),
+            (_, Function::Rate) if aggregate.condition().is_some() => {
+                write!(f, "no step meets the condition of `{}`", name())
+            }
             _ if aggregate.condition().is_some() => {
                 write!(f, "the fields of `{}` are missing, or have another type", name())
             }

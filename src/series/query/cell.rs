@@ -64,6 +64,16 @@ struct Extreme {
     digits: Option<Box<str>>,
 }
 
+/// The steps of the counters of an aggregate with a condition.
+#[derive(Clone, Debug)]
+struct JudgedSteps {
+    from_ms: i64,
+    to_ms: i64,
+    /// The length of all steps, and of those that meet the condition.
+    all_ms: f64,
+    met_ms: f64,
+}
+
 /// A sum with its rounding error, by Knuth's two-sum.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sum {
@@ -133,6 +143,7 @@ struct Statistics {
     risen_to: f64,
     /// The times between which `increase` was counted.
     counted: Option<(i64, i64)>,
+    judged: Option<Box<JudgedSteps>>,
     /// `increase` has not taken every value as it is, or lacks the step of a meter change.
     has_left_out: bool,
     /// The sum of each number times the milliseconds for which it has held, and the sum of those.
@@ -225,6 +236,19 @@ impl Cell {
         }
         let (begin, end) = statistics.counted.unwrap_or((from, to));
         statistics.counted = Some((begin.min(from), end.max(to)));
+    }
+
+    /// Notes whether a step meets the condition of its aggregate.
+    pub fn judge_step(&mut self, from_ms: i64, to_ms: i64, is_met: bool) {
+        let judged = &mut self.statistics.get_or_insert_default().judged;
+        let steps =
+            judged.get_or_insert_with(|| Box::new(JudgedSteps { from_ms, to_ms, all_ms: 0.0, met_ms: 0.0 }));
+        (steps.from_ms, steps.to_ms) = (steps.from_ms.min(from_ms), steps.to_ms.max(to_ms));
+        let length_ms = to_ms.abs_diff(from_ms) as f64;
+        steps.all_ms += length_ms;
+        if is_met {
+            steps.met_ms += length_ms;
+        }
     }
 
     /// A counter's increase, and the times between which it was counted.
@@ -337,6 +361,14 @@ impl Cell {
                 return Some(Value::Missing);
             }
             Function::Increase => statistics?.increase(),
+            Function::Rate if aggregate.condition().is_some() => {
+                let Some(steps) = statistics?.judged.as_deref().filter(|steps| steps.met_ms > 0.0) else {
+                    return Some(Value::Missing);
+                };
+                // The rates of several series add up, as they do without a condition.
+                let series = steps.all_ms / steps.to_ms.abs_diff(steps.from_ms) as f64;
+                statistics?.increase() * 1000.0 / steps.met_ms * series
+            }
             Function::Rate => {
                 let counted_ms = statistics?.counted.map_or(0, |(begin, end)| end.abs_diff(begin));
                 statistics?.increase() * 1000.0 / counted_ms as f64

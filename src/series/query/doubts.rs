@@ -37,6 +37,8 @@ type Each<'e> = dyn FnMut(Range<i64>) -> bool + 'e;
 pub struct Doubt {
     origin: Origin,
     pub term: Aggregate,
+    /// All of [`Query::terms`], with the fields that were chosen for them.
+    pub terms: Vec<Aggregate>,
     /// The first values of [`Query::by`] in that series.
     pub groups: Vec<Vec<Box<str>>>,
 }
@@ -80,7 +82,8 @@ impl Scan<'_> {
                 })?;
                 if let Some(origin) = found {
                     let groups = self.groups(member, query, span)?;
-                    let doubt = Doubt { origin: origin.clone(), term: term.clone(), groups };
+                    let terms = query.terms().cloned().collect();
+                    let doubt = Doubt { origin: origin.clone(), term: term.clone(), terms, groups };
                     return Err(QueryError::Doubt(doubt.into()));
                 }
             }
@@ -118,18 +121,17 @@ impl Scan<'_> {
                 || other.of_tags(origin).is_some()
                 || other.paths().iter().any(|path| field.paths().contains(path))
         };
-        let by_condition = (is_counter || term.function.is_strict())
-            && query.condition.as_ref().is_some_and(|condition| {
-                !condition.field_refs().iter().all(is_harmless) && !condition.holds_by_tags(origin)
-            });
+        let by_condition = query.condition.as_ref().is_some_and(|condition| {
+            !condition.field_refs().iter().all(is_harmless) && !condition.holds_by_tags(origin)
+        });
         if !by_condition && query.by.iter().all(is_harmless) || !query.takes(origin) {
             return Ok(());
         }
 
-        // A batch has all rejected readings only for a strict aggregate.
-        let strict = Query { aggregates: vec![Aggregate::of(Function::Starts, None)], ..query.clone() };
+        // A batch has all rejected readings only for an aggregate that holds values.
+        let holding = Query { aggregates: vec![Aggregate::of(Function::Starts, None)], ..query.clone() };
         let fields = std::slice::from_ref(&field);
-        let projection = Projection { query: &strict, fields, views: &[], payloads: false };
+        let projection = Projection { query: &holding, fields, views: &[], payloads: false };
         let search = Search { member, origin, projection, span, by_condition };
         let types = std::mem::take(&mut self.0.types);
         let done = self.0.ignoring_gaps(|context| {
@@ -248,7 +250,7 @@ impl Search<'_> {
         term: &Aggregate,
         each: &mut Each<'_>,
     ) -> Result<(), QueryError> {
-        let (by, is_strict) = (&self.projection.query.by, term.function.is_strict());
+        let by = &self.projection.query.by;
         let declared_ms = || declared_gap_ms(context, self.member, self.origin, &self.projection.fields[0]);
         let gap_max_ms = term.gap_max_ms.or_else(declared_ms).unwrap_or(i64::MAX);
 
@@ -273,7 +275,7 @@ impl Search<'_> {
                 (true, true) => self.by_condition && !batch.bears_on(row, 0),
                 (true, false) => self.by_condition && !batch.bears_on(row, 0) && batch.contradicts(row),
                 (false, true) => differences(by, self.origin, own, group).next().is_some(),
-                (false, false) => is_strict && has_changed_group(by, self.origin, own, group),
+                (false, false) => has_changed_group(by, self.origin, own, group),
             };
             if let Some((_, until_ms)) = held.take_if(|(own, _)| is_other(own)) {
                 if batch.is_rejected(row) {

@@ -2,7 +2,7 @@
 //! something else, or for the longest gap that the aggregate allows. It counts in the group of its own reading.
 //!
 //! A series begins a window with the last value before it, and its last value holds until the window ends. So it
-//! also counts in a window in which it has no reading, unless a condition may hide its later readings.
+//! also counts in a window in which it has no reading.
 //!
 //! With [`Query::step_over`](crate::Query::step_over), each group of a series has values of its own, and a reading that
 //! fails the condition because of another field ends none.
@@ -39,8 +39,6 @@ pub(super) struct HeldField<'q> {
     pub gap_max_ms: Option<i64>,
     /// The values that aggregates name; `None` if no aggregate takes the field as a state.
     pub states: Option<Vec<State>>,
-    /// See [`Function::is_strict`](crate::Function::is_strict).
-    pub is_strict: bool,
     /// The readings that do not [bear on](Batch::bears_on) it are of other devices.
     pub steps_over: bool,
     /// It is a declared state, whose last value holds even when its reading has expired.
@@ -66,13 +64,8 @@ impl HeldField<'_> {
 
     /// Whether a reading takes the place of the field's last value, or ends it by failing the condition.
     fn is_ended_by(&self, batch: &Batch<'_>, row: usize, value: &Value) -> bool {
-        if self.steps_over && !batch.bears_on(row, self.at) {
-            false
-        } else if *value == Value::Missing {
-            self.is_strict && batch.contradicts(row)
-        } else {
-            self.is_strict || batch.bears_on(row, self.at)
-        }
+        let is_of_other_device = self.steps_over && !batch.bears_on(row, self.at);
+        !is_of_other_device && (*value != Value::Missing || batch.contradicts(row))
     }
 
     fn state_of(&self, value: &Value) -> Option<State> {
@@ -185,8 +178,6 @@ struct Values {
     /// The names that tell it from the other devices of its origin. Empty unless the query steps over those.
     device: Group,
     fields: Vec<Held>,
-    /// All readings of the origin meet the condition, so none has ended a value unseen. A strict field sees all anyway.
-    sees_all: bool,
     /// It has had a reading in its current window.
     is_current: bool,
     /// Its time before this is counted. An origin that is read ahead gets here before the others.
@@ -194,27 +185,22 @@ struct Values {
 }
 
 impl Values {
-    fn holds_after(&self, fields: &[HeldField<'_>], time: ExactTime) -> bool {
-        let seen = fields.iter().zip(&self.fields).filter(|(field, _)| self.sees_all || field.is_strict);
-        seen.filter_map(|(_, held)| held.said.as_ref()).any(|said| said.has_value() && said.until > time)
+    fn holds_after(&self, time: ExactTime) -> bool {
+        self.fields
+            .iter()
+            .filter_map(|held| held.said.as_ref())
+            .any(|said| said.has_value() && said.until > time)
     }
 
     /// Adds the time of its last values until the window's end to `portions`, unless that was done before.
-    fn end_window(
-        &mut self,
-        fields: &[HeldField<'_>],
-        window: &Range<ExactTime>,
-        portions: &mut Vec<Portion>,
-    ) {
+    fn end_window(&mut self, window: &Range<ExactTime>, portions: &mut Vec<Portion>) {
         if self.counted_until >= window.end {
             return;
         }
         self.counted_until = window.end;
         let was_current = std::mem::take(&mut self.is_current);
-        for (at, (field, held)) in fields.iter().zip(&self.fields).enumerate() {
-            if was_current || self.sees_all || field.is_strict {
-                portions.extend(Portion::of(at, held, window, was_current));
-            }
+        for (at, held) in self.fields.iter().enumerate() {
+            portions.extend(Portion::of(at, held, window, was_current));
         }
     }
 }
@@ -303,8 +289,7 @@ impl<'q> HeldValues<'q> {
                 }
                 awaited.retain(|other| *other != field.at);
                 if held.said.as_ref().is_none_or(|known| known.since < time) {
-                    let has_left = field.is_strict
-                        && !steps_over
+                    let has_left = !steps_over
                         && later.iter().any(|other| has_changed_group(&query.by, origin, group, other));
                     let value = if has_left || batch.is_rejected(row) { &Value::Null } else { &value };
                     held.said = Some(field.said(held, time, value));
@@ -324,7 +309,7 @@ impl<'q> HeldValues<'q> {
                 later.push(group.clone());
             }
 
-            // Readings that are kept only for a strict field do not shorten the search for the others.
+            // Readings that fail the condition because of another field do not shorten the search.
             left = left.saturating_sub(fields.iter().any(|field| batch.bears_on(row, field.at)).into());
             Ok((left > 0 || !awaited.is_empty()) && !(is_one_device && missing.is_empty()))
         })?;
@@ -368,10 +353,7 @@ impl<'q> HeldValues<'q> {
 
     /// Whether a value holds beyond `time` without a further reading.
     pub fn holds_after(&self, time: ExactTime) -> bool {
-        self.values
-            .values()
-            .flatten()
-            .any(|all| all.counted_until <= time && all.holds_after(&self.fields, time))
+        self.values.values().flatten().any(|all| all.counted_until <= time && all.holds_after(time))
     }
 
     fn within_span(&self, window: &Range<ExactTime>) -> Range<ExactTime> {
@@ -405,8 +387,7 @@ impl<'q> HeldValues<'q> {
             for row in rows.clone() {
                 let (time, value) = (batch.time(row), values.at(row - first_row));
                 if value == Value::Missing {
-                    let has_left = field.is_strict && has_changed_group(by, origin, &held.group, group);
-                    if has_left {
+                    if has_changed_group(by, origin, &held.group, group) {
                         held.end(time);
                     }
                     continue;
@@ -466,7 +447,7 @@ impl<'q> HeldValues<'q> {
         let window = self.within_span(window);
         let mut portions = Vec::new();
         for all in self.values.values_mut().flatten() {
-            all.end_window(&self.fields, &window, &mut portions);
+            all.end_window(&window, &mut portions);
         }
         portions
     }
@@ -477,8 +458,8 @@ impl<'q> HeldValues<'q> {
         let mut portions = Vec::new();
         let mut holds = false;
         for all in self.values.get_mut(origin).into_iter().flatten() {
-            all.end_window(&self.fields, &window, &mut portions);
-            holds |= all.holds_after(&self.fields, window.end);
+            all.end_window(&window, &mut portions);
+            holds |= all.holds_after(window.end);
         }
         (portions, holds)
     }
@@ -520,7 +501,6 @@ impl<'q> HeldValues<'q> {
             let values = Values {
                 device,
                 fields: self.fields.iter().map(held).collect(),
-                sees_all: query.condition.as_ref().is_none_or(|condition| condition.holds_by_tags(origin)),
                 is_current: false,
                 counted_until: ExactTime::MIN,
             };

@@ -125,7 +125,7 @@ impl<'m> Merge<'m> {
     }
 
     /// With true, it also shows the readings that fail the condition by a projected field: see [`Batch::bears_on`].
-    /// For a query with a strict aggregate it shows all that fail it.
+    /// For a query with an aggregate that holds values, it shows all that fail it.
     pub const fn keeping_rejected(mut self, keeps_rejected: bool) -> Self {
         self.keeps_rejected = keeps_rejected;
         self

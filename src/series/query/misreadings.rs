@@ -72,9 +72,9 @@ impl Misreading {
 
 fn advice(term: &Aggregate, name: &str, may_be_archived: bool) -> Option<String> {
     let function = Aggregate::of(term.function, None);
-    if let Some((_, condition)) = name.split_once(',').filter(|_| term.function == Function::Increase) {
+    if let Some((_, condition)) = name.split_once(',').filter(|_| term.function.is_of_counters()) {
         let why = Clause::read(condition.trim(), true).err().filter(|_| !may_be_archived)?;
-        Some(format!("read as increase(FIELD, CONDITION), it {why}"))
+        Some(format!("read as {function}(FIELD, CONDITION), it {why}"))
     } else if name == "*" {
         Some("name a field, or write `count` alone to count the readings".to_owned())
     } else if has_bare(name, &COMPARISONS) && term.function == Function::Count {

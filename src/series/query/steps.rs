@@ -57,6 +57,8 @@ pub(super) struct EarlyStep {
     pub time_ms: i64,
     /// `None` if its condition is unknown.
     increase: Option<f64>,
+    /// `None` without a condition.
+    is_met: Option<bool>,
     from_ms: i64,
     to: Sample,
     has_left_out: bool,
@@ -67,6 +69,9 @@ impl EarlyStep {
         let cell = &mut cells[self.field];
         if let Some(increase) = self.increase {
             cell.add_step(self.from_ms, self.to.time_ms, increase, self.to.value);
+        }
+        if let Some(is_met) = self.is_met {
+            cell.judge_step(self.from_ms, self.to.time_ms, is_met);
         }
         if self.has_left_out {
             cell.mark_left_out();
@@ -223,6 +228,7 @@ impl<'q> Counters<'q> {
                     Value::Truth(holds) => Some(if holds { step.increase } else { 0.0 }),
                     _ => None,
                 };
+                let is_met = verdicts.as_ref().map(|_| *verdict == Value::Truth(true));
                 let has_left_out = !matches!(step.remark, None | Some(Remark::Jump { wins_back: false, .. }));
                 if let Some(time_ms) = early_ms {
                     // The reading's own window has counted nothing yet, which is not the same as an unknown condition.
@@ -237,6 +243,7 @@ impl<'q> Counters<'q> {
                         field,
                         time_ms,
                         increase,
+                        is_met,
                         from_ms,
                         to: sample,
                         has_left_out,
@@ -244,6 +251,9 @@ impl<'q> Counters<'q> {
                 } else {
                     if let Some(increase) = increase {
                         cells[field].add_step(then_ms, sample.time_ms, increase, sample.value);
+                    }
+                    if let Some(is_met) = is_met {
+                        cells[field].judge_step(then_ms, sample.time_ms, is_met);
                     }
                     if has_left_out {
                         cells[field].mark_left_out();

@@ -148,7 +148,7 @@ fn a_summary_is_null_where_its_rule_does_not_say_what_other_readings_are() {
     ] {
         let mut site = Site::new(&format!(
             "[rule.hourly]\nevery = '1h'\nkeep = '9d'\nwhere = 'mode = 1'\n{key}\n\
-             fields = {{ used = 'increase(kwh)', minutes = 'integral(kw, 1m)' }}"
+             fields = {{ used = 'increase(kwh)', minutes = 'integral(kw, 1m)', mean = 'time_avg(kw)' }}"
         ));
         site.world.step_wall(HOUR_MS - site.now_ms() % HOUR_MS + 60_000);
         let first_ms = site.now_ms() / HOUR_MS * HOUR_MS;
@@ -162,6 +162,12 @@ fn a_summary_is_null_where_its_rule_does_not_say_what_other_readings_are() {
         let kept: Value =
             site.stored("hourly").iter().take(4).map(|one| json!([one["used"], one["minutes"]])).collect();
         assert_eq!(kept, expected, "{key}");
+        let means: Value = site.stored("hourly").iter().take(4).map(|one| one["mean"].clone()).collect();
+        assert_eq!(
+            means,
+            if key.is_empty() { json!([1, null, null, 1]) } else { json!([1, 1, 1, 1]) },
+            "{key}"
+        );
         let fault = site.rule("hourly").fault;
         assert_eq!(fault.is_some(), choice.is_some(), "{key}: {fault:?}");
         assert!(fault.zip(choice).is_none_or(|(fault, choice)| fault.contains(choice)), "{key}");

@@ -251,13 +251,13 @@ fn devices_that_share_a_series_have_means_of_their_own() {
     let (found, _) = first_hour(&daemon, &["--agg", "time_avg", "--by", "id", "--step-over", "yes"]);
     assert_eq!(found, [json!({"id": "a", "time_avg": 25}), json!({"id": "b", "time_avg": 5})]);
     assert_eq!(
-        first_hour(&daemon, &["--agg", "time_avg", "--where", "id = 'a'"]),
+        first_hour(&daemon, &["--agg", "time_avg", "--where", "id = 'a'", "--step-over", "yes"]),
         (vec![json!({"time_avg": 25})], String::new())
     );
 }
 
 #[test]
-fn a_pause_outside_the_condition_ends_totals_but_not_the_mean_over_time() {
+fn a_pause_outside_the_condition_ends_totals_and_the_mean_over_time() {
     let readings = [(0, "run", 60), (10, "off", 0), (50, "run", 120)];
     let reading = |(minute, mode, flow)| (minute, json!({"mode": mode, "flow": flow, "running": flow > 0}));
     let daemon = with_readings("aggregates-pauses", &readings.map(reading));
@@ -265,7 +265,7 @@ fn a_pause_outside_the_condition_ends_totals_but_not_the_mean_over_time() {
     let (found, _) =
         first_hour(&daemon, &["--agg", aggregates, "--where", "mode = 'run'", "--step-over", "no"]);
     let expected = json!({
-        "integral(flow, 1h)": 30, "time_in(running, true)": 1200, "starts(running, true)": 1, "time_avg(flow)": 70
+        "integral(flow, 1h)": 30, "time_in(running, true)": 1200, "starts(running, true)": 1, "time_avg(flow)": 90
     });
     assert_eq!(found, [expected]);
 }
