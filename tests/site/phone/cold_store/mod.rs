@@ -52,6 +52,31 @@ fn a_pager_beside_a_phone_hears_of_a_freezer_during_a_flood_of_warnings() {
     check(&Story::of_flood(recipients, effort(2000, 20_000))).unwrap();
 }
 
+/// The drawn stories have neither a rule nor a no-data time, whose alarms these values could end.
+fn check_doubtful_value(keys: &'static str, events: &[(u64, Event)]) {
+    let others = (1..story::FREEZERS)
+        .flat_map(|number| [0, 20 * HOUR_S].map(|at_s| (at_s, Event::Reading(number, 4))));
+    let mut events: Vec<_> = others.chain(events.iter().copied()).collect();
+    events.sort_by_key(|(at_s, _)| *at_s);
+    check(&Story { keys, events, end_s: 29 * HOUR_S, ..Story::of_flood(vec![Recipient::Added], 0) }).unwrap();
+}
+
+#[test]
+fn an_invalid_value_is_no_all_clear_of_a_rule() {
+    let events = [(MINUTE_S, Event::Reading(0, 9)), (HOUR_S, Event::Reading(0, -127))];
+    check_doubtful_value("rule.warm.raise = 'value > 8'", &events);
+}
+
+#[test]
+fn a_repeated_value_is_no_all_clear_of_a_dead_freezer() {
+    let events = [
+        (MINUTE_S, Event::Reading(0, 4)),
+        (HOUR_S, Event::Availability(0, false)),
+        (28 * HOUR_S, Event::Repeat(0, 4)),
+    ];
+    check_doubtful_value("[caption.all]\ntopic = 'sensors/freezer/+'\nno_data.value = '26h'", &events);
+}
+
 /// A gateway that takes an invalid or repeated value for a reading, or misses a swing, acts as if it got other values.
 #[test]
 fn the_oracle_notices_a_false_all_clear_a_missed_swing_and_a_missed_death_or_outage() {
