@@ -1,11 +1,13 @@
 // The views of open alarms, their history, the mutes, and the rules.
 
+import { done, notify, warned } from "./action.js";
 import { get, roleButton, send } from "./api.js";
 import { chartAddress, LIMITS_RULE, watchedFields } from "./charted.js";
-import { button, byId, confirmed, dim, element, notify, pickedWithNote, pill, prose, topicText } from "./dom.js";
+import { button, byId, dim, element, pill, prose, topicText } from "./dom.js";
 import { age, HOUR, localTime, MINUTE, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
 import { fieldKey } from "./limits.js";
 import { SERIES_MAX } from "./plot.js";
+import { ask, noteInput } from "./question.js";
 import { ageColumn, choice, countColumn, momentColumn, PagedTable, Table, textColumn, topicColumn, wordColumn } from "./table.js";
 
 /** @import { Column } from "./table.js" */
@@ -127,23 +129,22 @@ async function openChart(alarm, isOpen) {
 }
 
 /** @param {Api.Alarm} alarm */
-async function acknowledge(alarm) {
-  const { answer, note } = await pickedWithNote(sentence(alarm), ["Acknowledge"]);
-  if (!answer) return;
-  /** @type {Api.AlarmsAcknowledged} */
-  const { acknowledged } = await send("POST", ["rules", alarm.rule, "ack"], { ...selecting(alarm), ...(note ? { note } : null) });
-  if (acknowledged > 0) notify(`The alarm of ${seriesLabel(alarm)} is acknowledged.`);
-  else notify("Nothing was acknowledged. The alarm may have ended, or somebody else was quicker.", "warn");
+function acknowledge(alarm) {
+  ask(sentence(alarm), ["Acknowledge"], async ({ note }) => {
+    /** @type {Api.AlarmsAcknowledged} */
+    const { acknowledged } = await send("POST", ["rules", alarm.rule, "ack"], { ...selecting(alarm), ...(note ? { note } : null) });
+    if (acknowledged > 0) return done(`The alarm of ${seriesLabel(alarm)} is acknowledged.`);
+    return warned("Nothing was acknowledged. The alarm may have ended, or somebody else was quicker.");
+  }, noteInput());
 }
 
 /** @param {Series} series */
-async function mute(series) {
+function mute(series) {
   const subject = `${ruleLabel(series.rule)} for ${seriesLabel(series)}`;
-  const { answer, note } = await pickedWithNote(`Mute ${subject}? Nobody is notified during that time.`, [...MUTE_LENGTHS.keys()]);
-  const length = MUTE_LENGTHS.get(answer);
-  if (!length) return;
-  await send("POST", ["rules", series.rule, "mute"], { ...selecting(series), for: length, ...(note ? { note } : null) });
-  notify(`Muted ${subject}, for ${answer}.`);
+  ask(`Mute ${subject}? Nobody is notified during that time.`, [...MUTE_LENGTHS.keys()], async ({ note }, answer) => {
+    await send("POST", ["rules", series.rule, "mute"], { ...selecting(series), for: MUTE_LENGTHS.get(answer) ?? "", ...(note ? { note } : null) });
+    return done(`Muted ${subject}, for ${answer}.`);
+  }, noteInput());
 }
 
 /** @param {Series} series */
@@ -153,11 +154,12 @@ async function unmute(series) {
 }
 
 /** @param {Series} series */
-async function forget(series) {
+function forget(series) {
   const { rule, topic } = series;
-  if (!(await confirmed(`Make ${ruleLabel(rule)} forget ${topic}? Its alarm ends, and it is watched again once it reports.`, "Forget"))) return;
-  await send("POST", ["rules", rule, "forget"], selecting(series));
-  notify(`${topic} is forgotten by ${ruleLabel(rule)}.`);
+  ask(`Make ${ruleLabel(rule)} forget ${topic}? Its alarm ends, and it is watched again once it reports.`, ["Forget"], async () => {
+    await send("POST", ["rules", rule, "forget"], selecting(series));
+    return done(`${topic} is forgotten by ${ruleLabel(rule)}.`);
+  });
 }
 
 export const showAlarms = () => alarmTable.load(["alarms"], alarmState.value ? { state: alarmState.value } : {}, "No alarm is open.");

@@ -52,16 +52,28 @@ export function shareLogin() {
   addEventListener("storage", ({ key, newValue }) => key === API.href && (newValue ?? "") !== token() && location.reload());
 }
 
+/** A request that has got no answer, or only a part of one. A change may have been made all the same. */
+export class NoAnswer extends Error {
+  /** @param {string} method */
+  constructor(method = "GET") {
+    super(`The gateway does not answer.${method === "GET" ? "" : " It is not known whether it has done this."}`);
+  }
+}
+
+/** Browsers word a failed connection for programmers, and each in its own way. @param {string} [method] @returns {(error: Error) => never} */
+const unanswered = method => error => {
+  throw ["TypeError", "TimeoutError"].includes(error.name) ? new NoAnswer(method) : error;
+};
+
 /** @param {URL} url @param {RequestInit} options */
-async function ask(url, options) {
+async function answerTo(url, options) {
   // Either header, even with an empty token, keeps the browser from asking for a password in a dialog of its own.
   const headers = new Headers(token() === null ? { "X-Login-Form": "1" } : { Authorization: `Bearer ${token()}` });
-  const answer = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(30 * SECOND), headers, ...options }).catch(error => {
-    // Browsers word a failed connection for programmers, and each in its own way.
-    throw ["TypeError", "TimeoutError"].includes(error.name) ? new Error("The gateway does not answer.", { cause: error }) : error;
-  });
+  const answer = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(30 * SECOND), headers, ...options }).catch(unanswered(options.method));
   if (answer.ok) return answer;
-  throw new Refusal(answer.status, await answer.json().catch(() => ({})));
+  const body = await answer.json().catch(() => null);
+  // A reverse proxy answers like this for a gateway that it cannot reach.
+  throw !body && answer.status >= 502 ? new NoAnswer(options.method) : new Refusal(answer.status, body ?? {});
 }
 
 /** @param {string[]} path @param {Query} query @param {RequestInit} options */
@@ -70,14 +82,14 @@ export async function request(path, query = {}, options = {}) {
   if (path.some(name => name === "." || name === "..")) throw new Error("a URL cannot hold this name; use the command line");
   const url = new URL(path.map(name => encodeURIComponent(name)).join("/"), API);
   for (const [name, value] of Object.entries(query)) url.searchParams.set(name, String(value));
-  return ask(url, options);
+  return answerTo(url, options);
 }
 
 /** @param {string[]} path @param {Query} query */
-export const get = async (path, query = {}) => (await request(path, query)).json();
+export const get = async (path, query = {}) => (await request(path, query)).json().catch(unanswered());
 
-/** @param {"POST" | "PUT" | "DELETE"} method @param {string[]} path @param {Query} query */
-export const send = async (method, path, query = {}) => (await request(path, query, { method })).json();
+/** @param {"POST" | "PUT" | "DELETE"} method @param {string[]} path @param {Query} query @param {RequestInit} options */
+export const send = async (method, path, query = {}, options = {}) => (await request(path, query, { method, ...options })).json().catch(unanswered(method));
 
 /**
  * Finds one row of a list that can only be searched. A short name may be part of thousands of others.
@@ -102,7 +114,7 @@ export async function allRows(path, query) {
 
 /** Saves an answer as a file. A plain link would not carry the token. @param {string} address @param {string} name */
 export async function download(address, name) {
-  const answer = await ask(new URL(address, location.origin + location.pathname), { signal: null });
+  const answer = await answerTo(new URL(address, location.origin + location.pathname), { signal: null });
   save(await answer.blob(), name);
 }
 

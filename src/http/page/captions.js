@@ -1,11 +1,13 @@
 // Captions: the list of them, and the form that gives one series or a pattern its name, group, units and limits.
 
+import { notify } from "./action.js";
 import { get, hasRole, roleButton, send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
-import { button, byId, confirmed, dim, element, labelledInput, notify, onSubmit, save, topicText, typedById, update } from "./dom.js";
+import { button, byId, dim, element, labelledInput, onSubmit, save, topicText, typedById, update } from "./dom.js";
 import { count, isoTime, localTime, NONE, numberOf, sensorText, tagsParameter, tagsText } from "./format.js";
 import { LIMIT_KEYS, limitInputs, limitsText, openGroupLimits } from "./limits.js";
+import { ask } from "./question.js";
 import { openRecord } from "./record.js";
 import { openReplacement } from "./replacement.js";
 import { PagedTable, textColumn } from "./table.js";
@@ -59,11 +61,12 @@ function actions(caption) {
 }
 
 /** @param {Api.Caption} caption */
-async function remove({ topic, tags, in_group: group }) {
+function remove({ topic, tags, in_group: group }) {
   const what = group ? `the limits for ${group}` : `all that was set for ${topic}, including its limits and offsets`;
-  if (!(await confirmed(`Remove ${what}? The readings stay.`, "Remove"))) return;
-  await send("DELETE", ["captions"], { topic, ...tagsParameter(tags), ...(group ? { in_group: group } : null) });
-  forgetTiles();
+  ask(`Remove ${what}? The readings stay.`, ["Remove"], async () => {
+    await send("DELETE", ["captions"], { topic, ...tagsParameter(tags), ...(group ? { in_group: group } : null) });
+    forgetTiles();
+  });
 }
 
 /** @param {string} name */

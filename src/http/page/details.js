@@ -1,7 +1,8 @@
 // Dialogs that show one thing in detail. While one is open, it is refreshed instead of the view behind it.
 
+import { notify, reason } from "./action.js";
 import { loadSchemas } from "./api.js";
-import { button, element, notify, reason, typedById, update } from "./dom.js";
+import { button, element, typedById, update } from "./dom.js";
 
 /** @type {Details[]} */
 const dialogs = [];

@@ -1,12 +1,13 @@
 // The page of one device: its verdict and fix, how far its messages get, its payloads, its chart and its limits.
 
+import { reason } from "./action.js";
 import { alarmPill } from "./alarms.js";
 import { get, Refusal } from "./api.js";
 import { editButton } from "./captions.js";
 import { Chart } from "./chart.js";
 import { Charted } from "./charted.js";
 import { DEVICE_COLUMNS, valueWithUnit, verdictPill } from "./devices.js";
-import { byId, copyBlock, dim, element, payloadText, prose, reason, topicText, update } from "./dom.js";
+import { byId, copyBlock, dim, element, payloadText, prose, topicText, update } from "./dom.js";
 import { count, DAY, localTime, MINUTE, NONE, now, withoutOverrides } from "./format.js";
 import { limitsText } from "./limits.js";
 import { clientLink, listed, pageLink, topicLink, uplinkLink } from "./links.js";

@@ -1,9 +1,11 @@
 // The list of wall displays, and the form that chooses what one shows.
 
+import { done, notify } from "./action.js";
 import { get, hasRole, roleButton, send } from "./api.js";
 import { closeDetails, Details } from "./details.js";
-import { button, byId, confirmed, dim, element, keepingFocus, notify, onSubmit, topicText, typedById, update } from "./dom.js";
+import { button, byId, dim, element, keepingFocus, onSubmit, topicText, typedById, update } from "./dom.js";
 import { age, isPlainField } from "./format.js";
+import { ask } from "./question.js";
 import { momentColumn, PagedTable, Table, textColumn } from "./table.js";
 
 /** @typedef {{id: string, name: string, field: string | null}} Chosen */
@@ -112,10 +114,11 @@ async function saveDisplay({ name }) {
 }
 
 /** @param {string} name */
-async function revoke(name) {
-  if (!(await confirmed(`Revoke the key of ${name}? Its screen goes blank, and its address never works again.`, "Revoke"))) return;
-  await send("DELETE", ["displays", name]);
-  notify(`The key of ${name} is revoked.`);
+function revoke(name) {
+  ask(`Revoke the key of ${name}? Its screen goes blank, and its address never works again.`, ["Revoke"], async () => {
+    await send("DELETE", ["displays", name]);
+    return done(`The key of ${name} is revoked.`);
+  });
 }
 
 export async function showDisplays() {

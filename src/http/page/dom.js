@@ -1,5 +1,6 @@
 // Elements. Every text becomes a text node or an attribute value, so nothing that clients send can become markup.
 
+import { attempt, notify } from "./action.js";
 import { MINUTE, shortened } from "./format.js";
 import { refresh } from "./refresh.js";
 
@@ -9,7 +10,6 @@ import { refresh } from "./refresh.js";
 const STATE_ATTRIBUTES = ["class", "aria-current", "aria-expanded", "aria-pressed"];
 const TOPIC_LENGTH_MAX = 500;
 const PAYLOAD_LENGTH_MAX = 2000;
-const NOTE_LENGTH_MAX = 200;
 /** The mark of each series in a chart, as a polygon: its corners, how far it is turned, and the reach of every second corner. */
 const MARKS = [[16, 0, 1], [4, 0.5, 1], [3, 0, 1], [4, 0, 1], [3, 0.5, 1], [10, 0, 0.45], [8, 1, 0.4], [3, 0.75, 1]];
 
@@ -89,34 +89,6 @@ export function keepingFocus(parent, change) {
 const identity = node =>
   JSON.stringify([node.tagName, ...[...node.attributes].flatMap(({ name, value }) => (STATE_ATTRIBUTES.includes(name) ? [] : [name, value]))]);
 
-/** @param {unknown} error */
-export const reason = error => (error instanceof Error ? error.message : String(error));
-
-let noticeTimer = 0;
-
-/** @param {string} text @param {Tone} tone */
-export function notify(text, tone = "good") {
-  const notice = byId("notice");
-  (document.querySelector("dialog[open] .notices") ?? document.querySelector("dialog[open]") ?? document.body).append(notice);
-  notice.className = tone;
-  notice.textContent = text;
-  clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => notice.replaceChildren(), tone === "good" ? 5000 : 15_000);
-}
-
-/**
- * Runs what the user asked for, says so if it fails, and shows the result at once.
- * @param {() => unknown} action
- */
-export async function attempt(action) {
-  try {
-    await action();
-  } catch (error) {
-    notify(reason(error).replaceAll(/`(gatewayd [^`]*)`/gu, "$1"), "bad");
-  }
-  refresh();
-}
-
 /** @param {Record<string, string>} attributes @param {() => unknown} action @param {Child[]} children */
 export function button(attributes, action, ...children) {
   const made = element("button", { type: "button", ...attributes }, ...children);
@@ -139,12 +111,22 @@ export const opener = (object, action, text) => button({ class: "link", "aria-la
 /** @param {string} label @param {Record<string, string>} attributes */
 export const labelledInput = (label, attributes) => element("label", {}, dim(label), element("input", { autocapitalize: "off", autocomplete: "off", ...attributes }));
 
-/** @param {string} id of a form @param {(fields: Record<string, string>) => unknown} action */
-export function onSubmit(id, action) {
-  const form = typedById(id, HTMLFormElement);
-  form.onsubmit = event => {
+/** @param {HTMLFormElement} form @param {HTMLElement | null} [submitter] */
+export const fieldsOf = (form, submitter) => Object.fromEntries([...new FormData(form, submitter)].map(([name, value]) => [name, String(value)]));
+
+/**
+ * A form is not sent again while its action runs.
+ * @param {string | HTMLFormElement} which a form or its ID @param {(fields: Record<string, string>) => unknown} action @param {HTMLElement} [place] as in `attempt`
+ */
+export function onSubmit(which, action, place) {
+  const form = typeof which === "string" ? typedById(which, HTMLFormElement) : which;
+  let isRunning = false;
+  form.onsubmit = async event => {
     event.preventDefault();
-    attempt(() => action(Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)]))));
+    if (isRunning) return;
+    isRunning = true;
+    await attempt(() => action(fieldsOf(form, event.submitter)), place);
+    isRunning = false;
   };
 }
 
@@ -154,38 +136,6 @@ export function save(content, name) {
   element("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), MINUTE);
 }
-
-/**
- * The answer that the user has picked; empty after Cancel.
- * @param {string} question @param {string[]} answers @param {Node[]} inputs shown above the answers @returns {Promise<string>}
- */
-export function picked(question, answers, ...inputs) {
-  const dialog = typedById("confirmation", HTMLDialogElement);
-  byId("question").textContent = question;
-  byId("question-inputs").replaceChildren(...inputs);
-  const buttons = answers.map(answer => button({ class: "bad" }, () => dialog.close(answer), answer));
-  byId("answers").replaceChildren(button({}, () => dialog.close(), "Cancel"), ...buttons);
-  dialog.returnValue = "";
-  dialog.showModal();
-  return new Promise(answer => {
-    dialog.onclose = () => answer(dialog.returnValue);
-  });
-}
-
-/** As `picked`, with a note. Enter picks the answer if there is only one. @param {string} question @param {string[]} answers */
-export async function pickedWithNote(question, answers) {
-  const input = element("input", { maxlength: String(NOTE_LENGTH_MAX), autocomplete: "off" });
-  const form = element("form", {}, element("label", {}, dim("Note for the record (optional)"), input));
-  form.onsubmit = event => {
-    event.preventDefault();
-    if (answers.length === 1) form.closest("dialog")?.close(answers[0]);
-  };
-  const answer = await picked(question, answers, form);
-  return { answer, note: input.value.trim() };
-}
-
-/** @param {string} question @param {string} verb */
-export const confirmed = async (question, verb) => (await picked(question, [verb])) === verb;
 
 /** @param {Tone} tone @param {string} text */
 export const pill = (tone, text) => element("span", { class: `pill ${tone}` }, text);

@@ -1,7 +1,8 @@
 // The views of collections, users, denials and health.
 
+import { notify } from "./action.js";
 import { download, get, hasRole, roleButton, send } from "./api.js";
-import { byId, copyBlock, dim, element, notify, pill, prose, update } from "./dom.js";
+import { byId, copyBlock, dim, element, pill, prose, update } from "./dom.js";
 import { bytes, count, localTime, MINUTE, total, words } from "./format.js";
 import { acknowledgeLosses } from "./jobs.js";
 import {

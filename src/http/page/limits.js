@@ -1,9 +1,10 @@
 // Alarm limits: their inputs, their short text, and the form that sets them for a whole group.
 
+import { notify } from "./action.js";
 import { allRows, get, hasRole, send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
-import { button, byId, dim, element, labelledInput, notify, onSubmit, typedById } from "./dom.js";
+import { button, byId, dim, element, labelledInput, onSubmit, typedById } from "./dom.js";
 import { exactDuration, numberOf, quantity } from "./format.js";
 import { booleanWord } from "./tile.js";
 

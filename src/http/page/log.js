@@ -1,7 +1,8 @@
 // The last lines of the gateway's log, the newest first.
 
+import { attempt } from "./action.js";
 import { get, hasRole } from "./api.js";
-import { attempt, byId, element, typedById, update } from "./dom.js";
+import { byId, element, typedById, update } from "./dom.js";
 import { localTime, withoutOverrides } from "./format.js";
 import { slowly } from "./refresh.js";
 

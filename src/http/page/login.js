@@ -1,7 +1,8 @@
 // The login form and the logout.
 
+import { attempt, reason } from "./action.js";
 import { download, needsLogin, request, send, setToken, shareLogin, token } from "./api.js";
-import { attempt, byId, onSubmit, reason, typedById } from "./dom.js";
+import { byId, onSubmit, typedById } from "./dom.js";
 
 export const awaitsLogin = () => !byId("login").hidden;
 

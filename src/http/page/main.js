@@ -1,8 +1,9 @@
 // The frame: the header, and the one loop that refreshes the open view.
 
+import { reason } from "./action.js";
 import { callerLabel, forgetCallerAndSchemas, loadSchemas, loadStatus, needsLogin, Refusal } from "./api.js";
 import { closeDetails, showDetails } from "./details.js";
-import { byId, reason } from "./dom.js";
+import { byId } from "./dom.js";
 import { counted, SECOND, seconds, setGatewayTime, withoutOverrides } from "./format.js";
 import { askForLogin, awaitsLogin, resumeLogin } from "./login.js";
 import { stopFollowing } from "./messages.js";

@@ -1,7 +1,8 @@
 // The view that publishes a message and follows topics.
 
+import { attempt, notify } from "./action.js";
 import { request } from "./api.js";
-import { attempt, byId, notify, onSubmit, typedById } from "./dom.js";
+import { byId, onSubmit, typedById } from "./dom.js";
 import { counted, exactTime, SECOND } from "./format.js";
 import { countColumn, flagColumn, payloadColumn, Table, topicColumn } from "./table.js";
 
@@ -91,4 +92,5 @@ async function publish({ topic, qos, payload, retain }) {
 }
 
 onSubmit("publish", publish);
-onSubmit("follow", toggleFollowing);
+// The form must stay free to stop what it has started.
+onSubmit("follow", () => void attempt(toggleFollowing));

@@ -1,10 +1,11 @@
 // Home below its summary: the open alarms as sentences, and a tile for each series, by group.
 
+import { attempt } from "./action.js";
 import { alarmLine } from "./alarms.js";
 import { get, needsLogin, Refusal, request } from "./api.js";
 import { editButton } from "./captions.js";
 import { chartAddress, LIMITS_RULE } from "./charted.js";
-import { attempt, button, byId, dim, element, keepingFocus, typedById, update } from "./dom.js";
+import { button, byId, dim, element, keepingFocus, typedById, update } from "./dom.js";
 import { count, counted, hasConsumption, MINUTE, now } from "./format.js";
 import { loadLists, showSummary } from "./home.js";
 import { groupLimitsButton } from "./limits.js";

@@ -1,8 +1,9 @@
 // The views of Modbus polls and of drivers, and the details of a poll with its units and its test.
 
+import { reason } from "./action.js";
 import { get, Refusal, roleButton, send } from "./api.js";
 import { Details } from "./details.js";
-import { byId, dim, element, opener, pill, prose, reason, update } from "./dom.js";
+import { byId, dim, element, opener, pill, prose, update } from "./dom.js";
 import { count, duration, NONE, SECOND, words } from "./format.js";
 import { refresh } from "./refresh.js";
 import { countColumn, durationColumn, Table, textColumn, topicColumn } from "./table.js";

@@ -1,8 +1,9 @@
 // The page of a client or a queue. An MQTT client has a session, which is a queue, so one page shows whichever parts exist.
 
+import { reason } from "./action.js";
 import { findRow, get, meaning, request, roleButton } from "./api.js";
 import { Chart } from "./chart.js";
-import { byId, dim, element, pill, prose, reason, swatch, update } from "./dom.js";
+import { byId, dim, element, pill, prose, swatch, update } from "./dom.js";
 import { bytes, count, duration, localTime, MINUTE, NONE, now, SECOND, seconds, shortened, withoutOverrides, words } from "./format.js";
 import { kick, move, purge, removeSession } from "./jobs.js";
 import { clientLink, deviceLink, queueLink, uplinkLink } from "./links.js";

@@ -1,10 +1,11 @@
 // The view of readings: latest values, and the chart of the fields that the user picks from them.
 
+import { attempt, notify } from "./action.js";
 import { alarmPill } from "./alarms.js";
 import { editButton } from "./captions.js";
 import { Chart } from "./chart.js";
 import { Charted, forgetTiles } from "./charted.js";
-import { attempt, button, byId, dim, element, keepingFocus, notify, pill, reason, swatch, toggleChip, topicText, typedById, update } from "./dom.js";
+import { button, byId, dim, element, keepingFocus, pill, swatch, toggleChip, topicText, typedById, update } from "./dom.js";
 import { age, counted, DAY, duration, hasConsumption, HOUR, isPlainField, localTime, now, parseDuration, quantity, SECOND, sensorText, shortened, total } from "./format.js";
 import { deviceLink } from "./links.js";
 import { SERIES_MAX } from "./plot.js";

@@ -1,8 +1,9 @@
 // The monthly record of a point, and the monthly report of a group or the site, in a dialog that prints as a page of its own.
 
+import { attempt, reason } from "./action.js";
 import { request } from "./api.js";
 import { LIMIT_WORDS } from "./charted.js";
-import { attempt, button, element, reason, save } from "./dom.js";
+import { button, element, save } from "./dom.js";
 import { count, counted, duration, hasConsumption, localTime, NONE, now, numberOf, quantity } from "./format.js";
 import { periodName, periodStart } from "./scales.js";
 import { zoneParameter } from "./zone.js";

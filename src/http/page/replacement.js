@@ -1,10 +1,12 @@
 // The dialog that records that another sensor has taken the place of a tile's, or that its meter was changed.
 
+import { done, notify } from "./action.js";
 import { send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
-import { button, confirmed, dim, element, notify, onSubmit, topicText, typedById } from "./dom.js";
+import { button, dim, element, onSubmit, topicText, typedById } from "./dom.js";
 import { isoTime, NONE, sensorText } from "./format.js";
+import { ask } from "./question.js";
 import { ageColumn, PagedTable } from "./table.js";
 import { valueText } from "./tile.js";
 import { parseLocalTime } from "./zone.js";
@@ -31,27 +33,29 @@ async function showCandidates() {
 }
 
 /** @param {Api.Tile} successor */
-async function replaceWith(successor) {
+function replaceWith(successor) {
   const inUse = successor.named ? ` The new sensor is now in use as ${successor.name}.` : "";
-  if (!(await confirmed(`Replace ${sensorText(replaced)} with ${sensorText(successor)} as the sensor of ${replaced.name}?${inUse}`, "Replace"))) return;
-  /** @type {Api.CaptionSet} */
-  const { warning } = await send("POST", ["tiles", replaced.id, "replace"], { with: successor.id, ...enteredTime() });
-  forgetTiles();
-  closeDetails();
-  notify(warning ?? `${replaced.name} now reads ${sensorText(successor)}.`, warning ? "warn" : "good");
+  ask(`Replace ${sensorText(replaced)} with ${sensorText(successor)} as the sensor of ${replaced.name}?${inUse}`, ["Replace"], async () => {
+    /** @type {Api.CaptionSet} */
+    const { warning } = await send("POST", ["tiles", replaced.id, "replace"], { with: successor.id, ...enteredTime() });
+    forgetTiles();
+    closeDetails();
+    return done(`${replaced.name} now reads ${sensorText(successor)}.`, warning);
+  });
 }
 
-onSubmit("meter-change", async () => {
+onSubmit("meter-change", () => {
   if (!timeInput.value) {
     timeInput.focus();
     notify("Enter when the new meter began: after the old one's last reading, and no later than its own first.", "warn");
     return;
   }
-  if (!(await confirmed(`Record that ${replaced.name} has a new meter from ${timeInput.value.replace("T", " ")} on?`, "Record"))) return;
-  await send("POST", ["tiles", replaced.id, "replace"], { same_series: true, ...enteredTime() });
-  forgetTiles();
-  closeDetails();
-  notify(`The meter change of ${replaced.name} is recorded.`);
+  ask(`Record that ${replaced.name} has a new meter from ${timeInput.value.replace("T", " ")} on?`, ["Record"], async () => {
+    await send("POST", ["tiles", replaced.id, "replace"], { same_series: true, ...enteredTime() });
+    forgetTiles();
+    closeDetails();
+    return done(`The meter change of ${replaced.name} is recorded.`);
+  });
 });
 
 /** @param {Api.Tile} tile */

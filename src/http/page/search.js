@@ -1,8 +1,9 @@
 // The search for devices, topics, queues and uplinks, on the key "/". The gateway leaves out what the access rules hide.
 
+import { reason } from "./action.js";
 import { get, request } from "./api.js";
 import { verdictPill } from "./devices.js";
-import { byId, dim, element, payloadText, reason, typedById } from "./dom.js";
+import { byId, dim, element, payloadText, typedById } from "./dom.js";
 import { count } from "./format.js";
 import { deviceLink, queueLink, topicLink, uplinkLink } from "./links.js";
 import { awaitsLogin } from "./login.js";

@@ -1,8 +1,9 @@
 // The button and the dialog that write a value to a device. A tile goes on showing only what the device reports.
 
+import { reason } from "./action.js";
 import { get, hasRole, Refusal, request, send } from "./api.js";
 import { Details } from "./details.js";
-import { button, byId, dim, element, labelledInput, reason } from "./dom.js";
+import { button, byId, dim, element, labelledInput } from "./dom.js";
 import { MINUTE, now } from "./format.js";
 import { valueText } from "./tile.js";
 

@@ -1,7 +1,8 @@
 // Documents as tables and as lists of figures. Each figure names its member, whose description becomes its hover text.
 
+import { attempt } from "./action.js";
 import { hasRole, meaning, request } from "./api.js";
-import { attempt, button, byId, dim, element, keepingFocus, payloadText, prose, topicText, update } from "./dom.js";
+import { button, byId, dim, element, keepingFocus, payloadText, prose, topicText, update } from "./dom.js";
 import { age, bytes, count, duration, localTime, NONE } from "./format.js";
 
 /** @import { Query } from "./api.js" */

@@ -1,10 +1,12 @@
 // The topic tree, the list of retained messages, and the details of one topic.
 
+import { done } from "./action.js";
 import { get, roleButton, send } from "./api.js";
 import { Details } from "./details.js";
-import { button, byId, confirmed, dim, element, notify, onSubmit, opener, payloadText, pill, topicText, update } from "./dom.js";
+import { button, byId, dim, element, onSubmit, opener, payloadText, pill, topicText, update } from "./dom.js";
 import { bytes, count, counted, localTime, NONE, seconds, shortened, total } from "./format.js";
 import { addressOf } from "./links.js";
+import { ask } from "./question.js";
 import { refresh, slowly } from "./refresh.js";
 import { ageColumn, bytesColumn, countColumn, Figures, figuresOf, PAGE_ROWS, PagedTable, pageOf, position, textColumn } from "./table.js";
 
@@ -73,9 +75,9 @@ async function unfold(nodes, rows, found) {
     rows.push(node);
     const isOpen = expanded.get(node.topic) ?? (isSmall && depthOf(node.topic) < DEPTH_MAX);
     if (!isOpen || node.topics_below === 0) continue;
-    const ask = () => pageOf(["topics", "tree"], { parent: node.topic, search: treeTable.search }, offsets.get(node.topic) ?? 0);
-    let page = await ask();
-    if (page.rows.length === 0 && offsets.delete(node.topic)) page = await ask();
+    const load = () => pageOf(["topics", "tree"], { parent: node.topic, search: treeTable.search }, offsets.get(node.topic) ?? 0);
+    let page = await load();
+    if (page.rows.length === 0 && offsets.delete(node.topic)) page = await load();
     found.set(node.topic, { offset: offsets.get(node.topic) ?? 0, length: page.rows.length, total: page.total });
     await unfold(page.rows, rows, found);
   }
@@ -112,10 +114,11 @@ export const showRetained = () => retainedTable.load(["retained"], {}, "No messa
 async function clearRetained(filter) {
   const { total: matching } = await pageOf(["retained"], { topic: filter }, 0);
   if (matching === 0) throw new Error(`No retained message matches ${filter}.`);
-  if (!(await confirmed(`Delete ${counted(matching, "retained message")} of ${filter}? This cannot be undone.`, "Clear"))) return;
-  /** @type {Api.Cleared} */
-  const { cleared } = await send("DELETE", ["retained"], { topic: filter });
-  notify(`Cleared ${counted(cleared, "retained message")}.`);
+  ask(`Delete ${counted(matching, "retained message")} of ${filter}? This cannot be undone.`, ["Clear"], async () => {
+    /** @type {Api.Cleared} */
+    const { cleared } = await send("DELETE", ["retained"], { topic: filter });
+    return done(`Cleared ${counted(cleared, "retained message")}.`);
+  });
 }
 
 onSubmit("clear", ({ filter }) => clearRetained(filter));

@@ -1,7 +1,8 @@
 // The view of `trace`: where the messages of a topic go, and where they end.
 
+import { reason } from "./action.js";
 import { get, hasRole } from "./api.js";
-import { byId, dim, element, onSubmit, payloadText, pill, prose, reason, typedById, update } from "./dom.js";
+import { byId, dim, element, onSubmit, payloadText, pill, prose, typedById, update } from "./dom.js";
 import { count, duration, NONE } from "./format.js";
 import { DENIAL_COLUMNS } from "./health.js";
 import { queueLink } from "./links.js";

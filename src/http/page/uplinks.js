@@ -1,8 +1,9 @@
 // The list of uplinks, and the page of one with its backlog and its test.
 
+import { notify, reason } from "./action.js";
 import { get, Refusal, request, roleButton, send } from "./api.js";
 import { Chart } from "./chart.js";
-import { button, byId, dim, element, fillBar, notify, pill, prose, reason, update } from "./dom.js";
+import { button, byId, dim, element, fillBar, pill, prose, update } from "./dom.js";
 import { brief, bytes, count, counted, DAY, duration, HOUR, localTime, MINUTE, NONE, now, seconds } from "./format.js";
 import { addressOf, pageLink, uplinkLink } from "./links.js";
 import { refresh, slowly } from "./refresh.js";

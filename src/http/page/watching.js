@@ -1,9 +1,11 @@
 // Whether a tile is watched, and the question that resolves a limit which does not apply to it.
 
+import { done } from "./action.js";
 import { get, hasRole, send } from "./api.js";
 import { forgetTiles } from "./charted.js";
-import { button, byId, dim, element, notify, picked } from "./dom.js";
+import { button, byId, dim, element } from "./dom.js";
 import { fieldKey, rangeText, stateLimitText } from "./limits.js";
+import { ask } from "./question.js";
 import { UNWATCHED, valueText } from "./tile.js";
 
 const [WATCH, EXEMPT] = ["Watch this value", "Exempt"];
@@ -35,15 +37,14 @@ export async function resolveUnwatched(id) {
   const values = limited ? fields.filter(({ value }) => typeof value !== "string") : [];
   const choice = element("select", { required: "" }, candidate ? null : element("option", { value: "" }, "None of them"), ...values.map(value =>
     element("option", { value: value.field, ...(fieldKey(value.field) === candidate ? { selected: "" } : null) }, `${value.name} (now ${valueText(value)})`)));
-  const inputs = values.length > 0 ? [element("form", {}, element("label", {}, dim(`Which value is its ${limited}?`), choice))] : [];
+  const inputs = values.length > 0 ? [element("label", {}, dim(`Which value is its ${limited}?`), choice)] : [];
 
-  const asked = picked(`${name} is not watched: ${text}. If the limits are not meant for it, exempt it.`, values.length > 0 ? [EXEMPT, WATCH] : [EXEMPT], ...inputs);
+  ask(`${name} is not watched: ${text}. If the limits are not meant for it, exempt it.`, values.length > 0 ? [EXEMPT, WATCH] : [EXEMPT], async (_, answer) => {
+    if (answer === WATCH && !choice.value) throw new Error("Nothing has changed, since no value was chosen.");
+    /** @type {Api.CaptionSet} */
+    const { warning } = await send("POST", ["captions"], { tile: id, ...(answer === WATCH ? { field: choice.value, stands_for: limited } : { exempt: "yes" }) });
+    forgetTiles();
+    return done(`${name} is ${answer === WATCH ? "watched now" : "exempt"}.`, warning);
+  }, ...inputs);
   if (values.length > 0) byId("answers").lastElementChild?.setAttribute("class", "primary");
-  const answer = await asked;
-  if (!answer) return;
-  if (answer === WATCH && !choice.value) throw new Error("Nothing has changed, since no value was chosen.");
-  /** @type {Api.CaptionSet} */
-  const { warning } = await send("POST", ["captions"], { tile: id, ...(answer === WATCH ? { field: choice.value, stands_for: limited } : { exempt: "yes" }) });
-  forgetTiles();
-  notify(warning ?? `${name} is ${answer === WATCH ? "watched now" : "exempt"}.`, warning ? "warn" : "good");
 }

@@ -1,0 +1,45 @@
+// The question before an action. It stays open, with what was typed, until the action has succeeded.
+
+import { attempt } from "./action.js";
+import { button, byId, element, fieldsOf, labelledInput, typedById } from "./dom.js";
+
+const NOTE_LENGTH_MAX = 200;
+
+const dialog = typedById("confirmation", HTMLDialogElement);
+
+/** Gives the field `note`. */
+export const noteInput = () => labelledInput("Note for the record (optional)", { name: "note", maxlength: String(NOTE_LENGTH_MAX), autocapitalize: "sentences" });
+
+/**
+ * Runs `action` once the user has picked an answer. Enter in an input picks the answer if there is only one.
+ * @param {string} question @param {string[]} answers
+ * @param {(fields: Record<string, string>, answer: string) => unknown} action gets the named inputs, without blanks at their ends
+ * @param {Node[]} inputs
+ */
+export function ask(question, answers, action, ...inputs) {
+  const form = element("form", {}, ...inputs);
+  let isRunning = false;
+  /** @param {string} answer */
+  const pick = async answer => {
+    if (isRunning) return null;
+    isRunning = true;
+    try {
+      const outcome = await action(Object.fromEntries(Object.entries(fieldsOf(form)).map(([name, text]) => [name, text.trim()])), answer);
+      // Another question may have taken this one's place.
+      if (form.isConnected) dialog.close();
+      return outcome;
+    } finally {
+      isRunning = false;
+    }
+  };
+  form.onsubmit = event => {
+    event.preventDefault();
+    if (answers.length === 1) attempt(() => pick(answers[0]));
+  };
+  byId("question").textContent = question;
+  byId("question-inputs").replaceChildren(form);
+  byId("answers").replaceChildren(button({}, closeQuestion, "Cancel"), ...answers.map(answer => button({ class: "bad" }, () => pick(answer), answer)));
+  dialog.showModal();
+}
+
+export const closeQuestion = () => dialog.close();
