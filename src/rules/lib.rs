@@ -71,7 +71,7 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
 use gatewayd_series::{Origin, StreamPage, StreamStart};
 
-pub use alarm::{Doubt, SameDevice, commanding_limits, implied_no_data_ms, is_commanding_alarm};
+pub use alarm::{Doubt, SameDevice, alarm_expire, commanding_limits, implied_no_data_ms};
 pub use archives::ArchiveRule;
 use clock::Uptime;
 pub use conditions::OpenAlarm;
@@ -117,6 +117,9 @@ pub trait Feed {
 
     /// Why set-points refuse the commands of this reading, as far as its way in tells.
     fn doubt(&self, reading: ReadingKey) -> Option<Doubt>;
+
+    /// If the reading is an alarm's message, the hash that tells it from others of its topic and millisecond.
+    fn alarm_hash(&self, reading: ReadingKey, payload: &[u8]) -> Option<u32>;
 }
 
 /// All rules of a gateway.

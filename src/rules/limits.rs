@@ -63,7 +63,7 @@ impl LimitPlans {
             plan.condition_fields = vec![(DEFAULT_FIELD.to_owned(), FieldRef::default_field())];
             plan.series_max = plan.series_max.saturating_mul(FIELDS_MAX);
             plan.feeds_rule = false;
-            plan.is_commanding_alarm = !crate::commanding_limits(config).is_empty();
+            plan.command_expire = crate::alarm::limits_expire(config);
             plan.limited_collections = Some(Arc::clone(&taggings));
             plan
         };

@@ -22,7 +22,7 @@ use gatewayd_series::document::Payload;
 use gatewayd_series::{Aggregate, Condition, FieldRef, Item, Origin, Query, Value, sparkplug};
 use jiff::tz::TimeZone;
 
-use crate::alarm::{SameDevice, Terms, is_commanding_alarm, sensor_and_field};
+use crate::alarm::{SameDevice, Terms, alarm_expire, sensor_and_field};
 use crate::samples::sampled_fields;
 use crate::tagging::{Tag, Tagging, database_of};
 
@@ -55,8 +55,8 @@ pub(crate) struct Plan {
     pub feeds_rule: bool,
     /// Its messages are commands for set-points.
     pub sends_commands: bool,
-    /// Another rule may make commands of its alarms.
-    pub is_commanding_alarm: bool,
+    /// If another rule may make commands of its alarms, the shortest `expire` of those.
+    pub command_expire: Option<Duration>,
     /// For a rule with `inputs`, each collection that stores its output, with a filter for the topics.
     pub output_stores: Vec<(String, String)>,
     /// Payloads may have tags, so that several series can share a topic.
@@ -112,7 +112,7 @@ impl Plan {
             relayed_topics: relayed_topics(config, &settings.collection),
             feeds_rule: feeds_rule(config, name, settings),
             sends_commands: settings.output_topic().to_string().starts_with(COMMAND_PREFIX),
-            is_commanding_alarm: is_commanding_alarm(config, name, settings),
+            command_expire: alarm_expire(config, name, settings),
             output_stores: output_stores(config, name),
             series_max: collection.series_max as usize,
             has_payload_tags: has_payload_tags(config, &settings.collection),

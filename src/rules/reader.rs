@@ -424,6 +424,7 @@ impl Reader {
             is_tentative: reading.freshness == Freshness::Tentative,
             is_retained: false,
             doubt: None,
+            alarm_hash: None,
             is_resumed: !self.clock.has_caught_up(),
             is_of_earlier_start: self.clock.is_of_earlier_start(reading, turn.now),
             arrived_ms: Some(arrival_ms(reading)),
@@ -437,11 +438,13 @@ impl Reader {
             }
             let is_this = |held: &Message| held.may_repeat && held.received_at.0.cast_signed() == item.time;
             let retained = || turn.broker.retained_value(&item.origin.topic);
+            let may_command = plan.may_command() || plan.command_expire.is_some();
+            let alarm_hash =
+                may_command.then(|| feed.alarm_hash(delivery.key_of(&item)?, item.payload)).flatten();
+            let delivery = Delivery { alarm_hash, ..delivery };
             let delivery = Delivery {
                 is_retained: plan.is_computed() && retained().is_some_and(|held| is_this(&held.message)),
-                doubt: (plan.may_command() || plan.is_commanding_alarm)
-                    .then(|| feed.doubt(delivery.key_of(&item)?))
-                    .flatten(),
+                doubt: may_command.then(|| feed.doubt(delivery.key_of(&item)?)).flatten(),
                 ..delivery
             };
             self.with_rule(turn, at, |rule, around| rule.read(around, &item, delivery));

@@ -155,10 +155,9 @@ impl Rule {
 
         let sampled = self.plan.sample(item);
         let item = &Item { payload: &sampled.payload, ..*item };
-        let delivery = Delivery {
-            doubt: delivery.doubt.or_else(|| sampled.is_invalid.then_some(Doubt::Invalid)),
-            ..delivery
-        };
+        let doubt = delivery.doubt.max(sampled.is_invalid.then_some(Doubt::Invalid));
+        let doubt = doubt.or_else(|| Doubt::of_age(&self.plan, around.moment, item, delivery));
+        let delivery = Delivery { doubt, ..delivery };
         let is_alarm = self.plan.kind == RuleKind::Alarm;
         // The `where` of an alarm picks a device, and that of a command is its condition.
         let filtered = if is_alarm { selected } else { &Item { payload: item.payload, ..*selected } };

@@ -44,6 +44,8 @@ pub(crate) struct Delivery {
     pub is_retained: bool,
     /// Why it may not command.
     pub doubt: Option<Doubt>,
+    /// See [`Feed::alarm_hash`](crate::Feed::alarm_hash).
+    pub alarm_hash: Option<u32>,
     /// The reading was waiting when the gateway started.
     pub is_resumed: bool,
     /// It had arrived before that start.
@@ -68,7 +70,7 @@ impl Delivery {
     pub fn key_of(self, item: &Item<'_>) -> Option<ReadingKey> {
         Some(ReadingKey {
             arrived_ms: self.arrived_ms?,
-            topic_hash: arrival_hash(&item.origin.topic),
+            topic_hash: self.alarm_hash.unwrap_or_else(|| arrival_hash(&item.origin.topic)),
             has_timestamp: self.has_timestamp,
             is_of_burst: self.is_of_burst,
             is_estimated: item.estimated,

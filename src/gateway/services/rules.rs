@@ -57,6 +57,10 @@ impl Feed for Followers<'_> {
     fn doubt(&self, reading: ReadingKey) -> Option<gatewayd_rules::Doubt> {
         self.setpoints?.arrivals.doubt(reading)
     }
+
+    fn alarm_hash(&self, reading: ReadingKey, payload: &[u8]) -> Option<u32> {
+        self.setpoints?.arrivals.alarm_hash(reading, payload)
+    }
 }
 
 impl RuleService {

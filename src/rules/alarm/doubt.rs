@@ -5,6 +5,7 @@
 //! as a reading with that mark, and so passes on both.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use gatewayd_broker::{ReadingKey, Sent};
 use gatewayd_config::Config;
@@ -15,21 +16,34 @@ use gatewayd_series::Item;
 use super::Alarms;
 use super::message::shown;
 use crate::LIMITS_RULE;
-use crate::step::Step;
+use crate::plan::{Plan, millis};
+use crate::step::{Delivery, Moment, Step};
 
-/// Why a reading may not command.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Why a reading may not command. Of several reasons, the greatest counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Doubt {
-    /// It has no timestamp, and has waited at a remote broker.
-    Waited,
+    /// Its own command would have expired, or it has come in a burst.
+    Old,
     /// See [`ReadingKey::is_invalid`].
     Invalid,
+    /// It has no timestamp, and has waited at a remote broker.
+    Waited,
 }
 
 impl Doubt {
+    /// An alarm's message is new, so set-points cannot see the age of its reading.
+    pub(crate) fn of_age(plan: &Plan, now: Moment, item: &Item<'_>, delivery: Delivery) -> Option<Self> {
+        let expire = plan.command_expire.filter(|_| delivery.arrived_ms.is_some())?;
+        let has_expired =
+            now.is_trusted && !item.estimated && now.wall_ms.saturating_sub(item.time) >= millis(expire);
+        // A start forgets the way in of earlier readings, and with it any other doubt.
+        (has_expired || delivery.is_of_earlier_start).then_some(Self::Old)
+    }
+
     /// The mark of an alarm's message. The reading may have arrived long ago, so its key is not kept.
     pub(super) const fn sent(self) -> Sent {
         match self {
+            Self::Old => Sent::Expired,
             Self::Waited => Sent::Queued,
             Self::Invalid => Sent::Reading(ReadingKey {
                 topic_hash: 0,
@@ -44,16 +58,16 @@ impl Doubt {
 }
 
 /// The collections and filters of the readings that may lead to a command, through any number of alarms.
-fn commanding_inputs(config: &Config) -> Vec<Input<'_>> {
-    let commands = |name: &str, rule: &Rule| {
+/// Only the set-points count whose `expire` is at most `expire_max`.
+fn commanding_inputs(config: &Config, expire_max: Duration) -> Vec<Input<'_>> {
+    let commands = |name: &str| {
         let user = format!("rule.{name}");
-        config.setpoints.values().any(|setpoint| setpoint.users.contains(&user))
-            || feeds_rule(config, name, rule)
+        config.setpoints.values().any(|one| one.expire <= expire_max && one.users.contains(&user))
     };
     let mut inputs = BTreeSet::new();
     let mut others = Vec::new();
     for (name, rule) in config.rules.iter().filter(|_| !config.setpoints.is_empty()) {
-        if commands(name, rule) {
+        if commands(name) || feeds_rule(config, name, rule) {
             inputs.extend(inputs_of(rule));
         } else if rule.kind() == RuleKind::Alarm {
             others.push((alarm_topics(name, rule), rule));
@@ -109,17 +123,32 @@ fn limited_sensors<'c>(config: &Config, inputs: &[Input<'c>]) -> Vec<&'c str> {
     sensors
 }
 
-/// Whether this is an alarm rule whose messages may lead to commands.
+/// The shortest `expire` of the set-points whose inputs are accepted.
+fn shortest_expire(config: &Config, accepts: &dyn Fn(&[Input<'_>]) -> bool) -> Option<Duration> {
+    let mut all = BTreeSet::new();
+    all.extend(config.setpoints.values().map(|setpoint| setpoint.expire));
+    all.into_iter().find(|expire| accepts(&commanding_inputs(config, *expire)))
+}
+
+/// For an alarm rule whose messages may lead to commands, the shortest `expire` of those.
 #[must_use]
-pub fn is_commanding_alarm(config: &Config, name: &str, rule: &Rule) -> bool {
-    rule.kind() == RuleKind::Alarm
-        && takers(config, &commanding_inputs(config), &alarm_topics(name, rule)).next().is_some()
+pub fn alarm_expire(config: &Config, name: &str, rule: &Rule) -> Option<Duration> {
+    let alarms = (rule.kind() == RuleKind::Alarm).then(|| alarm_topics(name, rule))?;
+    shortest_expire(config, &|inputs| takers(config, inputs, &alarms).next().is_some())
+}
+
+/// The same for the alarms of limits.
+pub(crate) fn limits_expire(config: &Config) -> Option<Duration> {
+    shortest_expire(config, &|inputs| !limited_sensors(config, inputs).is_empty())
 }
 
 /// Filters for the sensors whose limits' alarms may lead to commands.
 #[must_use]
 pub fn commanding_limits(config: &Config) -> Vec<String> {
-    limited_sensors(config, &commanding_inputs(config)).into_iter().map(str::to_owned).collect()
+    limited_sensors(config, &commanding_inputs(config, Duration::MAX))
+        .into_iter()
+        .map(str::to_owned)
+        .collect()
 }
 
 impl Alarms {

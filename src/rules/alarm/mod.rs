@@ -60,7 +60,8 @@ use crate::on_call::Actor;
 use crate::plan::{Plan, millis};
 use crate::step::{Moment, Step};
 use crate::table::Table;
-pub use doubt::{Doubt, commanding_limits, is_commanding_alarm};
+pub(crate) use doubt::limits_expire;
+pub use doubt::{Doubt, alarm_expire, commanding_limits};
 use extractors::Extractors;
 pub(crate) use forgetting::Subject;
 use hours::WeeklyHours;
@@ -321,7 +322,7 @@ impl Alarms {
         watch.alarm_mut().told.listened_ms = step.moment.listened_ms;
         if is_news && !watch.alarm().told.is_withheld {
             watch.alarm_mut().told.is_open = watch.is_open();
-            watch.alarm_mut().told.awaits_confirmation |= step.plan.is_commanding_alarm
+            watch.alarm_mut().told.awaits_confirmation |= step.plan.command_expire.is_some()
                 && watch.alarm().doubt.is_some()
                 && watch.alarm().change.state != State::Silent;
             step.emit(watch.message(step.plan, origin));

@@ -456,8 +456,8 @@ impl Row for Watch {
             (change.is_estimated, ESTIMATED),
             (self.point_state.sends_number, SENDS_NUMBER),
             (change.is_implied, IMPLIED),
-            (self.alarm().doubt == Some(Doubt::Waited), READING_HAS_WAITED),
-            (self.alarm().doubt == Some(Doubt::Invalid), READING_IS_INVALID),
+            (matches!(self.alarm().doubt, Some(Doubt::Waited | Doubt::Old)), READING_HAS_WAITED),
+            (matches!(self.alarm().doubt, Some(Doubt::Invalid | Doubt::Old)), READING_IS_INVALID),
             (self.alarm().told.awaits_confirmation, AWAITS_CONFIRMATION),
         ];
         out.push(phase_flag | flags.into_iter().map(|(is_set, flag)| u8::from(is_set) * flag).sum::<u8>());
@@ -493,11 +493,15 @@ impl Row for Watch {
             None => Phase::Normal,
         };
         let heard = read_option(reader, Start::read)?;
-        let doubts = [(READING_HAS_WAITED, Doubt::Waited), (READING_IS_INVALID, Doubt::Invalid)];
+        let doubts = [
+            (READING_HAS_WAITED | READING_IS_INVALID, Doubt::Old),
+            (READING_HAS_WAITED, Doubt::Waited),
+            (READING_IS_INVALID, Doubt::Invalid),
+        ];
         let awaits_confirmation = flags & AWAITS_CONFIRMATION != 0;
         let alarm = AlarmDetails {
             told: Told { is_open: change.state != State::Ok, awaits_confirmation, ..Told::default() },
-            doubt: doubts.into_iter().find(|(flag, _)| flags & flag != 0).map(|(_, doubt)| doubt),
+            doubt: doubts.into_iter().find(|(bits, _)| flags & bits == *bits).map(|(_, doubt)| doubt),
             change,
             reading: reader.string()?.to_owned(),
             ..AlarmDetails::default()

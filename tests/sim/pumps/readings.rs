@@ -185,3 +185,102 @@ fn an_invalid_value_commands_only_the_safe_value_and_a_valid_one_is_calibrated()
         }
     }
 }
+
+/// The rule `low`, on the well and on an alarm of the well.
+const LOW_ALARMS: [&str; 2] = [
+    "[rule.low]\ntopics = ['sensors/well']\nraise = 'cm < 20'",
+    "[rule.low]\ntopics = ['alarms/first/#']\nraise = \"state = 'raised'\"\n\
+     [rule.first]\ntopics = ['sensors/well']\nraise = 'cm < 20'",
+];
+
+/// A site whose pump starts at the alarm `low`. `keys` go on in the table of the set-point.
+fn site_with_alarm(keys: &str, alarm: &str) -> Site {
+    let plan = Plan { every_s: 36_000, ..Plan::of(Protocol::Mqtt) };
+    let config = plan.config().replace("users = [", "users = ['rule.other', ");
+    let listener = "[rule.other]\ntopics = ['alarms/low/#']\nwhere = \"state = 'raised'\"\n\
+                    publish = 'cmd/set/pump/1'\nfields.value = '1'";
+    Site::new(plan, &format!("{config}{keys}\n{listener}\n{alarm}"))
+}
+
+#[test]
+fn an_alarm_commands_only_if_its_reading_is_younger_than_the_expire_of_its_setpoint() {
+    let keys = "expire = '1m'\n[setpoint.unrelated]\ntopic = 'fan'\nvalues = [0, 1]\nusers = []\n\
+                send.topic = 'fan/set'\nexpire = '2s'";
+    for alarm in LOW_ALARMS {
+        for (age_ms, run) in [(50_000, 1), (70_000, 0), (6 * 3_600_000, 0)] {
+            let mut site = site_with_alarm(keys, &alarm.replace("raise =", "remind = '1m'\nraise ="));
+            site.publish("sensors/well", &json!({ "cm": 15, "ts": site.world.now.wall.0 - age_ms }));
+            site.pass(1);
+            assert_eq!(site.problems().contains("too old"), run == 0, "{alarm}: {:?}", site.results);
+            site.pass(61);
+            site.cut_power();
+            site.pass(70);
+            assert_eq!(site.tanks[0].run, run, "{alarm}: {:?}", site.results);
+
+            site.publish("sensors/well", &json!({ "cm": 15, "ts": site.world.now.wall.0 }));
+            site.pass(1);
+            assert_eq!(site.tanks[0].run, 1, "{alarm}: {:?}", site.results);
+        }
+    }
+}
+
+#[test]
+fn an_alarm_from_a_burst_waits_for_a_single_reading() {
+    for alarm in LOW_ALARMS {
+        let mut site = site_with_alarm("", alarm);
+        let send = |site: &mut Site, samples: u64, cm: u64| {
+            site.world.pass(std::time::Duration::from_secs(595));
+            for age_ms in (0..samples).rev().map(|sample| sample * 120_000) {
+                let time_ms = site.world.now.wall.0 - 6 * 365 * 86_400_000 - age_ms;
+                site.publish("sensors/well", &json!({ "cm": cm, "ts": time_ms }));
+            }
+            site.pass(5);
+        };
+        [90, 90, 90, 15, 15].into_iter().for_each(|cm| send(&mut site, 5, cm));
+        assert!(site.tanks[0].writes.is_empty(), "{alarm}: {:?}", site.results);
+        (0..3).for_each(|_| send(&mut site, 1, 15));
+        assert_eq!(site.tanks[0].run, 1, "{alarm}: {:?}", site.results);
+    }
+}
+
+#[test]
+fn a_power_cut_between_two_alarms_does_not_let_an_invalid_value_command() {
+    for (pages, seconds) in (0..3).flat_map(|pages| [(pages, 3), (pages, 61)]) {
+        let keys = "[caption.well]\ntopic = 'sensors/well'\nvalid_min = { cm = -50 }";
+        let mut site = site_with_alarm(keys, LOW_ALARMS[1]);
+        site.world.hold_pages = true;
+        site.publish("sensors/well", &json!({ "cm": -127 }));
+        for _ in 0..pages {
+            site.pass(1);
+            site.world.workers.serve_pages(&mut site.world.gateway, site.world.now);
+        }
+        site.pass(seconds);
+        site.cut_power();
+        site.pass(2);
+        // The relay connects too late to get a command, so the reason must show why none was sent.
+        let is_stopped = site.results.iter().all(|one| {
+            one.result == "expired" || one.reason.as_ref().is_some_and(|reason| reason.contains("reading"))
+        });
+        assert!(is_stopped, "{pages}, {seconds}: {:?}", site.results);
+
+        site.publish("sensors/well", &json!({ "cm": 15 }));
+        site.pass(1);
+        assert_eq!(site.tanks[0].run, 1, "{pages}, {seconds}: {:?}", site.results);
+    }
+}
+
+#[test]
+fn the_fresh_end_of_an_upload_does_not_make_its_old_alarm_command() {
+    for alarm in LOW_ALARMS {
+        for (cm, run) in [(90, 0), (15, 1)] {
+            let mut site = site_with_alarm("", alarm);
+            let now_ms = site.world.now.wall.0;
+            site.world.hold_pages = true;
+            site.publish("sensors/well", &json!({ "cm": 15, "ts": now_ms - 600_000 }));
+            site.publish("sensors/well", &json!({ "cm": cm, "ts": now_ms }));
+            site.world.hold_pages = false;
+            site.pass(2);
+            assert_eq!(site.tanks[0].run, run, "{alarm}: {:?}", site.results);
+        }
+    }
+}

@@ -11,7 +11,7 @@ use gatewayd_config::Config;
 use gatewayd_config::rules::{Rule, feeds_rule, relayed_topics};
 use gatewayd_config::setpoints::overlap;
 use gatewayd_ingest::DATABASE_TOPICS;
-use gatewayd_rules::{Doubt, arrival_hash, commanding_limits, is_commanding_alarm};
+use gatewayd_rules::{Doubt, alarm_expire, arrival_hash, commanding_limits};
 
 use crate::services::uplinks::PROTOCOLS;
 
@@ -34,6 +34,8 @@ pub(crate) struct Arrival {
     pub is_invalid: bool,
     /// A rule has made it from a reading without a timestamp, so a time in its payload does not tell its age.
     pub is_undated: bool,
+    /// It is an alarm with [`Doubt::Old`].
+    pub is_old: bool,
 }
 
 impl Arrival {
@@ -63,6 +65,10 @@ pub(crate) struct Arrivals {
     by_key: BTreeMap<Key, Arrival>,
     /// The oldest first.
     order: VecDeque<(Mono, Key)>,
+}
+
+pub(super) fn payload_hash(payload: &[u8]) -> u32 {
+    ReadingKey::hash(&String::from_utf8_lossy(payload))
 }
 
 pub(super) fn has_match(index: &TopicIndex<()>, topic: &str) -> bool {
@@ -101,6 +107,9 @@ impl Arrivals {
                 let is_undated = received.interface == Some(Interface::Rule);
                 Arrival { was_queued: true, is_undated, ..Arrival::default() }
             }
+            Sent::Expired if received.interface == Some(Interface::Rule) => {
+                Arrival { is_old: true, ..Arrival::default() }
+            }
             // Passing through a rule makes a reading neither younger nor local.
             Sent::Reading(reading) => {
                 let arrival = self.find(reading);
@@ -116,9 +125,20 @@ impl Arrivals {
             self.by_key.remove(&oldest);
         }
         let key = (arrival_hash(&message.address), message.received_at.0.cast_signed());
-        if self.by_key.insert(key, arrival).is_none() {
-            self.order.push_back((now, key));
+        // An upload can change an alarm several times in a millisecond, with and without a doubt.
+        let is_alarm = received.interface == Some(Interface::Rule) && message.retain;
+        let own_key = is_alarm.then(|| (key.0 ^ payload_hash(&message.body), key.1));
+        for key in own_key.into_iter().chain([key]) {
+            if self.by_key.insert(key, arrival).is_none() {
+                self.order.push_back((now, key));
+            }
         }
+    }
+
+    /// See [`gatewayd_rules::Feed::alarm_hash`].
+    pub fn alarm_hash(&self, reading: ReadingKey, payload: &[u8]) -> Option<u32> {
+        let hash = reading.topic_hash ^ payload_hash(payload);
+        self.by_key.range((hash, i64::MIN)..=(hash, reading.arrived_ms)).next().map(|_| hash)
     }
 
     /// Nothing is known of a reading of an earlier run.
@@ -129,7 +149,9 @@ impl Arrivals {
 
     pub fn doubt(&self, reading: ReadingKey) -> Option<Doubt> {
         let arrival = self.find(reading);
-        arrival.wait(reading).map(|_| Doubt::Waited).or_else(|| arrival.is_invalid.then_some(Doubt::Invalid))
+        let waited = arrival.wait(reading).map(|_| Doubt::Waited);
+        let old = (arrival.is_old || arrival.is_of_burst).then_some(Doubt::Old);
+        waited.max(arrival.is_invalid.then_some(Doubt::Invalid)).max(old)
     }
 
     fn of_message(&self, reading: ReadingKey) -> Arrival {
@@ -154,7 +176,7 @@ fn commanding_filters(config: &Config) -> Vec<String> {
     for (name, rule) in &config.rules {
         let user = format!("rule.{name}");
         if config.setpoints.values().any(|setpoint| setpoint.users.contains(&user))
-            || is_commanding_alarm(config, name, rule)
+            || alarm_expire(config, name, rule).is_some()
         {
             let relayed = relayed_topics(config, &rule.collection);
             for filter in &rule.topics {

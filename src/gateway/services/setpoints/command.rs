@@ -145,6 +145,8 @@ impl Command {
             arrival = arrivals.find(reading);
             if arrival.is_of_burst {
                 staleness = Some("its reading has come in a burst from a wrong clock, and may be of any age");
+            } else if arrival.is_old {
+                staleness = Some("the reading behind its alarm was too old, or of unknown age");
             } else if let Some(reason) = arrival.wait(reading) {
                 staleness = Some(reason);
             }

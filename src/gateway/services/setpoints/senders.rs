@@ -16,6 +16,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, MemoGroup, MemoOwner, PacketMark, ReadingKey, ServiceMessage};
 use gatewayd_protocols::mqtt::ASSIGNED_PREFIX;
 
+use super::arrivals::payload_hash;
 use super::command::Command;
 use super::writer::Order;
 use crate::services::ServiceContext;
@@ -47,7 +48,7 @@ impl Packet {
         let connected = context.connections.joined().filter_map(|(id, _)| client_on(context, id));
         let is_shared = received.client.starts_with(ASSIGNED_PREFIX)
             && connected.filter(|other| *other == client).count() > 1;
-        let payload_hash = ReadingKey::hash(&String::from_utf8_lossy(&received.held.message.body));
+        let payload_hash = payload_hash(&received.held.message.body);
         Some(Self { client, mark, payload_hash, is_shared })
     }
 }
