@@ -29,7 +29,7 @@ use gatewayd_series::copy::SeriesEntry;
 use gatewayd_store::copy::{CopiedEntry, CopiedState, Omissions, Table};
 
 /// Newest format that is read, and the one that is written.
-const FORMAT: u64 = 3;
+const FORMAT: u64 = gatewayd_store::FOLDER_FORMAT as u64;
 
 /// The most bytes of an entry of the archive. The writer's runs end far below that.
 pub(super) const ENTRY_BYTES_MAX: u64 = 16 << 20;

@@ -43,7 +43,7 @@ pub(super) const PAYLOAD_BYTES_MAX: usize = 256 << 10;
 
 const VERSION: u8 = 2;
 const _: () = assert!(
-    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (3, 2)),
+    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (4, 2)),
     "raise the journal's format with this one"
 );
 const VERSION_OLD: u8 = 1;

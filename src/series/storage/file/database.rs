@@ -42,7 +42,7 @@ const TABLE: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new(TABLE
 /// Newest format that is read, and the one that is written.
 const VERSION: u8 = 3;
 const _: () = assert!(
-    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (3, 3)),
+    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (4, 3)),
     "raise the journal's format with this one"
 );
 
