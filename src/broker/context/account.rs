@@ -111,8 +111,7 @@ impl Debt {
     pub fn put(&self, out: &mut Vec<u8>) {
         self.arrivals.put(out);
         self.shares.put(out);
-        // Version 0.9.0 does not read the doubted messages, so it must not prove their span.
-        out.push((self.is_provable && self.doubted == 0).into());
+        out.push(self.is_provable.into());
         put_integer(out, self.unsendable);
     }
 
@@ -126,7 +125,7 @@ impl Debt {
         })
     }
 
-    /// Writes the members that follow the part of the record that version 0.9.0 reads.
+    /// Writes the members that a record of version 0.9.0 lacks.
     pub fn put_doubted(&self, out: &mut Vec<u8>) {
         out.push(self.is_provable.into());
         put_integer(out, self.doubted);

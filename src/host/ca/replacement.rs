@@ -13,7 +13,7 @@ use crate::display::some_of;
 use crate::files::{PRIVATE, PUBLIC, read, rewrite, write};
 use crate::tls::authority::{Authority, Key};
 use crate::tls::listed::{Device, Listed};
-use gatewayd_base::sort::{CollectTree, CompactSort};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Wall;
 use gatewayd_config::ConfigSource;
 
@@ -132,8 +132,6 @@ impl Folder {
         }
         let mut trusted = self.certificates("ca.pem")?;
         trusted.retain(|one| !is_retired(one));
-        // Release 0.4.0 takes the first certificate for the site's CA.
-        trusted.compact_sort_by_key(|one| kept.iter().all(|new| new.certificate != *one));
         write(&self.0.join("ca.pem"), &trusted.iter().map(Listed::pem).collect::<String>(), PUBLIC, None)?;
         rewrite(&self.0.join("ca.key"), &kept.iter().map(Authority::key_pem).collect::<String>())?;
         let effect = if own.is_empty() {

@@ -35,9 +35,10 @@ pub(crate) struct SavedState {
     /// The operator's replay.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_job: Option<ReplayJob>,
-    /// The rest of that job as versions up to 0.8.0 save it, so that it survives an upgrade and a rollback.
+    /// The rest of that job, in the state of a version up to 0.8.0.
+    #[serde(skip_serializing)]
     replay: Option<Replay>,
-    /// The options of that replay, which those versions save under a key of their own.
+    /// The options of the operator's replay.
     #[serde(skip_serializing_if = "ReplayScope::is_default")]
     pub replay_scope: ReplayScope,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -131,8 +132,7 @@ impl SavedState {
         self.replay_job.iter_mut().chain(&mut self.backfill)
     }
 
-    pub fn write(&mut self, context: &mut UplinkContext<'_>) {
-        self.replay = self.replay_job.as_ref().and_then(ReplayJob::remainder);
+    pub fn write(&self, context: &mut UplinkContext<'_>) {
         context.broker.set_spool_memo(
             context.now,
             context.spool,

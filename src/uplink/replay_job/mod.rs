@@ -142,8 +142,12 @@ impl ReplayJob {
         self.spooled.readings
     }
 
-    /// What is left to read of its present collection.
-    pub fn remainder(&self) -> Option<Replay> {
+    /// What is left to read of its present collection, if it needs a page now.
+    pub fn next_page(&self) -> Option<Replay> {
+        let unconfirmed = self.spooled.readings.saturating_sub(self.confirmed.readings);
+        if self.selection.is_of_loss() && (self.phase != Phase::Reading || unconfirmed >= UNCONFIRMED_MAX) {
+            return None;
+        }
         Some(Replay {
             collection: self.collections.get(self.collections_done)?.clone(),
             topic: self.topic.clone(),
@@ -152,14 +156,6 @@ impl ReplayJob {
             offset: Some(self.spooled.offset?).filter(|offset| *offset > 0 || !self.is_by_time),
             readings: self.spooled.readings,
         })
-    }
-
-    /// The same, if it needs a page now.
-    pub fn next_page(&self) -> Option<Replay> {
-        let unconfirmed = self.spooled.readings.saturating_sub(self.confirmed.readings);
-        let waits =
-            self.selection.is_of_loss() && (self.phase != Phase::Reading || unconfirmed >= UNCONFIRMED_MAX);
-        if waits { None } else { self.remainder() }
     }
 
     /// Spools the readings of a page as far as there is room. The rest is read again.

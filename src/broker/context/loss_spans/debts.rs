@@ -352,7 +352,7 @@ mod tests {
         found.read_account(&mut Reader::new(&account), NOW).map(|()| found)
     }
 
-    /// The length of the part of a record that version 0.9.0 reads.
+    /// The length of the part of a record that version 0.9.0 writes.
     fn end_of_release_0_9(spans: &LossSpans, record: &[u8]) -> usize {
         let mut later = vec![0];
         spans.open[0].debt.put_doubted(&mut later);
@@ -360,21 +360,14 @@ mod tests {
     }
 
     #[test]
-    fn a_doubted_message_stays_missing_alone_but_a_rollback_doubts_its_whole_span() {
-        for (is_rolled_back, missing) in [(false, (Wall(2500), Wall(2500))), (true, (Wall(2000), Wall(3000)))]
-        {
-            let (mut spans, mut record) = (with_provable_span(), Vec::new());
-            spans.open[0].debt.doubted = 1;
-            spans.open[0].debt.doubted_arrivals.add(Wall(2500), Wall(2500));
-            spans.put_account(&mut record);
-            if is_rolled_back {
-                record.truncate(end_of_release_0_9(&spans, &record));
-            }
-            spans.read_account(&mut Reader::new(&record), NOW).unwrap();
-            spans.begin_backfill(0);
-            assert_eq!(spans.finish_backfill(10, 9, true).is_none(), is_rolled_back);
-            assert_eq!(spans.missing().ranges(), [missing]);
-        }
+    fn a_doubted_message_stays_missing_alone() {
+        let mut spans = with_provable_span();
+        spans.open[0].debt.doubted = 1;
+        spans.open[0].debt.doubted_arrivals.add(Wall(2500), Wall(2500));
+        let mut spans = restarted(spans, |_| {}).unwrap();
+        spans.begin_backfill(0);
+        assert!(spans.finish_backfill(10, 9, true).is_some());
+        assert_eq!(spans.missing().ranges(), [(Wall(2500), Wall(2500))]);
     }
 
     #[test]
