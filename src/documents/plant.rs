@@ -31,8 +31,8 @@ documents! {
         /// The sensors that this one has replaced, the oldest first. Left out if unset.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub replaces: Vec<ReplacedSensor>,
-        /// The only topics whose tiles it may join by having their name: those that its author could read. Left out
-        /// if there is no such restriction.
+        /// The only topics whose tiles it may join by having their name. It is empty if the name was in use when it was
+        /// given. Left out if there is no such restriction.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub namesakes: Option<Vec<String>>,
         /// When this sensor took its place. Left out if unset.
@@ -329,6 +329,9 @@ documents! {
         pub unit: Option<String>,
         /// The digits to show after the decimal sign.
         pub decimals: Option<u8>,
+        /// With fewer digits after the decimal sign, the value would seem to be within a limit that it is beyond. Left out if unset.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub decimals_min: Option<u8>,
         /// gauge, counter, amount or state.
         pub kind: String,
         /// It is the total of a meter.
@@ -353,9 +356,12 @@ documents! {
         /// The field whose limits it takes. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub stands_for: Option<String>,
-        /// The words for all its states. Left out if unset.
+        /// The words for all its states, with those that a door's `contact` has by default. Left out if unset.
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         pub states: BTreeMap<String, String>,
+        /// The known values of a state, the active ones before those at rest. Left out if it is of another kind.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub state_order: Vec<String>,
     }
 
     /// An open alarm of a tile.
@@ -557,6 +563,9 @@ documents! {
         pub alarm_since_ms: Option<i64>,
         /// Somebody has acknowledged the alarm.
         pub acknowledged: bool,
+        /// `muted`, or `pending` while an alarm waits for its delay or its hours. Left out if unset.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub withheld: Option<String>,
         /// The last day, as on a tile.
         pub line: Option<Vec<Option<f64>>>,
         /// For a state, its time and starts within the points of `line`. Left out if unset.

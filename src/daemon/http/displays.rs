@@ -180,10 +180,8 @@ pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpR
     let recent = state.tiles.recent(core, &wanted).await?;
     let now_ms = core.now().wall.0.cast_signed();
     let known = wanted.iter().zip(recent).zip(alarms.into_iter().map(|alarm| Some(alarm?.0)));
-    let mut known = known.map(|((one, recent), alarm)| {
-        let is_unwatched = tiles::why_unwatched(core.gateway().rules(), &one.entry).is_some();
-        tiles::wall_tile(one, &recent, alarm, is_unwatched, now_ms)
-    });
+    let mut known = known
+        .map(|((one, recent), alarm)| tiles::wall_tile(one, &recent, alarm, core.gateway().rules(), now_ms));
     let tiles = entries.into_iter().map(|(chosen, entry)| {
         entry.and_then(|_| known.next()).unwrap_or_else(|| tiles::empty_wall_tile(chosen))
     });

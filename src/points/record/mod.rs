@@ -125,7 +125,7 @@ impl RecordJob {
             is_number,
             last_truth: value.and_then(|value| value.value.as_bool()),
             left_out_note: point.may_be_counter(field).then(|| left_out_note(entry, field)),
-            words: caption.states,
+            words: value.map_or(caption.states, |value| value.states.clone()),
             history,
             other_fields,
             daily: DailyQuery { history_of, field: field_ref, span, calendar },

@@ -4,6 +4,7 @@ use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{
     AlarmLimit, ChosenTile, EarlierSeries, FieldCaption, Tile, TileAlarm, TileValue, WallTile,
 };
+use gatewayd_rules::{Rules, Withheld};
 use gatewayd_series::captions::{
     DEFAULT_FIELD, PointKind, SeriesCaption, UNIT_FIELD, field_in_query, field_key, has_other_spellings,
     has_tags, is_same_field, unit_sign,
@@ -13,6 +14,8 @@ use gatewayd_series::{Allowed, Value};
 use super::counting::suggests_counter;
 use super::index::{DAY_MS, Entry, is_stale};
 use super::recent::{Recent, Wanted};
+use super::state_line::with_states;
+use super::watching::with_watchers;
 
 /// The captions of a series, with the units that its device has sent.
 #[must_use]
@@ -29,6 +32,24 @@ pub fn caption_with_sent_units(entry: &Entry, recent: &Recent) -> SeriesCaption 
     let mut caption = SeriesCaption::clone(&entry.caption);
     caption.add_sent_units(of_birth.chain(of_value.map(|unit| (DEFAULT_FIELD.to_owned(), unit))));
     caption
+}
+
+/// Whether a number raises the alarm of a limit.
+fn is_beyond(number: f64, operator: &str, limit: f64) -> bool {
+    match operator {
+        ">" => number > limit,
+        ">=" => number >= limit,
+        "<" => number < limit,
+        _ => number <= limit,
+    }
+}
+
+/// The decimals without which rounding could take a value back to a limit that it is beyond.
+fn decimals_min(value: &serde_json::Value, operator: &str, limit: f64) -> Option<u8> {
+    let distance = (value.as_f64().filter(|number| is_beyond(*number, operator, limit))? - limit).abs();
+    (0..=9)
+        .find(|decimals| distance > 0.5 / 10_f64.powi(i32::from(*decimals)))
+        .filter(|decimals| *decimals > 0)
 }
 
 fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileValue> {
@@ -49,12 +70,15 @@ fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileV
     let FieldCaption { unit, decimals, limits, states, stands_for, .. } = field;
     let own_limits =
         caption.own_layers().filter(|own| !own.declared).find_map(|own| own.fields.get(key)?.limits.clone());
-    Some(TileValue {
+    let range = limits.iter().flat_map(|limits| [("<", limits.low), (">", limits.high)]);
+    let decimals_min = range.filter_map(|(operator, limit)| decimals_min(&value, operator, limit?)).max();
+    Some(with_states(TileValue {
         field: field_in_query(key),
         name,
         value,
         unit,
         decimals,
+        decimals_min,
         kind: kind.name().to_owned(),
         counter,
         guessed,
@@ -65,7 +89,8 @@ fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileV
         own_limits,
         stands_for,
         states,
-    })
+        state_order: Vec::new(),
+    }))
 }
 
 /// The value that a request wants, or else the main one. A chosen field that is missing has no stand-in.
@@ -99,15 +124,9 @@ pub fn field_in_alarm(
     let rank = |key: &&String| {
         let number = value_of(&wanted.entry.caption, recent, key).and_then(|value| value.value.as_f64());
         let own = || limits.iter().filter(|limit| crate::alarms::is_limit_of(limit, key));
-        let is_beyond = number.is_some_and(|number| {
-            own().any(|limit| match limit.operator.as_str() {
-                ">" => number > limit.value,
-                ">=" => number >= limit.value,
-                "<" => number < limit.value,
-                _ => number <= limit.value,
-            })
-        });
-        (!is_beyond, main.as_ref() != Some(*key), own().next().is_none())
+        let has_crossed =
+            number.is_some_and(|number| own().any(|limit| is_beyond(number, &limit.operator, limit.value)));
+        (!has_crossed, main.as_ref() != Some(*key), own().next().is_none())
     };
     let known = fields.iter().filter(|key| recent.fields.get(key).is_some());
     known.min_by_key(rank).filter(|key| main.as_ref() != Some(*key)).cloned()
@@ -122,14 +141,22 @@ struct Shown {
 }
 
 impl Shown {
-    fn of(wanted: &Wanted, recent: &Recent, now_ms: i64) -> Self {
-        let main = chosen_value(wanted, recent);
+    fn of(wanted: &Wanted, recent: &Recent, alarm: Option<&TileAlarm>, now_ms: i64) -> Self {
+        let mut main = chosen_value(wanted, recent);
+        if let (Some(main), Some(alarm)) = (&mut main, alarm) {
+            let key = field_key(&main.field);
+            for limit in alarm.limits.iter().filter(|limit| crate::alarms::is_limit_of(limit, &key)) {
+                main.decimals_min =
+                    main.decimals_min.max(decimals_min(&main.value, &limit.operator, limit.value));
+            }
+        }
+
         let last_at_ms = recent.fields.newest_ms.unwrap_or(wanted.entry.extent.last);
         let time_ms = main.as_ref().map_or(last_at_ms, |main| main.time_ms);
         // A device that reports and leaves a field out says that it has not changed. That is believed for a day.
         let of_series_ms = recent.silence(&wanted.entry).ms;
-        let has_failed =
-            main.as_ref().is_some_and(|main| recent.fields.failed.contains(&field_key(&main.field)));
+        let has_failed = recent.fields.ends_malformed
+            || main.as_ref().is_some_and(|main| recent.fields.failed.contains(&field_key(&main.field)));
         let unchanged_ms = if has_failed { 0 } else { last_at_ms.saturating_sub(time_ms).clamp(0, DAY_MS) };
         let stale_after_ms = unchanged_ms.saturating_add(of_series_ms);
         Self { main, last_at_ms, stale: is_stale(time_ms, stale_after_ms, now_ms), stale_after_ms }
@@ -157,7 +184,7 @@ pub fn tile(
     now_ms: i64,
 ) -> Tile {
     let entry = &*wanted.entry;
-    let Shown { main, last_at_ms, stale, stale_after_ms } = Shown::of(wanted, recent, now_ms);
+    let Shown { main, last_at_ms, stale, stale_after_ms } = Shown::of(wanted, recent, alarm.as_ref(), now_ms);
     let caption = caption_with_sent_units(entry, recent);
     let earlier = entry.earlier.iter().filter(|earlier| earlier.is_readable(allowed)).map(|earlier| {
         let mut records = entry.caption.replaced().iter();
@@ -210,10 +237,11 @@ pub fn wall_tile(
     wanted: &Wanted,
     recent: &Recent,
     alarm: Option<TileAlarm>,
-    unwatched: bool,
+    rules: &Rules,
     now_ms: i64,
 ) -> WallTile {
-    let Shown { main, stale, stale_after_ms, .. } = Shown::of(wanted, recent, now_ms);
+    let Shown { main, stale, stale_after_ms, .. } = Shown::of(wanted, recent, alarm.as_ref(), now_ms);
+    let Tile { unwatched, withheld, .. } = with_watchers(Tile::default(), rules, &wanted.entry, recent);
     let line = recent.line(wanted);
     WallTile {
         name: wanted.entry.title.clone(),
@@ -229,8 +257,12 @@ pub fn wall_tile(
         stale_after_ms,
         alarm_since_ms: alarm.as_ref().map(|alarm| alarm.since_ms),
         acknowledged: alarm.as_ref().is_some_and(|alarm| alarm.acknowledged_by.is_some()),
+        // The mute of another rule does not silence the alarm that is shown.
+        withheld: alarm
+            .as_ref()
+            .map_or(withheld, |alarm| alarm.muted_until_ms.map(|_| Withheld::Muted.name().to_owned())),
         alarm: alarm.map(|alarm| alarm.state),
-        unwatched,
+        unwatched: unwatched.is_some(),
         line: line.and_then(|line| line.points(now_ms)),
         state_line: line.and_then(|line| line.state_line(now_ms)),
         incomplete: recent.is_incomplete(wanted),

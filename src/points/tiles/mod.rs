@@ -36,4 +36,4 @@ pub use lookup::Lookup;
 pub use recent::{Recent, Wanted, refresh};
 pub(crate) use silence::{GAPS_MIN, read_each};
 pub use silence::{Guess, LateTopics, Silence, SilenceSource, allowed_silence, read_guesses};
-pub use watching::{unwatched_positions, why_unwatched, with_watchers};
+pub use watching::{unwatched_positions, with_watchers};

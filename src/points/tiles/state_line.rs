@@ -1,6 +1,8 @@
-//! The time and the starts of a state within the last day, for its tile.
+//! What a tile says of a state: its values, and the time and the starts of one of them within the last day.
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{StateLine, TileValue};
+use gatewayd_series::captions::PointKind;
 use gatewayd_series::{Aggregate, Argument, FieldRef, Function, State};
 
 /// Values and words for the rest position of a state with two values. People ask about the other one.
@@ -13,36 +15,68 @@ pub(super) struct TimedState {
     word: Option<String>,
 }
 
-impl TimedState {
-    /// Of two values it is the active one, such as *running* or *open*. Otherwise it is the present one.
-    pub fn of(shown: &TileValue) -> Self {
-        let present =
-            State::of_text(&shown.value.as_str().map_or_else(|| shown.value.to_string(), str::to_owned));
-        let word_of = |state: &State| {
-            shown
-                .states
-                .iter()
-                .find(|(value, _)| State::of_text(value) == *state)
-                .map(|(_, word)| word.clone())
-        };
-        let pair: Vec<State> = match present {
-            State::Truth(_) => vec![State::Truth(false), State::Truth(true)],
-            _ => shown.states.keys().map(|value| State::of_text(value)).collect(),
-        };
+fn present_state(shown: &TileValue) -> State {
+    State::of_text(&shown.value.as_str().map_or_else(|| shown.value.to_string(), str::to_owned))
+}
 
-        // Words come first, since a door's contact is `true` while the door is closed.
-        let active_by = |name_of: &dyn Fn(&State) -> Option<String>| {
-            let is_at_rest =
-                |state| name_of(state).is_some_and(|name| AT_REST.contains(&&*name.to_lowercase()));
-            let [one, other] = &pair[..] else { return None };
-            (is_at_rest(one) != is_at_rest(other)).then(|| if is_at_rest(one) { other } else { one }.clone())
-        };
-        let is_contact = shown.field == "contact" && shown.value.is_boolean();
-        let state = active_by(&word_of)
-            .or_else(|| is_contact.then_some(State::Truth(false)))
-            .or_else(|| active_by(&|state| Some(state.to_string())))
-            .unwrap_or(present);
-        Self { word: word_of(&state), state }
+fn word_of<'v>(shown: &'v TileValue, state: &State) -> Option<&'v String> {
+    shown.states.iter().find(|(value, _)| State::of_text(value) == *state).map(|(_, word)| word)
+}
+
+fn means_rest(name: &str) -> bool {
+    AT_REST.contains(&&*name.to_lowercase())
+}
+
+/// Both values of a boolean, or else those that have words.
+fn declared_states(shown: &TileValue) -> Vec<State> {
+    match present_state(shown) {
+        State::Truth(_) => vec![State::Truth(false), State::Truth(true)],
+        _ => shown.states.keys().map(|value| State::of_text(value)).collect(),
+    }
+}
+
+/// The active one of exactly two values, such as *running* or *open*.
+fn active_state(shown: &TileValue) -> Option<State> {
+    let [one, other] = &declared_states(shown)[..] else { return None };
+    let active_by = |is_at_rest: &dyn Fn(&State) -> bool| {
+        (is_at_rest(one) != is_at_rest(other)).then(|| if is_at_rest(one) { other } else { one }.clone())
+    };
+
+    // Words come first, since a door's contact is `true` while the door is closed.
+    active_by(&|state| word_of(shown, state).is_some_and(|word| means_rest(word)))
+        .or_else(|| is_contact(shown).then_some(State::Truth(false)))
+        .or_else(|| active_by(&|state| means_rest(&state.to_string())))
+}
+
+fn is_contact(shown: &TileValue) -> bool {
+    shown.field == "contact" && shown.value.is_boolean()
+}
+
+/// Adds the default words of a door, and the order in which a chart offers the values of a state.
+pub(super) fn with_states(mut shown: TileValue) -> TileValue {
+    if is_contact(&shown) {
+        for (value, word) in [("false", "open"), ("true", "closed")] {
+            shown.states.entry(value.to_owned()).or_insert_with(|| word.to_owned());
+        }
+        shown.word = word_of(&shown, &present_state(&shown)).cloned();
+    }
+    if PointKind::of_name(&shown.kind) == PointKind::State {
+        let (mut states, present, active) =
+            (declared_states(&shown), present_state(&shown), active_state(&shown));
+        if !states.contains(&present) {
+            states.push(present);
+        }
+        states.compact_sort_by_key(|state| (active.as_ref() != Some(state), means_rest(&state.to_string())));
+        shown.state_order = states.iter().map(ToString::to_string).collect();
+    }
+    shown
+}
+
+impl TimedState {
+    /// Of two values it is the active one. Otherwise it is the present one.
+    pub fn of(shown: &TileValue) -> Self {
+        let state = active_state(shown).unwrap_or_else(|| present_state(shown));
+        Self { word: word_of(shown, &state).cloned(), state }
     }
 
     /// Its time and its starts.

@@ -30,8 +30,7 @@ fn watchers_of<'r>(rules: &'r Rules, entry: &Entry) -> Vec<Watcher<'r>> {
 }
 
 /// Why the limits of a tile do not watch it, if that is so.
-#[must_use]
-pub fn why_unwatched<'r>(rules: &'r Rules, entry: &Entry) -> Option<&'r Unwatched> {
+fn why_unwatched<'r>(rules: &'r Rules, entry: &Entry) -> Option<&'r Unwatched> {
     watchers_of(rules, entry).into_iter().find_map(|watcher| match watcher {
         Watcher::Limits { unwatched, .. } => unwatched.iter().find(|why| why.point == entry.point),
         Watcher::Rule { .. } => None,

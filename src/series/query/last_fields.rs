@@ -46,6 +46,8 @@ pub struct LastFields {
     pub failed: BTreeSet<String>,
     /// The time of the last live reading, or else of the newest; `None` if there is none.
     pub newest_ms: Option<i64>,
+    /// The payload of that reading is malformed, so it says nothing about any field.
+    pub ends_malformed: bool,
     /// Every reading after this time has been looked at.
     whole_since_ms: i64,
     live: LiveEnd,
@@ -391,29 +393,29 @@ impl LastFields {
 
     /// Takes the fields of a reading that no newer one has had.
     fn note(&mut self, item: &Item<'_>, sought: &SoughtFields<'_>) {
+        let payload = Payload::of(item.payload);
+        let is_malformed = matches!(payload, Payload::Text(_, Some(_)));
+        self.ends_malformed |= is_malformed && self.newest_ms.is_none();
         self.newest_ms.get_or_insert(item.time);
         self.whole_since_ms = item.time;
-        if !sought.numeric.is_empty() {
-            let payload = Payload::of(item.payload);
-            let is_broken = matches!(payload, Payload::Text(_, Some(_)));
-            if matches!(payload, Payload::Text(..) | Payload::Binary(_)) {
-                // A bare text is the value of its field, and may be a number such as `+5`.
-                let lost = sought.numeric.iter().filter(|key| is_broken || *key != DEFAULT_FIELD);
-                lost.for_each(|key| self.add_failed(key.clone()));
-            }
-            if is_broken {
-                return;
-            }
-            self.has_bare_text |=
-                matches!(payload, Payload::Text(..)) && !self.values.contains_key(DEFAULT_FIELD);
+        if matches!(payload, Payload::Text(..) | Payload::Binary(_)) {
+            // A bare text is the value of its field, and may be a number such as `+5`.
+            let lost = sought.numeric.iter().filter(|key| is_malformed || *key != DEFAULT_FIELD);
+            lost.for_each(|key| self.add_failed(key.clone()));
         }
+        if is_malformed {
+            return;
+        }
+        self.has_bare_text |= !sought.numeric.is_empty()
+            && matches!(payload, Payload::Text(..))
+            && !self.values.contains_key(DEFAULT_FIELD);
         each_value(item.payload, &sought.declared, &mut |name, kind, text| {
             self.note_value(name, (kind, text), item.time, sought);
         });
         // A request may name a field that is neither declared nor listed.
         for key in &sought.wanted {
             if self.get(key.written).is_none()
-                && let Payload::Object(json) | Payload::Json(json) = Payload::of(item.payload)
+                && let Payload::Object(json) | Payload::Json(json) = payload
                 && let Some((kind, text)) = key.look_up(json)
             {
                 self.note_value(key.written, (kind, &text), item.time, sought);
