@@ -151,12 +151,12 @@ fn pairs(tags: &BTreeMap<String, String>) -> String {
     tags.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
 }
 
-pub(super) fn value_text(TileValue { value, unit, decimals, word, .. }: &TileValue) -> String {
+pub(super) fn value_text(TileValue { value, unit, decimals, decimals_min, word, .. }: &TileValue) -> String {
     if let Some(word) = word {
         return word.clone();
     }
     let digits = match (value.as_f64(), decimals, value) {
-        (Some(number), Some(decimals), _) => with_decimals(number, *decimals),
+        (Some(number), Some(decimals), _) => with_decimals(number, decimals_min.unwrap_or(0).max(*decimals)),
         (Some(number), None, _) => number.to_string(),
         (_, _, Value::String(text)) => text.clone(),
         _ => value.to_string(),
@@ -188,7 +188,7 @@ pub(super) fn tiles_text(answer: &[u8], is_for_terminal: bool, if_empty: &str) -
             (false, false) => "",
         };
         let state = tile.alarm.as_ref().map_or(state, |alarm| &alarm.state);
-        let state = match tile.withheld.as_deref().filter(|_| is_for_terminal) {
+        let state = match tile.withheld.as_deref() {
             Some(withheld) if state.is_empty() => withheld.to_owned(),
             Some(withheld) => format!("{state}, {withheld}"),
             None => state.to_owned(),
@@ -343,10 +343,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_terminal_shows_what_withholds_an_alarm() {
+    fn a_terminal_and_a_pipe_show_what_withholds_an_alarm() {
         let tile = Tile { stale: true, withheld: Some("muted".to_owned()), ..Tile::default() };
         let answer = serde_json::to_vec(&Tiles { tiles: vec![tile], ..Tiles::default() }).unwrap();
         assert!(tiles_text(&answer, true, "").unwrap().contains("stale, muted"));
-        assert!(!tiles_text(&answer, false, "").unwrap().contains("muted"));
+        assert!(tiles_text(&answer, false, "").unwrap().contains("stale, muted"));
     }
 }
