@@ -2,7 +2,7 @@
 
 import { byId, dim, element, swatch, update } from "./dom.js";
 import { counted, HOUR, localTime, now, quantity, shortened } from "./format.js";
-import { panelsOf, Plot, stateWord } from "./plot.js";
+import { AFTER_SILENCE, panelsOf, Plot, stateWord } from "./plot.js";
 import { gapMs, periodName, runsOf } from "./scales.js";
 
 /** @import { Line } from "./plot.js" */
@@ -14,7 +14,10 @@ const KEY_STEPS = 50;
 
 /** The state or bar that holds at a time, or the nearest number unless the time is in a gap. @param {Line} line @param {number} time */
 function pointAt({ isState, period, points }, time) {
-  if (isState || period) return points.findLast(point => point.time <= time && time < (point.until ?? Infinity));
+  if (isState || period) {
+    const last = points.findLast(point => point.time <= time);
+    return time < (last?.until ?? Infinity) ? last : undefined;
+  }
   const [nearest] = points.toSorted((a, b) => Math.abs(a.time - time) - Math.abs(b.time - time));
   const isOnLine = runsOf(points).some(run => run[0].time <= time && time <= run[run.length - 1].time);
   return nearest && (isOnLine || Math.abs(nearest.time - time) <= gapMs(points) / 2) ? nearest : undefined;
@@ -25,7 +28,7 @@ function pointText(line, point) {
   if (!point) return "no reading";
   const { time, value, low = 0, high = 0, until = 0 } = point;
   if (typeof value === "string") return shortened(stateWord(line, value), 80);
-  if (line.period) return `${quantity(value, line)} in ${periodName(time, line.period)}${until > now() ? " so far" : ""}`;
+  if (line.period) return `${quantity(value, line)} in ${periodName(time, line.period)}${until > now() ? " so far" : ""}${point.endsSilence ? `, ${AFTER_SILENCE}` : ""}`;
   const [least, greatest] = [low, high].map(one => quantity(one, { decimals: line.decimals }));
   return least === greatest ? quantity(value, line) : `${quantity(value, line)} (${least} to ${greatest})`;
 }
@@ -40,6 +43,7 @@ function description(line, panels) {
   else parts.push(counted(points.length, "point"), counted(Math.max(0, runsOf(points).length - 1), "gap"));
   parts.push(...limits.map(limit => limit.text));
   if (episodes.length > 0) parts.push(`${counted(episodes.length, "time")} in alarm`);
+  if (period && line.silences?.length) parts.push(`${counted(line.silences.length, period)} without readings`);
   if (line.gaps?.length) parts.push("readings missing");
   parts.push(...(line.cuts ?? []).map(cut => `partly ${cut.cause}`));
   return `${label}${unit ? ` in ${unit}` : ""}${place}: ${parts.join(", ")}`;

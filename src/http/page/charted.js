@@ -1,7 +1,7 @@
 // A value in the chart of readings: how an address names it, and what the gateway knows of it.
 
 import { get, Refusal, request } from "./api.js";
-import { counted, DAY, duration, HOUR, isoTime, isPlainField, localTime, MINUTE, now, numberOf, quantity, SECOND } from "./format.js";
+import { counted, DAY, duration, HOUR, isoTime, isPlainField, localTime, MINUTE, now, numberOf, quantity, SECOND, total } from "./format.js";
 import { periodStart } from "./scales.js";
 import { zoneParameter } from "./zone.js";
 
@@ -9,7 +9,7 @@ import { zoneParameter } from "./zone.js";
 /** @import { Gap, Line } from "./plot.js" */
 /** @import { Period, Point, Span } from "./scales.js" */
 
-/** @typedef {{step: number | string, span: Span, points: Point[], loadedAt: number}} Loaded */
+/** @typedef {{step: string, span: Span, points: Point[], loadedAt: number}} Loaded */
 
 /** Values, states, or bars. Those of a counter are its consumption, and those of a state its hours in one value. */
 const FORMS = ["line", "band", "day", "month"];
@@ -61,10 +61,12 @@ export function forgetTiles() {
   edition++;
 }
 
-/** The fields of a tile that a rule's condition names. @param {Api.RuleConditions | undefined} rule @param {Api.Tile} tile */
+export const tilesEdition = () => edition;
+
+/** The fields of a tile that a rule watches. @param {{rule: string} | undefined} rule @param {Api.Tile} tile */
 export function watchedFields(rule, tile) {
-  const names = rule?.raise?.match(/"[^"]*"|'[^']*'|[\p{L}_][\p{L}\d_.[\]/-]*/gu) ?? [];
-  return tile.fields.filter(({ field }) => rule?.limits.some(limit => [limit.field, limit.field_alias].includes(field)) || names.some(name => name === field));
+  const keys = tile.watched_by.find(watcher => watcher.rule === rule?.rule)?.fields ?? [];
+  return tile.fields.filter(({ field }) => keys.includes(field.replaceAll('"', "")));
 }
 
 export class Charted {
@@ -81,12 +83,14 @@ export class Charted {
   #timesEdition = -1;
   /** @type {Loaded | null} */
   #loaded = null;
-  /** @type {{answer: Api.TileAlarms, rules: Api.RuleConditions[], span: Span} | null} */
+  /** @type {{answer: Api.TileAlarms, span: Span} | null} */
   #alarms = null;
   /** Where the loaded points lack readings. @type {Gap[]} */
   #gaps = [];
   /** What the gateway has remarked on them, one of each kind. @type {Api.ReadingsNotice[]} */
   #notices = [];
+  /** Its counter has sent nothing in the whole period before the loaded bars. */
+  #beginsSilent = false;
   /** How long it had each state. @type {{span: Span, loadedAt: number, texts: string[]} | null} */
   #times = null;
   /** The value whose hours are its bars, if it is a state and the user has chosen one. */
@@ -134,19 +138,14 @@ export class Charted {
     return this.form ? this.form === "band" : Boolean(this.value && isBanded(this.value));
   }
 
-  /** The words for its values. Door sensors report whether their contact is closed. */
+  /** The words for its values. */
   get words() {
-    const words = new Map(Object.entries(this.value?.states ?? {}));
-    return words.size === 0 && this.field === "contact" && typeof this.value?.value === "boolean" ? new Map([["false", "open"], ["true", "closed"]]) : words;
+    return new Map(Object.entries(this.value?.states ?? {}));
   }
 
   /** The values of a point that is a state, with those that mean "at rest" last. Empty for other kinds. */
   get states() {
-    const { value } = this;
-    if (value?.kind !== "state") return [];
-    const all = typeof value.value === "boolean" ? ["true", "false"] : [...new Set([...this.words.keys(), String(value.value)])];
-    const resting = all.filter(state => /^(?:false|0|off)$/iu.test(state));
-    return [...all.filter(state => !resting.includes(state)), ...resting];
+    return this.value?.state_order ?? [];
   }
 
   /** The value whose hours its bars show; undefined unless it is a state with bars. */
@@ -226,7 +225,37 @@ export class Charted {
       return cause ? { from: Math.max(first ?? 0, span.from), to: Math.min(last, span.to), cause } : [];
     });
     const decimals = timedState === undefined ? this.value?.decimals : 1;
-    return { label, isState, period, points, gaps, cuts, notes, unit, decimals, words, times, ...(period ? null : await this.#alarmsIn(span)) };
+    const more = period ? this.#withSilences(points, span, period, [...gaps, ...cuts]) : await this.#alarmsIn(span);
+    return { label, isState, period, points, gaps, cuts, notes, unit, decimals, words, times, ...more };
+  }
+
+  /** The settings on which its points depend. Loaded points are dropped when these change, or become known. */
+  get #terms() {
+    const { value } = this;
+    return JSON.stringify([value?.kind, value?.offset, value?.limits]);
+  }
+
+  /** The aggregate of its bars. */
+  get #barAggregate() {
+    const { timedState } = this;
+    return timedState === undefined ? (this.value?.kind === "amount" ? "sum" : "increase") : ofState("time_in", timedState);
+  }
+
+  /**
+   * The past periods since its first reading for which the gateway has no figure. A counter's next bar includes what was used in them.
+   * @param {Point[]} bars @param {Span} span @param {Period} period @param {Span[]} explained where readings are lost or hidden
+   */
+  #withSilences(bars, span, period, explained) {
+    const first = Math.min(bars[0]?.time ?? Infinity, this.tile ? periodStart(this.tile.first_at_ms, period, 1) : Infinity);
+    const [known, start, end] = [new Set(bars.map(bar => bar.time)), periodStart(span.from, period), Math.min(span.to, periodStart(now(), period))];
+    /** @type {Span[]} */
+    const silences = [];
+    for (let from = Math.max(first, start); from < end; from = periodStart(from, period, 1)) {
+      const to = periodStart(from, period, 1);
+      if (!known.has(from) && !explained.some(one => one.from < to && from < one.to)) silences.push({ from, to });
+    }
+    const ends = new Set(this.#barAggregate === "increase" ? [...silences.map(({ to }) => to), this.#beginsSilent ? start : NaN] : []);
+    return { silences, points: bars.map(bar => ({ ...bar, endsSilence: ends.has(bar.time) })) };
   }
 
   /**
@@ -256,14 +285,14 @@ export class Charted {
     if (!tile) return null;
     if (!this.#alarms || span.from < this.#alarms.span.from) {
       const answer = await get(["tiles", tile.id, "alarms"], { since: isoTime(span.from), until: isoTime(Math.max(span.to, now() + HOUR)) });
-      this.#alarms = { answer, span, rules: answer.spans.length > 0 ? await get(["conditions"]) : [] };
+      this.#alarms = { answer, span };
     }
-    const { answer: { limits, spans }, rules } = this.#alarms;
+    const { limits, spans } = this.#alarms.answer;
     const own = limits.filter(limit => limit.field === this.field || limit.field_alias === this.field);
     /** @param {Api.AlarmSpan} span */
     const concerns = ({ rule, state, field: point }) => {
       if (point) return point.replaceAll('"', "") === this.field.replaceAll('"', "");
-      return state === "silent" || watchedFields(rules.find(one => one.rule === rule), tile).some(({ field }) => field === this.field);
+      return state === "silent" || own.some(limit => limit.rule === rule) || watchedFields({ rule }, tile).some(({ field }) => field === this.field);
     };
     const episodes = spans.filter(concerns).map(({ rule, state, since_ms: from, until_ms: until }) => ({ rule: ruleLabel(rule), state, from, to: until ?? now() }));
     return {
@@ -305,7 +334,8 @@ export class Charted {
    * @param {Span} span @param {number} everyMs
    */
   async #points(span, everyMs) {
-    const old = this.#loaded?.step === everyMs ? this.#loaded : null;
+    const step = `${everyMs} ${this.#terms}`;
+    const old = this.#loaded?.step === step ? this.#loaded : null;
     if (old?.span === span) return old.points;
     const goesOn = old !== null && old.span.from <= span.from && old.span.to <= span.to && now() < old.loadedAt + MINUTE;
     const movedMs = goesOn ? Math.max(span.from - old.span.from, span.to - old.span.to) : Infinity;
@@ -318,11 +348,35 @@ export class Charted {
       const before = await this.#queryPoints({ since: isoTime(Math.max(0, since - 7 * DAY)), until: isoTime(since) });
       points = [...before.map(({ value }) => ({ time: since - everyMs, value })), ...points];
     }
+    if (this.isState) points = await this.#withEnds(points, { from: since, to: Math.min(span.to, now()) }, everyMs);
     // Of the points before the span, a band keeps the state that holds at its start.
     const past = points.filter(point => point.time + everyMs <= span.from).length;
     points = points.slice(this.isState ? Math.max(0, past - 1) : past);
-    this.#loaded = { step: everyMs, span, points, loadedAt: goesOn ? old.loadedAt : now() };
+    this.#loaded = { step, span, points, loadedAt: goesOn ? old.loadedAt : now() };
     return points;
+  }
+
+  /**
+   * Ends each state where the gateway stops counting its time, as at a no-data limit. Points that have ended before the span stay as they are.
+   * @param {Point[]} points @param {Span} span @param {number} everyMs
+   */
+  async #withEnds(points, span, everyMs) {
+    const states = [...new Set(points.map(point => String(point.value)))];
+    if (this.states.length === 0 || states.length === 0 || states.length > STATES_MAX || span.from >= span.to) return points;
+    const agg = states.map(state => ofState("time_in", state)).join();
+    const rows = await this.#query({ agg, since: isoTime(span.from), until: isoTime(span.to), every: `${everyMs}ms` });
+    const heldMs = new Map(rows.map(({ time, results }) => [time, Math.round(SECOND * total(results.map(Number)))]));
+    // An archive does not tell when within a summary a state has held.
+    const from = Math.max(span.from, this.#notices.find(({ kind }) => kind === "archive")?.last_at_ms ?? 0);
+    return points.map(({ time, value, until }, at) => {
+      if (until && until < span.from) return { time, value, until };
+      const next = Math.min(points[at + 1]?.time ?? Infinity, span.to);
+      for (let start = Math.max(Math.ceil((time + 1) / everyMs), Math.floor(from / everyMs)) * everyMs; start < next; start += everyMs) {
+        const end = Math.max(start, span.from) + (heldMs.get(start) ?? 0);
+        if (end + 1 < Math.min(start + everyMs, next) && end >= from) return { time, value, until: end };
+      }
+      return { time, value };
+    });
   }
 
   /**
@@ -332,19 +386,28 @@ export class Charted {
    */
   async #bars(span, period) {
     const whole = { from: Math.max(0, periodStart(span.from, period)), to: periodStart(span.to - 1, period, 1) };
-    const { timedState } = this;
-    const consumption = this.value?.kind === "amount" ? "sum" : "increase";
-    const [agg, divisor] = timedState === undefined ? [consumption, 1] : [ofState("time_in", timedState), HOUR / SECOND];
-    const [old, step] = [this.#loaded, `${period} ${agg}`];
+    const [agg, divisor] = [this.#barAggregate, this.timedState === undefined ? 1 : HOUR / SECOND];
+    const [old, step] = [this.#loaded, `${period} ${agg} ${this.#terms}`];
     const goesOn = old?.step === step && old.span.from === whole.from && old.span.to === whole.to && this.#barsEdition === edition;
     if (goesOn && (now() < old.loadedAt + MINUTE || whole.to < old.loadedAt)) return old.points;
     const since = goesOn ? Math.max(whole.from, periodStart(old.loadedAt - HOUR, period)) : whole.from;
     if (!goesOn) [this.#gaps, this.#notices, this.#loaded, this.#barsEdition] = [[], [], null, edition];
     const rows = await this.#query({ agg, since: isoTime(since), until: isoTime(whole.to), every: period === "day" ? "1d" : "1mo", ...zoneParameter() });
     const bars = rows.flatMap(({ time, results: [value] }) => (typeof value === "number" ? { time, value: value / divisor, until: periodStart(time, period, 1) } : []));
+    if (!goesOn) this.#beginsSilent = agg === "increase" && bars[0]?.time === whole.from && (await this.#wasSilentBefore(whole.from, period));
     const points = [...(goesOn ? old.points.filter(bar => bar.time < since) : []), ...bars];
     this.#loaded = { step, span: whole, points, loadedAt: now() };
     return points;
+  }
+
+  /** Whether its counter has no figure for the period that ends at this time, although it is older. @param {number} time @param {Period} period */
+  async #wasSilentBefore(time, period) {
+    const { collection, field, selection, tile } = this;
+    const since = periodStart(time, period, -1);
+    if (!tile || tile.first_at_ms >= since) return false;
+    /** @type {Record<string, unknown>[]} */
+    const rows = await get(["collections", collection, "query"], { ...selection, field, format: "json", agg: "increase", since: isoTime(since), until: isoTime(time) });
+    return !rows.some(({ _start, ...results }) => typeof Object.values(results)[0] === "number");
   }
 }
 

@@ -32,10 +32,10 @@ export const brief = value => String(Number(Math.abs(value) >= 1e4 ? value.toFix
 
 /**
  * A measured number with its unit. Thousands are set apart by narrow blanks, which no language takes for a decimal sign.
- * @param {number} value @param {{unit?: string | null, decimals?: number | null}} field
+ * @param {number} value @param {{unit?: string | null, decimals?: number | null, decimals_min?: number | null}} field
  */
-export function quantity(value, { unit, decimals }) {
-  const digits = (typeof decimals === "number" ? value.toFixed(decimals) : brief(value)).replace(/^-(?=[0.]+$)/u, "");
+export function quantity(value, { unit, decimals, decimals_min: least }) {
+  const digits = (typeof decimals === "number" ? value.toFixed(Math.max(decimals, least ?? 0)) : brief(value)).replace(/^-(?=[0.]+$)/u, "");
   const grouped = digits.replace(/^-?\d{5,}/u, whole => whole.replaceAll(/\B(?=(?:\d{3})+$)/gu, "\u202F"));
   return unit ? `${grouped} ${unit}` : grouped;
 }

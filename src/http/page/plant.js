@@ -4,7 +4,7 @@ import { attempt } from "./action.js";
 import { alarmLine } from "./alarms.js";
 import { get, needsLogin, Refusal, request } from "./api.js";
 import { editButton } from "./captions.js";
-import { chartAddress, LIMITS_RULE } from "./charted.js";
+import { chartAddress, LIMITS_RULE, tilesEdition } from "./charted.js";
 import { button, byId, dim, element, keepingFocus, typedById, update } from "./dom.js";
 import { count, counted, hasConsumption, MINUTE, now } from "./format.js";
 import { loadLists, showSummary } from "./home.js";
@@ -13,7 +13,7 @@ import { openReport } from "./record.js";
 import { forgetKept, SLOW_MS, slowly } from "./refresh.js";
 import { loadSetpoints, setButton } from "./setpoints.js";
 import { PAGE_ROWS, position } from "./table.js";
-import { tileElement } from "./tile.js";
+import { handlingNote, tileElement } from "./tile.js";
 import { showUnstored } from "./unstored.js";
 import { watchLine } from "./watching.js";
 import { showWelcome } from "./welcome.js";
@@ -33,10 +33,11 @@ const [previous, next] = ["tiles-previous", "tiles-next"].map(id => typedById(id
 let offset = 0;
 /** alarm, stale, unwatched, or empty for all. */
 let wantedState = "";
-/** The small lines change slowly, so most refreshes leave them out. @type {Map<string, Pick<Api.Tile, "line" | "state_line" | "incomplete">>} */
+/** The small lines change slowly, so most refreshes leave them out. @type {Map<string, Api.Tile>} */
 let lines = new Map();
 let linesAt = 0;
 let linesStartMs = 0;
+let linesEdition = 0;
 /** The counts of the last answer. When they change, so have the alarms, the problems or the devices. */
 let knownCounts = "";
 /** Whether the access rules hide tiles from the user, whatever the search is. */
@@ -50,8 +51,12 @@ function turnTo(to) {
   linesAt = 0;
 }
 
+/** What a tile's line is made of. Under other terms, its points would be taken for something that they are not. @param {Api.Tile} tile */
+const lineTerms = ({ main, earlier }) => JSON.stringify([main?.field, main?.kind, main?.states, main?.offset, main?.limits, earlier.length]);
+
 /** @returns {Promise<Api.Tiles & {denied: number}>} `denied` counts the tiles that the access rules hide */
 async function loadTiles() {
+  if (linesEdition !== tilesEdition()) [linesEdition, linesAt] = [tilesEdition(), 0];
   const wantsLines = Math.abs(now() - linesAt) > MINUTE;
   /** @type {Query} */
   const query = { search: search.value, offset, limit: PAGE_TILES, lines: wantsLines };
@@ -65,6 +70,10 @@ async function loadTiles() {
     return loadTiles();
   }
   if (wantsLines) [lines, linesAt, linesStartMs] = [new Map(answer.tiles.map(tile => [tile.id, tile])), now(), answer.line_start_ms];
+  if (answer.tiles.some(tile => lineTerms(lines.get(tile.id) ?? tile) !== lineTerms(tile))) {
+    linesAt = 0;
+    return loadTiles();
+  }
   // A new tile gets its line at once. One that came without a line may never have one, so it waits.
   const lacking = answer.tiles.filter(({ id, main }) => main && typeof main.value !== "string" && !lines.get(id)?.line);
   if (lacking.some(({ id }) => !lines.has(id) || now() - linesAt > SLOW_MS)) linesAt = 0;
@@ -79,7 +88,7 @@ function linkedTile(tile, { total, line_step_ms: stepMs }) {
   // A counter or an amount opens with its consumption. Bars have no limits or times in alarm, so an alarm needs its values.
   const hasBars = hasConsumption(main?.kind) && !alarm;
   const href = chartAddress(tile, values, { span: hasBars ? "30d" : "1d", ...(total > PAGE_ROWS ? { search: name } : null) }, hasBars ? "day" : undefined);
-  const handling = alarm?.acknowledged_by ? ", seen" : alarm?.muted_until_ms ? ", muted" : "";
+  const handling = handlingNote(alarm?.acknowledged_by, alarm?.muted_until_ms);
   const note = alarm?.state === "raised" && alarm.rule !== LIMITS_RULE && !isPhone() ? `${handling}: ${alarm.rule}` : handling;
   const [line, gapMax] = [lines.get(id)?.line ?? null, tile.stale_after_ms / stepMs];
   const incomplete = tile.incomplete || lines.get(id)?.incomplete;

@@ -12,17 +12,18 @@ import { gapMs, rangeOf, runsOf, timeTicks, valueTicks } from "./scales.js";
 
 /**
  * Lines with the same `panel` share a value axis. One with a `period` is drawn as bars. `words` are the names of a state's values, and
- * `times` says how long it had each.
+ * `times` says how long it had each. `silences` are the periods without a bar in which nothing was sent.
  * @typedef {{
  *   label: string, isState: boolean, points: Point[], panel?: number, period?: Period | null,
  *   unit?: string | null, decimals?: number | null, limits?: Limit[], episodes?: Episode[], gaps?: Gap[], cuts?: Gap[], notes?: string[],
- *   words?: Map<string, string>, times?: string[], startsAtZero?: boolean,
+ *   words?: Map<string, string>, times?: string[], startsAtZero?: boolean, silences?: Span[],
  * }} Line
  */
 
 /** @typedef {{lines: Line[], ticks: number[], top: number, bottom: number}} Panel */
 
 export const SERIES_MAX = 8;
+export const AFTER_SILENCE = "includes the time without readings before it";
 const TITLE_HEIGHT = 26;
 const BAND_HEIGHT = 20;
 /** A band has a lane for each state if each can be so high. */
@@ -224,8 +225,10 @@ export class Plot {
   }
 
   /** The times in alarm, and those that lack readings. @param {Line} line @param {number} top @param {number} bottom */
-  #paintSpans({ episodes = [], gaps = [], cuts = [] }, top, bottom) {
+  #paintSpans({ episodes = [], gaps = [], cuts = [], silences = [] }, top, bottom) {
     for (const one of episodes) this.#hatch(one, one.state === "silent" ? ["warn", "no data"] : ["bad", `alarm ${one.rule}`], top, bottom);
+    const [starts, ends] = [silences.filter(({ from }, at) => from !== silences[at - 1]?.to), silences.filter(({ to }, at) => to !== silences[at + 1]?.from)];
+    starts.forEach(({ from }, at) => this.#hatch({ from, to: ends[at].to }, ["warn", "no readings"], top, bottom));
     for (const cut of cuts) this.#hatch(cut, ["dim", cut.cause], top, bottom);
     for (const gap of gaps) this.#hatch(gap, ["dim", "readings missing"], top, bottom);
   }
@@ -314,10 +317,12 @@ export class Plot {
         this.#write(this.#fitted(state, this.left - 10), this.left - 8, laneBottom(state) - laneHeight / 2, "right");
       }
 
-      const changes = line.points.filter((point, at) => point.value !== line.points[at - 1]?.value);
-      changes.forEach(({ time, value }, at) => {
+      const { points } = line;
+      const changes = points.flatMap(({ value }, at) => (value !== points[at - 1]?.value || points[at - 1].until ? at : []));
+      changes.forEach((first, at) => {
+        const [{ time, value }, next] = [points[first], changes[at + 1] ?? points.length];
         const [state, x] = [stateWord(line, value), this.x(time)];
-        const width = this.x(changes[at + 1]?.time ?? now()) - x;
+        const width = this.x(points[next - 1].until ?? points[next]?.time ?? now()) - x;
         // In one row a false is a low strip, so that it differs from a true where no word fits.
         const height = hasLanes ? 0.8 * laneHeight : value === "false" ? 3 : laneHeight;
         const y = laneBottom(state) - (hasLanes ? 0.9 * laneHeight : height);

@@ -1,6 +1,6 @@
 // The view of readings: latest values, and the chart of the fields that the user picks from them.
 
-import { attempt, notify } from "./action.js";
+import { attempt, notify, reason } from "./action.js";
 import { alarmPill } from "./alarms.js";
 import { editButton } from "./captions.js";
 import { Chart } from "./chart.js";
@@ -13,7 +13,7 @@ import { openRecord } from "./record.js";
 import { fitTogether, periodStart, rangeOf, timeStep } from "./scales.js";
 import { savePoints, saveReadings, saveUse } from "./spreadsheet.js";
 import { choice, PagedTable } from "./table.js";
-import { listedFields } from "./tile.js";
+import { listedFields, withheldText } from "./tile.js";
 import { parseLocalTime } from "./zone.js";
 
 /** @import { Line } from "./plot.js" */
@@ -51,9 +51,9 @@ const latestTable = new PagedTable("latest", "Tile", [collectionChoice, latestOr
 
 /** @param {Api.Tile} tile */
 function seriesName(tile) {
-  const { name, named, alarm } = tile;
+  const { name, named, alarm, withheld } = tile;
   const origin = named ? element("div", { class: "dim" }, topicText(sensorText(tile))) : null;
-  return element("div", {}, topicText(name), editButton(tile), alarm && alarmPill(alarm.state), origin);
+  return element("div", {}, topicText(name), editButton(tile), alarm && alarmPill(alarm.state), withheld ? pill("warn", withheldText(withheld).toLowerCase()) : null, origin);
 }
 
 /** @param {Charted} wanted */
@@ -121,7 +121,6 @@ function choosePanels(all, lines) {
 
 /** @param {Span | null} span */
 function fixSpan(span) {
-  if (span && !(span.from < span.to)) throw new Error("The span must begin before it ends.");
   const from = Math.max(0, Math.floor(span?.from ?? 0));
   fixedSpan = span && { from, to: Math.max(from + 10, Math.min(Math.ceil(span.to), now() + 3650 * DAY)) };
   rememberChart();
@@ -205,10 +204,12 @@ function formButtons(series) {
 /** The sum of each line's bars, and the time in each state. @param {Line[]} lines */
 function showTotals(lines) {
   const entries = lines.flatMap((line, index) => {
-    const { label, period, points, times = [], gaps = [], cuts = [] } = line;
+    const { label, period, points, times = [], gaps = [], cuts = [], silences = [] } = line;
     const sum = quantity(total(points.map(bar => Number(bar.value))), line);
     const isOpen = points.some(({ until = 0 }) => until > now());
-    const text = period && points.length > 0 ? `${sum} in ${counted(points.length, period)}${isOpen ? " so far" : ""}` : times.join(", ");
+    const silent = silences.filter(({ from }) => from < (points.at(-1)?.time ?? 0)).length;
+    const remark = `${isOpen ? " so far" : ""}${silent > 0 ? `, ${silent} of them without readings` : ""}`;
+    const text = period && points.length > 0 ? `${sum} in ${counted(points.length + silent, period)}${remark}` : times.join(", ");
     return text ? element("div", {}, swatch(index), dim(`${label}: `), element("strong", {}, text), gaps.length + cuts.length > 0 ? ", incomplete" : null) : [];
   });
   update(byId("totals"), entries);
@@ -238,6 +239,8 @@ function explanation(all, lines, span, everyMs) {
   return [
     missing,
     period && `A bar is one whole ${period}, and is pale while that lasts.`,
+    period && lines.some(line => line.silences?.length) && `A ${period} without readings is hatched.`,
+    lines.some(line => line.points.some(point => point.endsSilence)) && "A counter's first bar after a time without readings includes what was used in that time.",
     lines.some(line => !line.period && !line.isState) && `A point is the mean of ${every}, shaded from minimum to maximum.`,
     lines.some(line => line.isState) && `The last state of each ${every} is drawn.`,
     lines.some(line => line.episodes?.length) && "Times in alarm are hatched.",
@@ -255,8 +258,8 @@ function showSpanButtons() {
 
 async function exportReadings() {
   if (!charted?.length) throw new Error("Pick a value first.");
-  notify("The readings are being fetched. The browser saves one file for each sensor.");
-  await saveReadings(charted, readingsChart.lines, readingsChart.span);
+  notify("Fetching the readings…", "warn");
+  return saveReadings(charted, readingsChart.lines, readingsChart.span);
 }
 
 /** @param {Charted[]} all */
@@ -319,11 +322,27 @@ export async function showReadings({ collections, alarms }) {
   byId("said").textContent = await showChart(charted ?? []).catch(reason);
 }
 
+const typedSpan = () => ({ from: parseLocalTime(fromInput.value), to: parseLocalTime(toInput.value) });
+
+/** A year that is half typed lies long before 1970. @param {Span} span */
+const isSound = ({ from, to }) => from > -DAY && from < to;
+
+/** The inputs have whole seconds, so those of a shorter span are equal without anybody's mistake. */
+function checkTypedSpan() {
+  const isUntouched = fromInput.value === toInput.value && readingsChart.span.to - readingsChart.span.from < SECOND;
+  if (!isUntouched && !isSound(typedSpan())) notify("The span needs two whole dates from 1970 on, and must begin before it ends.", "bad");
+}
+
 spanInput.onchange = () => attempt(() => {
   if (spanInput.value && !parseDuration(spanInput.value)) throw new Error("A span is a number and a unit: 30s, 15m, 1h30m, 7d, 2w.");
   fixSpan(null);
 });
-fromInput.onchange = toInput.onchange = () => attempt(() => fixSpan({ from: parseLocalTime(fromInput.value), to: parseLocalTime(toInput.value) }));
+for (const input of [fromInput, toInput]) {
+  // A browser reports a change at each digit, so a span that makes no sense is a mistake only when the typing has ended.
+  input.onchange = () => isSound(typedSpan()) && attempt(() => fixSpan(typedSpan()));
+  input.onkeydown = ({ key }) => void (key === "Enter" && checkTypedSpan());
+  input.onblur = ({ relatedTarget }) => relatedTarget !== fromInput && relatedTarget !== toInput && checkTypedSpan();
+}
 byId("live").onclick = () => attempt(() => fixSpan(fixedSpan ? null : readingsChart.span));
 byId("whole-page").onclick = () => attempt(() => {
   useWholePage(!isWholePage);
@@ -331,6 +350,6 @@ byId("whole-page").onclick = () => attempt(() => {
   rememberChart();
 });
 byId("zoom-out").onclick = () => readingsChart.zoom(2);
-byId("csv").onclick = () => savePoints(readingsChart.lines);
+byId("csv").onclick = () => attempt(() => savePoints(readingsChart.lines));
 byId("export").onclick = () => attempt(exportReadings);
-byId("save-use").onclick = () => saveUse(readingsChart.lines);
+byId("save-use").onclick = () => attempt(() => saveUse(readingsChart.lines));

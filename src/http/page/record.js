@@ -1,7 +1,7 @@
 // The monthly record of a point, and the monthly report of a group or the site, in a dialog that prints as a page of its own.
 
-import { attempt, reason } from "./action.js";
-import { request } from "./api.js";
+import { attempt, done, reason } from "./action.js";
+import { request, unanswered } from "./api.js";
 import { LIMIT_WORDS } from "./charted.js";
 import { button, element, save } from "./dom.js";
 import { count, counted, duration, hasConsumption, localTime, NONE, now, numberOf, quantity } from "./format.js";
@@ -188,7 +188,7 @@ async function openSheet(title, fileName, path, render, { choice, parameters, of
     loading = new AbortController();
     const { signal } = loading;
     content.replaceChildren("Loading…");
-    const parts = await request(path, query(), { signal }).then(answer => answer.json()).then(render, error => [element("p", { role: "alert" }, reason(error))]);
+    const parts = await request(path, query(), { signal }).then(answer => answer.json().catch(unanswered())).then(render, error => [element("p", { role: "alert" }, reason(error))]);
     if (!signal.aborted) content.replaceChildren(...parts);
   };
   /** @param {Query} more */
@@ -196,7 +196,8 @@ async function openSheet(title, fileName, path, render, { choice, parameters, of
     const decimal = (0.5).toLocaleString().includes(",") ? "," : ".";
     const name = `${fileName}-${month.value}.csv`;
     const answer = await request(path, { ...query(), ...more, format: "csv", bom: true, decimal }, { signal: null });
-    save(await answer.blob(), name);
+    save(await answer.blob().catch(unanswered()), name);
+    return done(`Saved ${name}.`);
   };
 
   const dialog = element("dialog", { id: "record", "aria-label": title });

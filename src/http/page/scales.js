@@ -8,8 +8,8 @@ import { timeOfLocal, zoneOffsetMs } from "./zone.js";
 /** @typedef {"day" | "month"} Period */
 
 /**
- * A bar is a point that lasts `until` some time.
- * @typedef {{time: number, value: number | string, low?: number, high?: number, until?: number}} Point
+ * A bar lasts `until` some time, and so does a state that ends before the next. A bar that `endsSilence` includes what a counter has added in it.
+ * @typedef {{time: number, value: number | string, low?: number, high?: number, until?: number, endsSilence?: boolean}} Point
  */
 
 const TIME_STEPS = [

@@ -1,8 +1,10 @@
 // What a chart shows, and the readings behind it, as CSV.
 
-import { request } from "./api.js";
+import { done, warned } from "./action.js";
+import { request, unanswered } from "./api.js";
 import { byId, save } from "./dom.js";
-import { brief, csvCell, isoTime } from "./format.js";
+import { brief, counted, csvCell, isoTime } from "./format.js";
+import { AFTER_SILENCE } from "./plot.js";
 import { periodName } from "./scales.js";
 import { zoneParameter } from "./zone.js";
 
@@ -12,21 +14,43 @@ import { zoneParameter } from "./zone.js";
 
 /** @typedef {{name: string, values: Map<number, string | number | undefined>}} Column */
 
-/** @param {Line} line @param {string} suffix @param {"value" | "low" | "high"} member @returns {Column} */
-const column = ({ label, unit, points }, suffix, member) =>
-  ({ name: `${label}${suffix}${unit ? ` (${unit})` : ""}`, values: new Map(points.map(point => [point.time, point[member]])) });
+/** A silent period and the end of a state have a row without a value. @param {Line} line @param {string} suffix @param {"value" | "low" | "high"} member @returns {Column} */
+function column({ label, unit, points, isState, silences = [] }, suffix, member) {
+  const empty = isState ? points.flatMap(point => point.until ?? []) : silences.map(({ from }) => from);
+  /** @type {Column["values"]} */
+  const values = new Map(empty.map(time => [time, undefined]));
+  for (const point of points) values.set(point.time, point[member]);
+  return { name: `${label}${suffix}${unit ? ` (${unit})` : ""}`, values };
+}
+
+/** The notes on silent periods and on the bars after them, as a column if there are any. @param {Line[]} lines @returns {Column[]} */
+function noteColumns(lines) {
+  /** @type {Column["values"]} */
+  const values = new Map();
+  for (const { label, points, silences = [] } of lines) {
+    /** @param {number} time @param {string} text */
+    const note = (time, text) => values.set(time, [values.get(time) ?? [], lines.length > 1 ? `${label}: ${text}` : text].flat().join(". "));
+    for (const { from } of silences) note(from, "no readings");
+    for (const { time, endsSilence } of points) if (endsSilence) note(time, AFTER_SILENCE);
+  }
+  return values.size > 0 ? [{ name: "note", values }] : [];
+}
 
 /** @param {Column[]} columns */
 const timesOf = columns => [...new Set(columns.flatMap(one => Array.from(one.values.keys())))].toSorted((a, b) => a - b);
 
 /** Excel reads a unit such as °C rightly only after a byte order mark. @param {string[][]} rows @param {string} separator @param {string} name */
 function saveRows(rows, separator, name) {
+  if (rows.length < 2) throw new Error("The chart has nothing to save.");
   const text = rows.map(row => `${row.join(separator)}\r\n`).join("");
   save(new Blob([/\P{ASCII}/u.test(text) ? "\uFEFF" : "", text], { type: "text/csv" }), `${byId("id").dataset.fileStem}-${name}.csv`);
 }
 
+/** @param {Line} line */
+const lacksReadings = ({ gaps = [], cuts = [] }) => gaps.length + cuts.length > 0;
+
 /** A file of lines that lack readings says so in its name. @param {string} name @param {Line[]} lines */
-const fileName = (name, lines) => (lines.some(line => line.gaps?.length || line.cuts?.length) ? `${name}-incomplete` : name);
+const fileName = (name, lines) => (lines.some(lacksReadings) ? `${name}-incomplete` : name);
 
 const usesDecimalComma = () => (0.5).toLocaleString().includes(",");
 
@@ -37,13 +61,20 @@ const usesDecimalComma = () => (0.5).toLocaleString().includes(",");
 export async function saveReadings(all, lines, span) {
   const format = { format: "csv", dates: true, captions: true, bom: true, ...zoneParameter(), ...(usesDecimalComma() ? { separator: ";", decimal: "," } : null) };
   const sensors = new Map(all.map((series, at) => [JSON.stringify([series.collection, series.selection]), { series, line: lines.at(at) }]));
+  /** @type {{content: Blob, name: string, isComplete: boolean}[]} */
+  const files = [];
   for (const { series, line } of sensors.values()) {
     const query = { ...series.selection, since: isoTime(span.from), until: isoTime(span.to), ...format };
     // A month of readings takes longer than other requests may.
     const answer = await request(["collections", series.collection, "query"], query, { signal: null });
     const name = (series.tile?.name ?? series.topic).replaceAll(/[^\p{L}\d]+/gu, "-").slice(0, 80);
-    save(await answer.blob(), `${byId("id").dataset.fileStem}-${answer.headers.has("X-Incomplete") ? `${name}-incomplete` : fileName(name, line ? [line] : [])}.csv`);
+    const isComplete = !answer.headers.has("X-Incomplete") && !(line && lacksReadings(line));
+    files.push({ content: await answer.blob().catch(unanswered()), name, isComplete });
   }
+  // A failure leaves no file behind that could pass for the whole export.
+  for (const { content, name, isComplete } of files) save(content, `${byId("id").dataset.fileStem}-${name}${isComplete ? "" : "-incomplete"}.csv`);
+  const text = `Saved ${counted(files.length, "file")}, one for each sensor.`;
+  return files.every(file => file.isComplete) ? done(text) : warned(`${text} Some readings are missing.`);
 }
 
 /** All points, with times in UTC. @param {Line[]} lines */
@@ -51,7 +82,7 @@ export function savePoints(lines) {
   const columns = lines.flatMap(line => {
     if (line.period) return column(line, ` use by ${line.period}`, "value");
     return line.isState ? column(line, "", "value") : [column(line, "", "value"), column(line, " min", "low"), column(line, " max", "high")];
-  });
+  }).concat(noteColumns(lines));
   const rows = timesOf(columns).map(time => [isoTime(time), ...columns.map(one => one.values.get(time))]);
   saveRows([["time", ...columns.map(one => one.name)], ...rows].map(row => row.map(csvCell)), ",", fileName("readings", lines));
 }
@@ -61,9 +92,9 @@ export function saveUse(lines) {
   const bars = lines.filter(line => line.period);
   const period = bars[0]?.period ?? "day";
   const hasDecimalComma = usesDecimalComma();
-  const columns = bars.map(line => column(line, "", "value"));
-  /** @param {unknown} value */
-  const cell = value => (typeof value === "number" ? brief(value).replace(".", hasDecimalComma ? "," : ".") : "");
+  const columns = [...bars.map(line => column(line, "", "value")), ...noteColumns(bars)];
+  /** @param {string | number | undefined} value */
+  const cell = value => (typeof value === "number" ? brief(value).replace(".", hasDecimalComma ? "," : ".") : csvCell(value));
   const rows = timesOf(columns).map(time => [periodName(time, period), ...columns.map(one => cell(one.values.get(time)))]);
   saveRows([[period, ...columns.map(one => csvCell(one.name))], ...rows], hasDecimalComma ? ";" : ",", fileName(`use-by-${period}`, bars));
 }

@@ -26,8 +26,11 @@ const NAME_LENGTH_LONG = 22;
 const FRESH_MS = 10 * SECOND;
 const LINE_HEIGHT = 30;
 
-/** Door sensors report whether their contact is closed. @param {string} field @param {boolean} value */
-export const booleanWord = (field, value) => (field === "contact" ? ["open", "closed"] : ["no", "yes"])[Number(value)];
+/** For a boolean that the gateway has no word for. @param {boolean} value */
+export const booleanWord = value => (value ? "yes" : "no");
+
+/** In words, why a tile would notify nobody. @param {string} withheld */
+export const withheldText = withheld => (withheld === "muted" ? "Muted" : "Alarm pending");
 
 /**
  * Every point of a sensor has all its fields. A list shows each once: with its own point, or else with the sensor.
@@ -43,16 +46,21 @@ export function listedFields(tile, listed) {
 }
 
 /** Without decimals of its own, a number gets as many as a glance takes in. @param {Api.TileValue} main */
-export function valueText({ field, value, decimals, word }) {
+export function valueText({ value, decimals, decimals_min: least, word }) {
   if (word) return shortened(word, TEXT_LENGTH_MAX);
-  if (typeof value === "boolean") return booleanWord(field, value);
+  if (typeof value === "boolean") return booleanWord(value);
   // Digits in a text may be a code, such as 007.
   const number = typeof value === "string" && decimals === null ? null : numberOf(value);
   if (number === null) return shortened(String(value), TEXT_LENGTH_MAX);
-  const rounded = Math.abs(number) >= 1000 ? Math.round(number) : Number(number.toPrecision(4));
+  const glance = Math.abs(number) >= 1000 ? Math.round(number) : Number(number.toPrecision(4));
+  const exact = least ? Number(number.toFixed(least)) : glance;
+  const rounded = Math.abs(exact - number) < Math.abs(glance - number) ? exact : glance;
   // A hyphen is too short to be seen across a room.
-  return quantity(decimals === null ? rounded : number, { decimals }).replace(/^-/u, "−");
+  return quantity(decimals === null ? rounded : number, { decimals, decimals_min: least }).replace(/^-/u, "−");
 }
+
+/** What people have done about an open alarm, to be said after it. @param {unknown} isSeen @param {unknown} isMuted */
+export const handlingNote = (isSeen, isMuted) => `${isSeen ? ", seen" : ""}${isMuted ? ", muted" : ""}`;
 
 /**
  * Joins the points of a sensor that reports less often than the line has points. A longer silence stays a gap.
@@ -114,7 +122,7 @@ function usageText({ main, line, stateLine, startMs, stepMs, isOutdated }) {
   };
   const amount = sum(stateLine ? stateLine.seconds : hasConsumption(main?.kind) ? line : null);
   if (!main || amount === null || isOutdated) return "";
-  if (!stateLine) return `${valueText({ ...main, value: amount, word: null })} ${main.unit ?? ""} ${period}`;
+  if (!stateLine) return `${valueText({ ...main, value: amount, word: null, decimals_min: null })} ${main.unit ?? ""} ${period}`;
   const name = valueText({ ...main, value: stateLine.value, word: stateLine.word });
   return `${name} ${duration(amount * SECOND)} ${period}, ${counted(sum(stateLine.starts) ?? 0, "start")}`;
 }
@@ -129,7 +137,7 @@ function condition({ alarm, note, stale, isOutdated, incomplete, withheld, fault
   }
   if (alarm) return { classes: "warn stale", text: `No data${note}` };
   if (withheld) {
-    const words = [withheld === "muted" ? "Muted" : "Alarm pending", stale && "stale", incomplete && "incomplete"];
+    const words = [withheldText(withheld), stale && "stale", incomplete && "incomplete"];
     return { classes: stale ? "warn stale" : "warn", text: words.filter(Boolean).join(", ") };
   }
   if (incomplete) return { classes: stale ? "warn stale" : "warn", text: stale ? "Stale, incomplete" : "Incomplete" };

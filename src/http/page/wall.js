@@ -3,7 +3,7 @@
 import { needsLogin, Refusal, request } from "./api.js";
 import { byId, element, update } from "./dom.js";
 import { counted, localTime, MINUTE, now, SECOND, setGatewayTime, withoutOverrides } from "./format.js";
-import { tileElement, UNWATCHED } from "./tile.js";
+import { handlingNote, tileElement, UNWATCHED } from "./tile.js";
 
 const REFRESH_MS = 2 * SECOND;
 /** Values count as out of date when the gateway has not answered for this long. */
@@ -71,12 +71,12 @@ function draw() {
   const area = byId("wall-tiles");
   const columns = columnsFor(each, area);
   area.style.cssText = `--columns: ${columns}; --rows: ${Math.ceil(each / columns) || 1}`;
-  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, state_line: stateLine, stale, stale_after_ms: staleMs, alarm, acknowledged, incomplete, unwatched }) => {
+  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, state_line: stateLine, stale, stale_after_ms: staleMs, alarm, acknowledged, withheld, incomplete, unwatched }) => {
     const showsField = tiles.some(other => other.name === name && other.main?.field !== main?.field);
-    const note = acknowledged ? ", seen" : "";
+    const note = handlingNote(acknowledged, withheld === "muted");
     const watch = unwatched ? element("span", { class: "unwatched" }, UNWATCHED) : null;
     const [startMs, stepMs] = [wall?.line_start_ms ?? 0, wall?.line_step_ms ?? 1];
-    return tileElement({ name, main, line, stateLine, startMs, stepMs, gapMax: staleMs / stepMs, stale, alarm, note, isOutdated, showsField, incomplete, watch });
+    return tileElement({ name, main, line, stateLine, startMs, stepMs, gapMax: staleMs / stepMs, stale, alarm, note, withheld, isOutdated, showsField, incomplete, watch });
   }));
 }
 
