@@ -287,7 +287,7 @@ fn a_damaged_piece_is_reported_once_and_bends_no_reading() {
 }
 
 #[test]
-fn a_file_of_format_2_becomes_format_3_wherever_the_power_fails() {
+fn a_file_of_format_2_becomes_format_4_wherever_the_power_fails() {
     let new = SimDisk::new(7);
     let mut store = open(&new, None);
     round(&mut store, SERIES, NOW, &mut Random::new(7));
@@ -308,8 +308,8 @@ fn a_file_of_format_2_becomes_format_3_wherever_the_power_fails() {
         let disk = disk.reboot();
         let format = entries(&disk)[0].1.as_ref().unwrap()[0];
         let found = stream(&mut open(&disk, None), StreamStart::First);
-        assert!(found.starts_with(&old_readings) && (format == 3 || !is_stored));
-        assert_eq!(found.len() as u64, SERIES * u64::from(format - 1));
+        assert!(found.starts_with(&old_readings) && (format == 4 || !is_stored));
+        assert_eq!(found.len() as u64, SERIES * u64::from(format / 2));
     }
 }
 

@@ -40,9 +40,9 @@ pub(crate) const TABLE_NAME: &str = "series";
 const TABLE: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new(TABLE_NAME);
 
 /// Newest format that is read, and the one that is written.
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
 const _: () = assert!(
-    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (4, 3)),
+    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (4, 4)),
     "raise the journal's format with this one"
 );
 
@@ -129,8 +129,8 @@ impl Marker {
     pub fn read(record: &[u8]) -> Result<Self, StoreError> {
         let mut reader = Reader::new(record);
         let marker = match reader.byte() {
-            // Format 3 only adds to format 2.
-            Some(2 | VERSION) => reader.integer().map(Self::Flush),
+            // The later formats only add to format 2.
+            Some(2..=VERSION) => reader.integer().map(Self::Flush),
             Some(1) => reader.integer().map(Self::Old),
             Some(found) if found > VERSION => {
                 return Err(StoreError::TooNew { file: FILE, found, known: VERSION });

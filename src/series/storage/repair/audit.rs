@@ -12,9 +12,7 @@ use gatewayd_store::pages::DamagedRange;
 
 use crate::encoding::chunk::{self, Chunk, Summary};
 use crate::storage::contents::staging::Census;
-use crate::storage::file::database::{
-    Marker, Rows, SeriesFile, first_entry, get, marker_record, put, remove,
-};
+use crate::storage::file::database::{Marker, Rows, SeriesFile, first_entry, get, put, remove};
 use crate::storage::file::mirrors;
 use crate::storage::file::names::Names;
 use crate::storage::records::gaps::{self, Gap};
@@ -167,8 +165,8 @@ impl Audit {
         for id in self.names.by_id.keys() {
             readings = readings.saturating_add(stored_extent(rows, *id)?.map_or(0, |extent| extent.readings));
         }
-        Ok(readings == census.packed_readings
-            && get(rows, keys::MARKER)? == Some(marker_record(census.transaction)))
+        let marker = get(rows, keys::MARKER)?.and_then(|record| Marker::read(&record).ok());
+        Ok(readings == census.packed_readings && marker == Some(Marker::Flush(census.transaction)))
     }
 
     /// The lowest series that is not done, by any trace that it has left.
