@@ -7,7 +7,7 @@ use crate::fit::{Fit, keep};
 use crate::printer::Layout;
 use crate::table::render_table;
 use gatewayd_base::sort::CompactSort;
-use gatewayd_documents::Loss;
+use gatewayd_documents::{Acknowledged, Loss};
 
 pub(super) const RECEIPTS: Layout = Layout::MoreOnTerminal { piped: receipts, terminal: receipts_and_spans };
 
@@ -26,6 +26,13 @@ const SPAN_FIT: Fit = keep(&["spool", "messages"], &["first received at", "last 
 const SPAN_COLUMNS: &[&str] =
     &["spool", "messages", "first_received_at_ms", "last_received_at_ms", "backfill"];
 
+pub(super) fn acknowledged_text(answer: &[u8]) -> serde_json::Result<String> {
+    let Acknowledged { acknowledged, warnings_ended } = serde_json::from_slice(answer)?;
+    let ended = (warnings_ended > 0).then(|| format!(", and ended the warning about {warnings_ended} more"));
+    let noun = if acknowledged == 1 { "message" } else { "messages" };
+    Ok(format!("acknowledged the loss of {acknowledged} {noun}{}\n", ended.unwrap_or_default()))
+}
+
 fn receipts(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let rows: Vec<Value> = serde_json::from_slice(answer)?;
     let mut text = String::new();
@@ -37,13 +44,21 @@ fn receipts(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String
 fn receipts_and_spans(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let mut rows = Vec::new();
     for loss in serde_json::from_slice::<Vec<Loss>>(answer)? {
-        for span in &loss.missed {
+        // Of an acknowledged span, only the times are still known.
+        let uncounted = loss.missing.iter().filter(|span| {
+            !loss.missed.iter().any(|missed| missed.from_ms < span.to_ms && span.from_ms < missed.to_ms)
+        });
+        let counted =
+            loss.missed.iter().map(|span| (span.from_ms, span.to_ms, Some(span.messages), span.backfilled));
+        for (from_ms, to_ms, messages, backfilled) in
+            uncounted.map(|span| (span.from_ms, span.to_ms, None, false)).chain(counted)
+        {
             let row = json!({
                 "spool": loss.queue.split('/').next(),
-                "messages": span.messages,
-                "first_received_at_ms": span.from_ms,
-                "last_received_at_ms": span.to_ms.saturating_sub(1),
-                "backfill": span.backfilled,
+                "messages": messages,
+                "first_received_at_ms": from_ms,
+                "last_received_at_ms": to_ms.saturating_sub(1),
+                "backfill": backfilled,
             });
             // The receipts of one spool overlap.
             if !rows.contains(&row) {

@@ -21,7 +21,7 @@ documents! {
         /// The evidence for the verdict, in one sentence.
         pub cause: String as private,
         /// What to do; null if there is nothing to do.
-        pub fix: Option<String>,
+        pub fix: Option<String> as private,
         /// The device's first topic; null if the device has no topic yet.
         pub topic: Option<String>,
         /// The name that a caption gives the device's first point; null if that point has no name.
@@ -100,6 +100,10 @@ documents! {
         pub points: Vec<Tile>,
         /// The names of the uplinks that forward at least one of the device's topics.
         pub uplinks: Vec<String>,
+        /// Whether the device's last reading has reached the remote servers: `passed`, `failed` or `unknown`.
+        pub forwarded: String,
+        /// The same for each of `uplinks`. Empty if the device has no reading, or the caller has no role.
+        pub deliveries: Vec<DeviceDelivery>,
         /// Names the stored topics that no uplink takes; null if there are none, or if no uplink forwards readings.
         pub not_forwarded: Option<String>,
         /// How to forward those topics.
@@ -132,6 +136,16 @@ documents! {
         /// Whether the device's messages get past this step, as its verdict implies: `passed`, `failed` or
         /// `unknown`.
         pub state: String,
+    }
+
+    /// What has become of the last reading of a device that an uplink takes.
+    pub struct DeviceDelivery {
+        /// The uplink.
+        pub uplink: String,
+        /// `passed` if the remote server has confirmed it, `failed` if it is missing or held up, or else `unknown`.
+        pub state: String,
+        /// The evidence, in words that follow the uplink's name.
+        pub text: String,
     }
 
     /// A topic of a device, with its last payload.

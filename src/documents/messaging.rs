@@ -45,6 +45,10 @@ documents! {
         pub overflow: String,
         /// Messages that it dropped since the start.
         pub dropped: u64,
+        /// Messages that it has lost, also before the start, without those that were acknowledged or that a backfill owes.
+        pub lost: u64,
+        /// Messages can be moved out of it and into it: it is an AMQP queue that belongs to no uplink and no connection.
+        pub movable: bool,
         /// `dropping` if it lost messages within the last minute, `full` if it is at its limit, else `ok`.
         pub state: String,
         /// Messages a second that entered it, over the last ten seconds.
@@ -187,6 +191,9 @@ documents! {
         /// The spans within the time of a spool's receipt that the remote server still misses. Left out if there are none.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub missed: Vec<super::MissedSpan>,
+        /// The spans within that time of which the remote server may lack messages, also after an acknowledgement. Left out if there are none.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub missing: Vec<super::MissingSpan>,
     }
 
     /// An operation that the password file or the ACL denied.
@@ -253,7 +260,9 @@ documents! {
 
     /// The answer to an acknowledgement of losses.
     pub struct Acknowledged {
-        /// Lost messages that it covers.
+        /// The lost messages that the receipts counted as `unacknowledged`.
         pub acknowledged: u64,
+        /// Further dropped messages that were only a warning, which has ended: minor losses, and those that a backfill owes.
+        pub warnings_ended: u64,
     }
 }

@@ -54,10 +54,14 @@ documents! {
         pub looped: u64,
         /// Messages that an operator purged.
         pub purged: u64,
-        /// Messages that were sent again; the far end may have them twice.
+        /// Messages that were sent again after a try since the start; the far end may have them twice.
         pub repeated: u64,
         /// Messages in the queue NAME.unroutable now.
         pub parked_waiting: u64,
+        /// Messages are parked, and all of them are the gateway's own loss reports.
+        pub has_parked_only_reports: bool,
+        /// The remote server lacks messages that were dropped, purged or parked. Loss reports do not count.
+        pub lacks_messages: bool,
         /// Mean time from sending to the confirm.
         pub round_trip_ms: Option<f64>,
         /// Bytes sent, without TLS and TCP.

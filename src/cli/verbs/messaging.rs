@@ -4,7 +4,7 @@ use crate::argument::{Argument, Kind, WATCH, ZONE, option, parameter, word};
 use crate::fit::keep;
 use crate::losses::RECEIPTS;
 use crate::peek::MESSAGES;
-use crate::printer::Layout::{Columns, Count, TextInZone};
+use crate::printer::Layout::{Columns, Count, Text, TextInZone};
 use crate::queue;
 use crate::trace::trace_text;
 use crate::verb::{Verb, ask, group, routed};
@@ -34,12 +34,8 @@ pub(super) const LOSSES: Verb = group(
     "List and acknowledge message losses",
     &[
         ask("ls", Operation::Losses, RECEIPTS).examples(&["gatewayd losses ls"]),
-        ask(
-            "ack",
-            Operation::AcknowledgeLosses,
-            Count("acknowledged", "acknowledged the loss of # messages"),
-        )
-        .examples(&["gatewayd losses ack", "gatewayd losses ack --queue plc-7"]),
+        ask("ack", Operation::AcknowledgeLosses, Text(crate::losses::acknowledged_text))
+            .examples(&["gatewayd losses ack", "gatewayd losses ack --queue plc-7"]),
     ],
 );
 

@@ -6,7 +6,6 @@ use super::response::ok;
 use super::workers::once_kept;
 use crate::core::Core;
 use gatewayd_base::time::Now;
-use gatewayd_documents::Acknowledged;
 use gatewayd_http::Response;
 use gatewayd_http::routes::Call;
 
@@ -37,7 +36,7 @@ pub(super) async fn acknowledge_losses(core: &Core, call: &Call) -> Result<Respo
     }
     let (acknowledged, ticket) = core.with_gateway(|gateway, now| gateway.acknowledge_losses(now, queue));
     crate::health::review(core);
-    once_kept(core, ticket, Acknowledged { acknowledged }).await
+    once_kept(core, ticket, acknowledged).await
 }
 
 /// Brings the gateway's rates up to date, and returns the time for which they hold.

@@ -8,7 +8,7 @@ use crate::core::Core;
 use crate::health;
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::excerpt;
-use gatewayd_documents::{ReadingsNotice, ReadingsNotices, Site, SiteList};
+use gatewayd_documents::{ReadingsNotice, ReadingsNotices, ReportedDevices, Site, SiteList};
 use gatewayd_gateway::{Gateway, Services};
 use gatewayd_http::Response;
 use gatewayd_http::routes::Call;
@@ -27,7 +27,12 @@ pub(super) async fn answer(
     let missing =
         || ApiError::NotFound(format!("no site `{}`; gatewayd site ls lists them", excerpt(call.name())));
     let change = match operation {
-        SiteOperation::List => return Ok(page(core.gateway().site_list(core.now(), &may_read), call)),
+        SiteOperation::List => {
+            let list = core.gateway().site_list(core.now(), &may_read);
+            let devices_of =
+                |id: &str| core.gateway().site_details(core.now(), id, &may_read)?.report?.devices;
+            return Ok(page(list, call, &devices_of));
+        }
         SiteOperation::Show => return Ok(ok(&details().ok_or_else(missing)?)),
         SiteOperation::Acknowledge => Services::acknowledge_site,
         SiteOperation::Forget => Services::forget_site,
@@ -43,12 +48,15 @@ pub(super) async fn answer(
     site.map(|_| answer).ok_or_else(missing)
 }
 
-/// The part of the list that a request asks for.
-fn page(mut list: SiteList, call: &Call) -> Response {
+/// The part of the list that a request asks for. A row has only its first faulty device, and `devices_of` gives all.
+fn page(mut list: SiteList, call: &Call, devices_of: &dyn Fn(&str) -> Option<ReportedDevices>) -> Response {
     let selection = call.selection(None);
     list.sites.retain(|site| {
         let texts = [&site.id, &site.version, &site.config_hash].into_iter().chain(site.labels.values());
-        let texts = texts.chain(&site.system_date);
+        let is_searched =
+            has_faulty_devices(site) && call.parameter("search").is_some_and(|words| !words.is_empty());
+        let faults = is_searched.then(|| devices_of(&site.id)).flatten().map(|devices| fault_words(&devices));
+        let texts = texts.chain(&site.system_date).chain(&faults);
         let texts: Vec<_> =
             texts.chain(&site.first_problem).chain(&site.first_alarm).map(String::as_str).collect();
         call.parameter("state").is_none_or(|state| state == site.state) && selection.matches(&texts)
@@ -62,6 +70,19 @@ fn page(mut list: SiteList, call: &Call) -> Response {
     Response { total: Some(page.total), ..ok(&list) }
 }
 
+fn has_faulty_devices(site: &Site) -> bool {
+    site.devices.as_ref().is_some_and(|devices| devices.faults > 0)
+}
+
+/// What finds a site by its faults: the names of the devices, and their verdicts as both the API and the console spell them.
+fn fault_words(devices: &ReportedDevices) -> String {
+    let each = devices
+        .faulty
+        .iter()
+        .map(|one| format!(" {}: {} {}", one.name, one.verdict.replace('_', " "), one.verdict));
+    format!("{} faulty devices{}", devices.faults, each.collect::<String>())
+}
+
 /// The lower, the sooner somebody should look.
 fn urgency(site: &Site) -> u8 {
     match site.state.as_str() {
@@ -71,9 +92,10 @@ fn urgency(site: &Site) -> u8 {
         _ if site.lost_unacknowledged > 0 => 3,
         _ if site.alarms_open > 0 => 4,
         "warning" => 5,
-        "unknown" => 6,
-        _ if matches!(site.trial.as_deref(), Some("rejected" | "reverted")) => 7,
-        _ => 8,
+        _ if has_faulty_devices(site) => 6,
+        "unknown" => 7,
+        _ if matches!(site.trial.as_deref(), Some("rejected" | "reverted")) => 8,
+        _ => 9,
     }
 }
 

@@ -46,7 +46,7 @@ pub(super) async fn answer(
         UplinkOperation::Resume => order(state, call.name(), Order::Resume).await,
         UplinkOperation::Flush => {
             let status = order(state, call.name(), Order::Flush { parked: is_set("parked") }).await?;
-            Ok(flush::status_after_attempt(core, status).await)
+            Ok(flush::status_after_attempt(core, status, is_set("parked")).await)
         }
         UplinkOperation::Move => {
             move_spool(state, call.name(), call.parameter("to").unwrap_or_default()).await

@@ -11,16 +11,37 @@ use gatewayd_uplink::State;
 /// Well below the timeout of the API's client, so that a silent remote broker does not fail the command.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const UNCONFIRMED: &str = "the remote server has confirmed nothing yet";
 
-/// The uplink's status once it has connected or failed at every URL, or when the wait is over.
-pub(crate) async fn status_after_attempt(core: &Core, mut status: UplinkStatus) -> UplinkStatus {
+/// The uplink's status once the attempt has an outcome, or when the wait is over. `resends_parked` is the order's flag.
+pub(crate) async fn status_after_attempt(
+    core: &Core,
+    mut status: UplinkStatus,
+    resends_parked: bool,
+) -> UplinkStatus {
     let give_up_at = Instant::now() + WAIT_MAX;
-    while is_connecting(&status) && Instant::now() < give_up_at {
+    let settled = status.confirmed + status.parked;
+    let awaits_answer = |status: &UplinkStatus| {
+        let has_work = status.reason.is_none() && status.waiting_messages > 0
+            || resends_parked && status.parked_waiting > 0;
+        has_work
+            && status.state == State::Running.name()
+            && !status.troubled
+            && status.confirmed + status.parked == settled
+    };
+    // Parked messages reach the spool only in the next round, and until then count nowhere.
+    let mut is_too_early = resends_parked;
+    while (is_too_early || is_connecting(&status) || awaits_answer(&status)) && Instant::now() < give_up_at {
+        is_too_early = false;
         sleep(POLL_INTERVAL).await;
         let all = core.gateway().view().uplink_status(core.now());
         // A reload may have removed the uplink meanwhile.
         let Some(newer) = all.into_iter().find(|one| one.name == status.name) else { break };
         status = newer;
+    }
+    if awaits_answer(&status) && status.reason.is_none() {
+        status.line += &format!(" | {UNCONFIRMED}");
+        status.reason = Some(UNCONFIRMED.to_owned());
     }
     status
 }

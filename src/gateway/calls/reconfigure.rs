@@ -15,7 +15,6 @@ use gatewayd_protocols::endpoint::Cause;
 
 use crate::conversions::topology::{Undeclared, declare};
 use crate::insight::device_settings::SuggestionSettings;
-use crate::insight::receivers::Receivers;
 use crate::machine::Gateway;
 use crate::stores::collections::collection_plans;
 use crate::terms::{GatewayPolicy, SiteSettings, broker_policy};
@@ -46,7 +45,7 @@ pub fn apply_settings(
     gateway.set_acl(now, settings.acl.cloned());
     gateway.insight.device_settings.configure(now.wall, config, gateway.users.as_ref(), settings.users);
     gateway.insight.suggestion_settings = SuggestionSettings::new(config);
-    gateway.insight.receivers = Receivers::new(config, &gateway.policy.id);
+    gateway.insight.receivers = gateway.insight.receivers.reconfigured(now.mono, config, &gateway.policy.id);
     let revoked = gateway.replace_users(now, settings.users.cloned(), anonymous);
     gateway.review_consumers(now, &revoked);
     gateway.overlap = config.mqtt.overlap;

@@ -5,6 +5,7 @@
 use std::rc::Rc;
 
 use gatewayd_base::message::swap_separators;
+use gatewayd_base::time::Mono;
 use gatewayd_base::topic::{covers, filters_overlap, is_related, matches_text};
 use gatewayd_config::form::quoted;
 use gatewayd_config::rules::Flows;
@@ -34,8 +35,11 @@ pub struct Receiver {
     pub name: String,
     /// False if it takes only what the gateway itself publishes, such as alarms.
     pub takes_readings: bool,
+    /// Since when it has had these filters, in this run.
+    pub since: Mono,
     kind: Kind,
     filters: Vec<String>,
+    connected_only: Vec<String>,
     flows: Rc<Flows>,
     /// `uplink add` or `worker add` has written its table, so that command can widen it.
     is_added: bool,
@@ -47,8 +51,19 @@ impl Receiver {
     /// Whether it takes the messages that bring the readings of `topic`, or those in which rules pass them on.
     #[must_use]
     pub fn takes(&self, topic: &str) -> bool {
-        let of_message = message_topic(topic);
-        self.filters.iter().any(|filter| matches_text(filter, of_message)) || self.takes_through_rules(topic)
+        self.takes_directly(topic) || self.takes_through_rules(topic)
+    }
+
+    /// Whether it takes the messages themselves.
+    #[must_use]
+    pub fn takes_directly(&self, topic: &str) -> bool {
+        self.filters.iter().any(|filter| matches_text(filter, message_topic(topic)))
+    }
+
+    /// Whether the messages pass the spool by, so that no account is kept of them.
+    #[must_use]
+    pub fn takes_only_connected(&self, topic: &str) -> bool {
+        self.connected_only.iter().any(|filter| matches_text(filter, message_topic(topic)))
     }
 
     fn takes_all_of(&self, filter: &str) -> bool {
@@ -111,17 +126,21 @@ pub struct Receivers {
 }
 
 impl Receivers {
-    pub(crate) fn new(config: &Config, gateway_id: &str) -> Self {
+    /// The receivers that follow these under new settings.
+    pub(crate) fn reconfigured(&self, now: Mono, config: &Config, gateway_id: &str) -> Self {
         let own = own_filters(config);
         let flows = Rc::new(Flows::new(config, gateway_id));
         let receiver = |name: &str, kind, filters: Vec<String>| {
             let is_own = |filter: &String| own.iter().any(|own| is_related(covers, own, filter));
             let takes_readings = !filters.iter().all(is_own);
+            let same = self.uplinks.iter().find(|old| old.name == name && old.filters == filters);
             let mut receiver = Receiver {
                 name: name.to_owned(),
                 takes_readings,
+                since: same.map_or(now, |same| same.since),
                 kind,
                 filters,
+                connected_only: Vec::new(),
                 flows: Rc::clone(&flows),
                 is_added: false,
                 scope: None,
@@ -145,7 +164,8 @@ impl Receivers {
                 _ if uplink.sources == Uplink::default().sources => Kind::DefaultUplink,
                 _ => Kind::Uplink,
             };
-            uplinks.push(receiver(&uplink.name, kind, filters));
+            let connected_only = filled.connected_only.clone();
+            uplinks.push(Receiver { connected_only, ..receiver(&uplink.name, kind, filters) });
         }
         let queues = config.queues.named.keys().filter(|queue| !source_queues.contains(queue));
         let workers =

@@ -13,8 +13,7 @@ import { limitsText } from "./limits.js";
 import { clientLink, listed, pageLink, topicLink, uplinkLink } from "./links.js";
 import { slowly } from "./refresh.js";
 import { timeStep } from "./scales.js";
-import { forwardingOutcome } from "./sentence.js";
-import { ageColumn, countColumn, Figures, figuresOf, Table, textColumn, wordColumn } from "./table.js";
+import { ageColumn, countColumn, Figures, figuresOf, Table, textColumn, userColumn, wordColumn } from "./table.js";
 import { listedFields } from "./tile.js";
 import { watchLine } from "./watching.js";
 
@@ -42,6 +41,7 @@ const pointTable = new Table("device-points", "Tile", [
 ]);
 const refusalTable = new Table("device-refusals", "ClientError", [
   textColumn("reason", "reason"),
+  userColumn("user", "user_name"),
   textColumn("client", "client_identifier"),
   wordColumn("address", "address"),
   countColumn("times", "count"),
@@ -73,27 +73,24 @@ function limitsCell(tile) {
 const stepItem = (label, state, note = STATE_WORDS[state] ?? state) =>
   element("li", { "data-state": state }, element("strong", {}, label), " ", element("span", { class: "dim" }, note));
 
-/** Whether the uplinks that take the device's topics have delivered its last message. @param {Api.DeviceDetails} details @param {Api.Status} state */
-function forwardedStep({ device: { last_at_ms: lastAt }, uplinks: names, not_forwarded: leftOut }, state) {
-  const uplinks = state.uplinks.filter(({ name }) => names.includes(name));
-  if (lastAt === null) return stepItem("forwarded", "unknown");
-  if (leftOut) return stepItem("forwarded", "unknown", `not forwarded: ${withoutOverrides(leftOut)}`);
-  if (uplinks.length === 0) return stepItem("forwarded", "unknown", "no uplink takes it");
-  const outcomes = uplinks.map(uplink => forwardingOutcome(uplink, state.problems, lastAt, now()));
-  const worst = ["failed", "unknown"].find(one => outcomes.some(([outcome]) => outcome === one)) ?? "passed";
-  return stepItem("forwarded", worst, listed(uplinks.map(({ name }, at) => element("span", {}, uplinkLink(name), ` ${outcomes[at][1]}`))));
+/** Whether the uplinks that take the device's topics have delivered its last reading. @param {Api.DeviceDetails} details */
+function forwardedStep({ device, forwarded, deliveries, uplinks, not_forwarded: leftOut }) {
+  const notes = deliveries.map(({ uplink, text }) => element("span", {}, uplinkLink(uplink), ` ${text}`));
+  if (leftOut) notes.push(element("span", {}, `not forwarded: ${withoutOverrides(leftOut)}`));
+  if (notes.length > 0) return stepItem("forwarded", forwarded, listed(notes));
+  return stepItem("forwarded", forwarded, device.last_at_ms !== null && uplinks.length === 0 ? "no uplink takes it" : undefined);
 }
 
 /** A fix, with a button that copies the command at its end. @param {string} label @param {string | null} fix */
 function fixLines(label, fix) {
   if (!fix) return [];
   // A device's own text stands only in the command or after a backtick, so it cannot pass for the command.
-  const [, text = fix, command] = /^([^`]*?\brun) (gatewayd (?:device (?:add|passwd)|topic store|uplink add) .*)$/u.exec(fix) ?? [];
+  const [, text = fix, command] = /^([^`]*?\brun) (gatewayd (?:device (?:add|passwd)|topic store|uplink add|ingest test|point set|queue show|user unlock) .*)$/u.exec(fix) ?? [];
   return [element("p", {}, element("strong", {}, label), prose(withoutOverrides(text))), ...(command ? [copyBlock(withoutOverrides(command), "command")] : [])];
 }
 
-/** @param {Api.DeviceDetails} details @param {Api.Status} state */
-function showVerdict(details, state) {
+/** @param {Api.DeviceDetails} details */
+function showVerdict(details) {
   const { device, steps } = details;
   const { cause, fix, since_ms: since } = device;
   update(byId("device-state"), [verdictPill(device), ...(since === null ? [] : [dim(` since ${localTime(since)}`)])]);
@@ -104,7 +101,7 @@ function showVerdict(details, state) {
     ...fixLines("Not forwarded: ", details.forwarding_fix),
   ]);
   const items = steps.flatMap(one => (one.step === "report" && one.state !== "failed" ? [] : stepItem(STEP_LABELS[one.step] ?? one.step, one.state)));
-  update(byId("device-steps"), [...items, forwardedStep(details, state)]);
+  update(byId("device-steps"), [...items, forwardedStep(details)]);
 }
 
 /** @param {Api.DeviceDetails} details */
@@ -146,8 +143,7 @@ async function showChart(points) {
 /** Null for a name that fits no device. @param {string} name */
 const loadDevice = name => get(["devices", name]).catch(error => (error instanceof Refusal && [400, 404].includes(error.status) ? null : Promise.reject(error)));
 
-/** @param {Api.Status} state */
-export async function showDevice(state) {
+export async function showDevice() {
   const name = openedName;
   const isAddressable = !["", ".", ".."].includes(name);
   /** @type {Api.DeviceDetails | null} */
@@ -162,7 +158,7 @@ export async function showDevice(state) {
   }
 
   const { topics, topic_count: topicCount, points, refusals, others } = details;
-  showVerdict(details, state);
+  showVerdict(details);
   showConnection(details);
   topicTable.show(topics, "No message of this device has arrived.");
   byId("device-topic-count").textContent = topicCount > topics.length ? `of the first ${topics.length} of ${count(topicCount)} topics` : "";

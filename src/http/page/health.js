@@ -1,7 +1,7 @@
 // The views of collections, users, denials and health.
 
-import { notify } from "./action.js";
-import { download, get, hasRole, roleButton, send } from "./api.js";
+import { done, notify, warned } from "./action.js";
+import { callerLabel, download, get, hasRole, roleButton, send } from "./api.js";
 import { byId, copyBlock, dim, element, pill, prose, update } from "./dom.js";
 import { bytes, count, localTime, MINUTE, total, words } from "./format.js";
 import { acknowledgeLosses } from "./jobs.js";
@@ -63,7 +63,7 @@ const lossTable = new Table("losses", "Loss", [
   bytesColumn("size", "bytes"),
   momentColumn("from", "first_received_at_ms"),
   momentColumn("to", "last_received_at_ms"),
-  { label: "still missing from", member: "missed", kind: "number", format: missed => localTime(missed?.[0]?.from_ms ?? null) },
+  { label: "still missing from", member: "missing", kind: "number", format: (missing, { missed }) => localTime((missing ?? missed)?.[0]?.from_ms ?? null) },
 ]);
 const INDENT = "  ";
 const LEVELS = ["problem", "note", "ok"];
@@ -91,8 +91,9 @@ const certificateTable = new Table("certificates", "Certificate", [
   },
 ]);
 
-/** Doctor reads files, so it runs once a minute, and after an action. */
+/** Doctor reads files, so it runs once a minute, after an action, and when the user's role has changed. */
 let examinedAt = -Infinity;
+let examinedFor = "";
 
 /** @param {Api.Status} state */
 function showFigures(state) {
@@ -134,9 +135,12 @@ function showFigures(state) {
   ]);
 }
 
-async function acknowledgeAll() {
-  await acknowledgeLosses();
-  examinedAt = -Infinity;
+const acknowledgeAll = () => acknowledgeLosses().finally(() => (examinedAt = -Infinity));
+
+/** @param {string} name of the file */
+async function backUp(name) {
+  notify("The backup is being made. The browser saves it when it is complete.", "warn");
+  return done(`The backup is complete: ${name}, ${bytes(await download("api/v1/backup", name))}.`);
 }
 
 async function reloadConfiguration() {
@@ -144,8 +148,8 @@ async function reloadConfiguration() {
   const { changed, needs_restart: restart, warnings, overridden, notes: untaken } = await send("POST", ["reload"]);
   const outcome = `Reloaded: ${changed.join(", ") || "nothing was different"}.${restart.length > 0 ? ` Needs a restart: ${restart.join(", ")}.` : ""}`;
   const notes = [...warnings, ...(overridden ?? []), ...(untaken ?? [])];
-  notify([outcome, ...notes].join("\n").replaceAll("`", ""), notes.length + restart.length > 0 ? "warn" : "good");
   examinedAt = -Infinity;
+  return notes.length + restart.length > 0 ? warned([outcome, ...notes].join("\n").replaceAll("`", "")) : done(outcome);
 }
 
 /** Doctor reports line by line, and indents the lines of a suggested setting. They join the finding before them. @param {Api.Finding[]} lines */
@@ -181,17 +185,13 @@ export async function showHealth(state) {
   endingCertificates = state.problems.filter(({ name }) => name === "certificate_ending").map(({ about }) => about);
   certificateTable.show(state.certificates, "No listener uses TLS.");
   update(byId("loss-actions"), state.lost.unacknowledged > 0 ? [roleButton("operator", "Acknowledge", "losses", acknowledgeAll)] : []);
-  const backup = () => {
-    notify("The backup is being made. The browser saves it when it is complete.");
-    return download("api/v1/backup", `${state.id}.backup`);
-  };
   update(byId("admin-actions"), [roleButton("admin", "Reload", "configuration", reloadConfiguration)]);
-  update(byId("backup-actions"), [roleButton("admin", "Back up", "state", backup)]);
+  update(byId("backup-actions"), [roleButton("admin", "Back up", "state", () => backUp(`${state.id}.backup`))]);
   /** @type {Api.Loss[]} */
   const losses = await get(["losses"]);
   losses.sort((a, b) => lossRank(a) - lossRank(b) || b.unacknowledged - a.unacknowledged || b.last_received_at_ms - a.last_received_at_ms);
   lossTable.show(losses, "Nothing was lost.");
-  if (performance.now() < examinedAt + MINUTE) return;
-  examinedAt = performance.now();
+  if (performance.now() < examinedAt + MINUTE && examinedFor === callerLabel()) return;
+  [examinedAt, examinedFor] = [performance.now(), callerLabel()];
   await examine();
 }

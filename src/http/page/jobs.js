@@ -1,10 +1,10 @@
 // The jobs that several views offer. Those that destroy something ask first.
 
-import { done } from "./action.js";
-import { request, send } from "./api.js";
+import { done, warned } from "./action.js";
+import { send } from "./api.js";
 import { closeDetails } from "./details.js";
 import { labelledInput } from "./dom.js";
-import { counted } from "./format.js";
+import { counted, total } from "./format.js";
 import { ask } from "./question.js";
 
 /** Without a queue, acknowledges the losses of all. @param {string[]} queues */
@@ -12,28 +12,36 @@ export async function acknowledgeLosses(...queues) {
   const selections = queues.length > 0 ? queues.map(queue => ({ queue })) : [{}];
   /** @type {Api.Acknowledged[]} */
   const answers = await Promise.all(selections.map(selection => send("POST", ["losses", "ack"], selection)));
-  const acknowledged = answers.reduce((sum, answer) => sum + answer.acknowledged, 0);
-  return done(`Acknowledged the loss of ${counted(acknowledged, "message")}.`);
+  const [acknowledged, ended] = [total(answers.map(answer => answer.acknowledged)), total(answers.map(answer => answer.warnings_ended))];
+  const sentences = [
+    acknowledged > 0 && `Acknowledged the loss of ${counted(acknowledged, "message")}.`,
+    ended > 0 && `Ended the warning about ${counted(ended, acknowledged > 0 ? "other dropped message" : "dropped message")}.`,
+  ];
+  return acknowledged + ended > 0 ? done(sentences.filter(Boolean).join(" ")) : warned("No loss was left to acknowledge.");
 }
 
-/** @param {string} kind @param {string} name */
-export function purge(kind, name) {
+/** @param {string} kind @param {string} name @param {() => unknown} [afterwards] runs also after a failure */
+export function purge(kind, name, afterwards) {
   ask(`Delete all ready messages of ${kind} ${name}? This cannot be undone.`, ["Purge"], async () => {
     /** @type {Api.Purged} */
-    const { purged } = await send("DELETE", ["queues", name, "messages"], { kind });
-    return done(`Purged ${counted(purged, "message")}.`);
+    const { purged } = await send("DELETE", ["queues", name, "messages"], { kind }).finally(afterwards);
+    return purged > 0 ? done(`Purged ${counted(purged, "message")}.`) : warned("Nothing was purged, since no message was ready.");
   });
 }
 
-/** @param {string} name of a queue @param {number} [sequence] of one message; all if absent */
-export function move(name, sequence) {
-  ask(`Move ${sequence ? "this message" : "all ready messages"} out of ${name}?`, ["Move"], async ({ to }) => {
+/**
+ * @param {string} name of a queue @param {Api.QueuedMessage | null} message null for all
+ * @param {() => unknown} afterwards runs also after a failure, which may have moved some
+ */
+export function move(name, message, afterwards) {
+  const placeholder = message ? message.original_queue ?? "" : "for dead letters: their original queue";
+  ask(`Move ${message ? "this message" : "all ready messages"} out of ${name}?`, ["Move"], async ({ to }) => {
+    const query = { ...(to ? { to } : null), ...(message ? { sequence: String(message.sequence) } : null) };
     // A large move takes longer than other requests may.
-    const answer = await request(["queues", name, "move"], { ...(to ? { to } : {}), ...(sequence ? { sequence } : {}) }, { method: "POST", signal: null });
     /** @type {Api.Moved} */
-    const { moved } = await answer.json();
-    return done(`Moved ${counted(moved, "message")}.`);
-  }, labelledInput("To the queue", { name: "to", placeholder: "its original queue" }));
+    const { moved } = await send("POST", ["queues", name, "move"], query, { signal: null }).finally(afterwards);
+    return moved > 0 ? done(`Moved ${counted(moved, "message")}.`) : warned("Nothing was moved, since no such message was ready.");
+  }, labelledInput("To the queue", { name: "to", placeholder }));
 }
 
 /** @param {string} name */

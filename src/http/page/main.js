@@ -2,13 +2,14 @@
 
 import { reason } from "./action.js";
 import { callerLabel, forgetCallerAndSchemas, loadSchemas, loadStatus, needsLogin, Refusal } from "./api.js";
-import { closeDetails, showDetails } from "./details.js";
+import { closeDetails, openedDetails, showDetails } from "./details.js";
 import { byId } from "./dom.js";
 import { counted, SECOND, seconds, setGatewayTime, withoutOverrides } from "./format.js";
 import { askForLogin, awaitsLogin, resumeLogin } from "./login.js";
 import { stopFollowing } from "./messages.js";
 import { showNavigation, viewAt } from "./navigation.js";
 import { showOutage, showProblems } from "./problems.js";
+import { closeQuestion } from "./question.js";
 import { readingsChart } from "./readings.js";
 import { endWait, forgetKept, refresh, refreshWanted, slowly } from "./refresh.js";
 import { startSearch } from "./search.js";
@@ -18,7 +19,7 @@ import { zoneName } from "./zone.js";
 /** @import { Tone } from "./dom.js" */
 
 const REFRESH_MS = 2 * SECOND;
-/** The tiles count as out of date when a refresh takes longer. Other views may wait for a long query. */
+/** The tiles and an open dialog count as out of date when a refresh takes longer. Other views may wait for a long query. */
 const TILES_PATIENCE_MS = 8 * SECOND;
 
 let view = viewAt(new URLSearchParams());
@@ -31,6 +32,7 @@ function navigate() {
   view = viewAt(address);
   stopFollowing();
   closeDetails();
+  closeQuestion();
   const isNew = visit++ === 0 || view !== before || view.listedIn !== undefined;
   if (isNew) {
     // The link that led here is about to be hidden, and would take the keyboard's position with it.
@@ -112,6 +114,7 @@ function showOutdated(state, why) {
   byId("connection").textContent = state;
   showState("bad", state);
   byId("main").classList.add("outdated");
+  openedDetails()?.markOutdated(why);
   // A page would still show the last device, queue or uplink. A list needs its controls, since a search may be the cause.
   if (!view.listedIn) byId("main").ariaBusy = "false";
   showOutage(why, "The figures below are out of date. The page keeps trying.");
@@ -121,7 +124,7 @@ function showOutdated(state, why) {
 async function keepRefreshing() {
   for (;;) {
     const wanted = refreshWanted();
-    const overdue = setTimeout(() => view.id === "plant" && showOutdated("no answer", "The gateway does not answer."), TILES_PATIENCE_MS);
+    const overdue = setTimeout(() => (view.id === "plant" || openedDetails()) && showOutdated("no answer", "The gateway does not answer."), TILES_PATIENCE_MS);
     if (!document.hidden && !awaitsLogin()) await refreshOnce().catch(showFailure);
     clearTimeout(overdue);
     const timer = setTimeout(endWait, REFRESH_MS);

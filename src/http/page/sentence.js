@@ -2,8 +2,6 @@
 
 import { count, counted, DAY, duration, HOUR, MINUTE, SECOND, total } from "./format.js";
 
-/** A younger backlog is the usual delay of a working uplink. */
-const IN_TRANSIT_MS = 10 * SECOND;
 /** Verdicts that are neither `ok` nor a fault. */
 const UNDECIDED = { quiet: "quiet", never_seen: "never seen", unknown: "not known yet" };
 
@@ -51,9 +49,6 @@ export function sitesClause(counts) {
 /** Empty for an uplink that works. @param {Api.UplinkStatus} uplink */
 const conditionOf = ({ troubled, state }) => (["running", "idle"].includes(state) ? (troubled ? "has a problem" : "") : `is ${state}`);
 
-/** @param {Api.UplinkStatus} uplink */
-export const hasGaps = ({ completeness, missed, parked_waiting: parked }) => completeness.missing.length + missed.length + parked > 0;
-
 /** The remote broker confirms messages although nobody subscribes to them. @param {Api.UplinkStatus} uplink @param {Api.Problem[]} problems */
 const isUnrouted = ({ name }, problems) => problems.some(problem => problem.name === "uplink_unrouted" && problem.about === name);
 
@@ -81,15 +76,16 @@ function extent(forwarded, all) {
 export function uplinkPredicate(uplink, problems, nowMs, limit = uplink.scope ? extent(null, 0) : "") {
   const { waiting_messages: waiting, confirmed, completeness: { until_ms: until } } = uplink;
   const condition = conditionOf(uplink);
+  const reports = uplink.has_parked_only_reports ? `; ${counted(uplink.parked_waiting, "loss report")} ${uplink.parked_waiting === 1 ? "is" : "are"} parked` : "";
   let progress = waiting > 0 ? `has ${counted(waiting, "message")} waiting` : "has nothing waiting";
-  if (hasGaps(uplink)) progress = waiting > 0 ? `lacks some messages, with ${count(waiting)} more waiting` : "lacks some messages";
+  if (uplink.lacks_messages) progress = waiting > 0 ? `lacks some messages, with ${count(waiting)} more waiting` : "lacks some messages";
   else if (isUnrouted(uplink, problems)) progress = "confirms messages that nobody there receives";
   // Without a confirmation, "everything" would suggest a delivery that has not happened.
   else if (until !== null && confirmed > 0) {
-    const everything = `everything${limit} until ${ago(until, nowMs)}`;
+    const everything = `everything${limit} until ${ago(until, nowMs)}${reports}`;
     return condition ? `${condition}. It has delivered ${everything}` : `has ${everything}`;
   }
-  return condition ? `${condition} and ${progress}` : progress;
+  return `${condition && `${condition} and `}${progress}${reports}`;
 }
 
 /**
@@ -102,7 +98,7 @@ export function uplinksClause({ uplinks, problems }, nowMs, devices) {
   const active = uplinks.filter(({ state }) => state !== "disabled");
   if (active.length === 0) return { text: uplinks.length > 0 ? "no uplink is enabled" : "no uplink is configured" };
   /** @param {Api.UplinkStatus} uplink */
-  const rank = uplink => 4 * Number(uplink.troubled) + 2 * Number(hasGaps(uplink) || isUnrouted(uplink, problems)) + Number(!["running", "idle"].includes(uplink.state));
+  const rank = uplink => 4 * Number(uplink.troubled) + 2 * Number(uplink.lacks_messages || uplink.parked_waiting > 0 || isUnrouted(uplink, problems)) + Number(!["running", "idle"].includes(uplink.state));
   const [worst, ...others] = active.toSorted((a, b) => rank(b) - rank(a) || (b.oldest_age_ms ?? 0) - (a.oldest_age_ms ?? 0));
   if (rank(worst) === 0 && others.length > 0) {
     const [untils, waiting] = [active.map(({ completeness }) => completeness.until_ms ?? NaN), total(active.map(one => one.waiting_messages))];
@@ -116,21 +112,6 @@ export function uplinksClause({ uplinks, problems }, nowMs, devices) {
   const more = unwell > 0 ? `; ${counted(unwell, "more uplink")} ${unwell === 1 ? "needs" : "need"} attention` : "";
   const limit = extent(devices?.forwarded_by[worst.name], deviceCount);
   return { name: worst.name, text: `${uplinkPredicate(worst, problems, nowMs, limit)}${more}` };
-}
-
-/**
- * Whether an uplink has delivered a device's last message: the state of that step, and what follows the uplink's name.
- * @param {Api.UplinkStatus} uplink @param {Api.Problem[]} problems @param {number} arrivedAtMs @param {number} nowMs
- */
-export function forwardingOutcome(uplink, problems, arrivedAtMs, nowMs) {
-  const { completeness, oldest_age_ms: oldestMs, entered, confirmed, troubled, state } = uplink;
-  if (completeness.missing.some(span => span.from_ms <= arrivedAtMs && arrivedAtMs < span.to_ms)) return ["failed", "lacks it"];
-  if (troubled || ["paused", "disabled"].includes(state)) return ["failed", conditionOf(uplink)];
-  if (arrivedAtMs < (completeness.since_ms ?? 0)) return ["unknown", "has no record of that time"];
-  if (isUnrouted(uplink, problems)) return ["unknown", "confirms messages that nobody there receives"];
-  const isDelivered = (oldestMs ?? 0) < Math.max(IN_TRANSIT_MS, nowMs - arrivedAtMs) && (confirmed > 0 || (entered === 0 && completeness.until_ms !== null));
-  // A message also waits while all is well, as for its batch.
-  return isDelivered ? ["passed", "keeps up"] : ["unknown", entered > 0 ? "has yet to deliver it" : "has sent nothing"];
 }
 
 /** The name of the uplink whose spool this queue is part of. @param {string} name of a queue */

@@ -1,6 +1,6 @@
 // The list of uplinks, and the page of one with its backlog and its test.
 
-import { notify, reason } from "./action.js";
+import { done, reason, warned } from "./action.js";
 import { get, Refusal, request, roleButton, send } from "./api.js";
 import { Chart } from "./chart.js";
 import { button, byId, dim, element, fillBar, pill, prose, update } from "./dom.js";
@@ -64,9 +64,18 @@ let testedName = "";
 let chosenSpan = "";
 
 /** @param {Api.UplinkStatus} uplink */
+const stateSentence = ({ name, state, reason: why }) =>
+  `The uplink ${name} is ${["down", "connecting"].includes(state) ? "still " : ""}${state}${why && state !== "paused" ? `: ${why}` : "."}`;
+
+/** @param {Api.UplinkStatus} uplink */
 function pauseButton({ name, state }) {
   const verb = state === "paused" ? "Resume" : "Pause";
-  return roleButton("operator", verb, name, () => send("POST", ["uplinks", name, verb.toLowerCase()]));
+  return roleButton("operator", verb, name, async () => {
+    /** @type {Api.UplinkStatus} */
+    const answer = await send("POST", ["uplinks", name, verb.toLowerCase()]);
+    const isDone = verb === "Pause" ? answer.state === "paused" : !answer.troubled && !["paused", "disabled"].includes(answer.state);
+    return isDone ? done(`${verb}d the uplink ${name}.`) : warned(stateSentence(answer));
+  });
 }
 
 /** @param {URLSearchParams} address */
@@ -90,10 +99,13 @@ export async function testUplink(name) {
   if (name === testedName) stepTable.show(steps, error ?? "");
 }
 
-/** @param {Api.UplinkStatus} uplink @param {boolean} parked */
-async function flush({ name, parked_waiting: waiting }, parked) {
-  await send("POST", ["uplinks", name, "flush"], { parked });
-  notify(parked ? `Sending ${counted(waiting, "parked message")} again.` : `The uplink ${name} sends now.`);
+/** The gateway answers once its attempt has an outcome. @param {string} name @param {boolean} parked */
+async function flush(name, parked) {
+  /** @type {Api.UplinkStatus} */
+  const answer = await send("POST", ["uplinks", name, "flush"], { parked });
+  const { state, troubled, reason: why, waiting_messages: waiting } = answer;
+  if (troubled || why || !["running", "idle"].includes(state)) return warned(stateSentence(answer));
+  return done(`The uplink ${name} ${waiting > 0 ? `is sending; ${counted(waiting, "message")} left` : "has nothing left to send"}.`);
 }
 
 /** Begins with the shortest span that holds the oldest waiting message. @param {Api.UplinkStatus} uplink */
@@ -113,9 +125,9 @@ export async function showUplink(state) {
   byId("uplink").classList.toggle("gone", !uplink);
   update(byId("uplink-actions"), uplink ? [
     roleButton("operator", "Test", uplink.name, () => testUplink(uplink.name)),
-    roleButton("operator", "Send now", uplink.name, () => flush(uplink, false)),
+    roleButton("operator", "Send now", uplink.name, () => flush(uplink.name, false)),
     pauseButton(uplink),
-    ...(uplink.parked_waiting > 0 ? [roleButton("operator", "Resend parked", uplink.name, () => flush(uplink, true))] : []),
+    ...(uplink.parked_waiting > 0 ? [roleButton("operator", "Resend parked", uplink.name, () => flush(uplink.name, true))] : []),
   ] : []);
   if (!uplink) return update(byId("uplink-trouble"), [element("p", {}, "No uplink has this name.")]);
 

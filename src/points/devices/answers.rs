@@ -363,8 +363,16 @@ impl<'a> Site<'a> {
         let visit = open.or(ended);
         let mut refusals: Vec<_> =
             self.clients.related(group.name, Sender { visit, ..sender }).copied().collect();
-        // An earlier refusal of another client at its address explains nothing.
-        refusals.retain(|one| !self.clients.is_unidentified(one) || Some(one.at_ms()) >= device.last_at_ms);
+        // Another client at its address explains nothing if it came earlier, or has another name while the device gets in.
+        let may_be_kept_out = open.is_none()
+            && cause.verdict() != Verdict::Ok
+            && (!device.fault || cause.verdict() == Verdict::Silent);
+        refusals.retain(|one| {
+            let is_other = one.user().is_some_and(|user| Some(user) != sender.user && user != group.name)
+                && (sender.client.is_empty() || one.client() != sender.client);
+            !self.clients.is_unidentified(one)
+                || Some(one.at_ms()) >= device.last_at_ms && (may_be_kept_out || !is_other)
+        });
         let is_allowed_now = |one: &Refusal<'_>| {
             one.verdict == Verdict::TopicDenied && !evidence.denies((one.user(), one.client()), one.topic)
         };

@@ -47,9 +47,19 @@ impl DeviceFacts<'_> {
         let user_command =
             |verb: &str| shell_command(&["gatewayd", "user", verb, refusal.user().unwrap_or_default()]);
         match refusal.verdict {
-            Verdict::LoginRefused if cause == RefusalCause::LockedOut => {
-                format!("correct the password in the device, and run {}", user_command("unlock"))
-            }
+            Verdict::LoginRefused if cause == RefusalCause::LockedOut => match refusal.user() {
+                // Only an admin may learn which users exist.
+                _ if !evidence.is_admin() => {
+                    format!(
+                        "correct the login in the device; if that user exists, run {}",
+                        user_command("unlock")
+                    )
+                }
+                Some(user) if !evidence.has_user(user) => self.unknown_user_fix(user),
+                // A new password has ended the lockout.
+                _ if self.is_reloaded_since(refusal) => AWAIT_RETRY.to_owned(),
+                _ => format!("correct the password in the device, and run {}", user_command("unlock")),
+            },
             Verdict::LoginRefused if cause == RefusalCause::Banned => {
                 "lift the ban that gatewayd ban ls shows".to_owned()
             }

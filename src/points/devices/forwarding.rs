@@ -1,6 +1,6 @@
-//! Which devices the uplinks forward.
+//! Which devices the uplinks forward, and whether their last readings have arrived.
 
-use gatewayd_documents::{DeviceDetails, Devices, ForwardedDevices};
+use gatewayd_documents::{DeviceDelivery, DeviceDetails, Devices, ForwardedDevices, UplinkStatus};
 use gatewayd_gateway::Receiver;
 
 use super::DeviceFacts;
@@ -71,11 +71,61 @@ impl DeviceFacts<'_> {
         let not_forwarded = fix.as_ref().and_then(|_| topics.first()).map(|first| {
             format!("no uplink takes {first}{}", if topics.len() > 1 { " and further topics" } else { "" })
         });
+        let statuses = self.evidence.uplinks();
+        let deliveries: Vec<_> = takers
+            .clone()
+            .filter_map(|one| {
+                self.delivery(group, one, statuses.iter().find(|status| status.name == one.name)?)
+            })
+            .collect();
+        let worst = ["failed", "unknown", "passed"]
+            .into_iter()
+            .find(|state| deliveries.iter().any(|one| one.state == *state))
+            .filter(|state| *state == "failed" || not_forwarded.is_none());
         DeviceDetails {
+            forwarded: worst.unwrap_or("unknown").to_owned(),
+            deliveries,
             uplinks: takers.map(|uplink| uplink.name.clone()).collect(),
             not_forwarded,
             forwarding_fix: fix.map(|fix| format!("if it should be forwarded, {fix}")),
             ..DeviceDetails::default()
         }
+    }
+
+    /// Judges the device's last reading that `uplink` takes. Only the uplink's account proves a delivery.
+    fn delivery(&self, group: Group<'_>, uplink: &Receiver, status: &UplinkStatus) -> Option<DeviceDelivery> {
+        let taken = self.readable(group).filter(|topic| uplink.takes(topic.topic));
+        let (last_ms, topic) = taken.filter_map(|topic| Some((self.last_ms(topic)?, topic.topic))).max()?;
+        let (at_ms, account) = (last_ms.max(0).cast_unsigned(), &status.completeness);
+        let is_missing = account.missing.iter().any(|span| (span.from_ms..span.to_ms).contains(&at_ms));
+        let is_owed =
+            status.missed.iter().any(|span| span.backfilled && (span.from_ms..span.to_ms).contains(&at_ms));
+        let oldest_ms = status.oldest_age_ms.map(|age_ms| self.now_ms.cast_unsigned().saturating_sub(age_ms));
+        let is_waiting = account.until_ms.or(oldest_ms).is_some_and(|until_ms| until_ms <= at_ms);
+        let is_held_up = status.troubled || status.state == "paused";
+
+        let (state, text) = if uplink.takes_only_connected(topic) {
+            ("unknown", "takes it only while connected, and keeps no record".to_owned())
+        } else if is_owed {
+            ("failed", "has dropped messages of that time, which the backfill has yet to send".to_owned())
+        } else if is_missing {
+            ("failed", "lacks messages of that time, which were refused or dropped".to_owned())
+        } else if is_waiting && status.returned > 0 {
+            ("failed", "has not confirmed it yet, and has refused messages that get another try".to_owned())
+        } else if is_waiting && is_held_up {
+            ("failed", format!("has not confirmed it yet, and is {}", status.state))
+        } else if is_waiting {
+            ("unknown", "has not confirmed it yet".to_owned())
+        } else if account.until_ms.is_none()
+            || account.since_ms.is_none_or(|since_ms| at_ms < since_ms)
+            || last_ms < self.evidence.receiver_since_ms(uplink)
+        {
+            ("unknown", "has no record of it".to_owned())
+        } else if uplink.takes_directly(topic) {
+            ("passed", "has confirmed it".to_owned())
+        } else {
+            ("passed", "has confirmed what the rules have passed on".to_owned())
+        };
+        Some(DeviceDelivery { uplink: uplink.name.clone(), state: state.to_owned(), text })
     }
 }

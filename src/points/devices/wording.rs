@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use gatewayd_base::text::shell_command;
+use gatewayd_base::text::{is_invisible, shell_command};
 use gatewayd_base::time::calendar;
 use gatewayd_base::units::show_bytes;
 use gatewayd_documents::{AllowedSilence, ClientError, Device, Problem};
@@ -21,6 +21,19 @@ use crate::tiles::SilenceSource;
 fn rough_length(length_ms: i64) -> String {
     let words = calendar::show_length(length_ms.max(0) / 1000 * 1000).replace(" ms", " s");
     words.split(' ').take(4).collect::<Vec<_>>().join(" ")
+}
+
+/// How to try the last payload on `topic`. One that a shell or a line break would change must come from a file.
+fn payload_trial(group: Group<'_>, topic: &str) -> String {
+    let last = group.topics.iter().find(|one| one.topic == topic).and_then(|one| one.heard?.whole_text());
+    let is_plain = |text: &&str| {
+        !text.starts_with('-') && !text.contains("  ") && !text.contains(|c| c == '`' || is_invisible(c))
+    };
+    let test = shell_command(&["gatewayd", "ingest", "test", "--topic", topic, "--payload"]);
+    match last.filter(is_plain) {
+        Some(payload) => format!("to try its last payload, run {test} {}", shell_command(&[payload])),
+        None => format!("to try a payload, save it as payload.bin, and run {test} payload.bin --file"),
+    }
 }
 
 /// The age of a topic's last reading, its allowed silence, and where that comes from.
@@ -73,10 +86,9 @@ impl DeviceFacts<'_> {
             }
             Cause::SourceFails(failure) => (last_at_ms, failure.cause.clone(), Some(failure.fix.clone())),
             Cause::Undecoded(topic, fault) => {
-                let test =
-                    shell_command(&["gatewayd", "ingest", "test", "--topic", topic, "--payload", "TEXT"]);
                 let fix = format!(
-                    "correct the device's payload, or the format of its route; to try a payload, run {test}"
+                    "correct the device's payload, or the format of its route; {}",
+                    payload_trial(group, topic)
                 );
                 (
                     Some(fault.since_ms),

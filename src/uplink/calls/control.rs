@@ -58,6 +58,7 @@ impl Uplinks {
             random,
             outputs,
             endings: BTreeMap::new(),
+            sent_and_returned: BTreeMap::new(),
             last_number: 0,
             awaits_report: false,
             fleet: crate::Fleet::default(),

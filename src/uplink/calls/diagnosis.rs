@@ -65,9 +65,7 @@ pub fn diagnoses(uplinks: &Uplinks, now: Now, broker: &Broker) -> Vec<Diagnosis>
             capacity_advice: machine.capacity_advice(&status, config, is_limited_by_backlog),
             replay_advice: machine.replay_advice(broker, *spool, config),
             report_advice: machine.report_advice(broker, *spool, config),
-            has_parked_only_old_reports: broker
-                .loss_spans(*spool)
-                .is_some_and(|spans| spans.are_parked_reports(status.parked_waiting))
+            has_parked_only_old_reports: status.has_parked_only_reports
                 && broker.spool_receipts(*spool).all(|receipt| receipt.unacknowledged == 0),
             status,
         }

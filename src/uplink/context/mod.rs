@@ -51,6 +51,9 @@ pub(crate) struct Shared {
     /// How to end each connection that `outputs` closes. A connection without an entry ends as
     /// [`Ending::Orderly`].
     pub endings: BTreeMap<Dial, Ending>,
+    /// For each uplink, the messages that it has sent in this run and given back to its spool. The mark `redelivered`
+    /// cannot tell, since a start gives it to all that it finds.
+    pub sent_and_returned: BTreeMap<String, u64>,
     pub last_number: u64,
     /// An uplink waits for the body of a status report.
     pub awaits_report: bool,
@@ -77,7 +80,17 @@ impl UplinkContext<'_> {
 
     /// Settles deliveries, each given by its queue and its tag.
     pub fn settle(&mut self, deliveries: impl Iterator<Item = (QueueIndex, u64)>, settlement: Settlement) {
-        self.broker.settle_deliveries(self.now, deliveries, settlement);
+        let mut count = 0;
+        self.broker.settle_deliveries(self.now, deliveries.inspect(|_| count += 1), settlement);
+        if count > 0 && matches!(settlement, Settlement::Requeue | Settlement::Return) {
+            *self.shared.sent_and_returned.entry(self.config.name.clone()).or_default() += count;
+        }
+    }
+
+    /// Counts off one of the messages that were sent in this run and given back. False if there is none.
+    pub fn take_returned(&mut self) -> bool {
+        let count = self.shared.sent_and_returned.get_mut(&self.config.name);
+        count.filter(|count| **count > 0).map(|count| *count -= 1).is_some()
     }
 }
 

@@ -24,6 +24,8 @@ pub(crate) struct Item {
     pub tag: u64,
     pub held: Rc<Held>,
     pub redelivered: bool,
+    /// It has been sent since it was taken from the spool.
+    pub is_sent: bool,
     /// The routing key, or the remote topic of a bridge. The sender fills it in.
     pub key: String,
     /// The message tells of an alarm. [`Parcel::of`] fills it in, so that an answer need not read the body.
@@ -99,6 +101,7 @@ impl Item {
             tag,
             held,
             redelivered,
+            is_sent: false,
             key: String::new(),
             is_alarm: false,
             bypasses_spool: false,
@@ -119,6 +122,7 @@ impl Item {
             tag,
             held,
             redelivered: false,
+            is_sent: false,
             key: String::new(),
             is_alarm: false,
             bypasses_spool: true,

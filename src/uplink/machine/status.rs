@@ -170,10 +170,10 @@ impl Machine {
         spool: SpoolIndex,
         config: &Uplink,
     ) -> UplinkStatus {
-        UplinkStatus {
-            completeness: self.completeness(now, broker, spool, config),
-            ..self.brief_status(now, broker, spool, config)
-        }
+        let completeness = self.completeness(now, broker, spool, config);
+        let brief = self.brief_status(now, broker, spool, config);
+        let lacks_messages = brief.lacks_messages || !completeness.missing.is_empty();
+        UplinkStatus { lacks_messages, completeness, ..brief }
     }
 
     /// The status without its completeness, which takes a look at every message in memory.
@@ -231,6 +231,9 @@ impl Machine {
             fill
         };
         let UntoldCounts { due, held_ends } = self.recipient.counts();
+        let missed = self.missed(broker, spool, config);
+        let has_parked_only_reports = parked_waiting > 0
+            && broker.loss_spans(spool).is_some_and(|spans| spans.are_parked_reports(parked_waiting));
         let mut status = UplinkStatus {
             name: config.name.clone(),
             protocol: config.transport().name().to_owned(),
@@ -268,6 +271,8 @@ impl Machine {
                 .saturating_sub(tally.confirmed + tally.withdrawn + parked + dropped + account.waiting),
             repeated: tally.repeated,
             parked_waiting,
+            has_parked_only_reports,
+            lacks_messages: !missed.is_empty() || parked_waiting > 0 && !has_parked_only_reports,
             round_trip_ms: tally.round_trip.map(|mean| (mean.as_secs_f64() * 1e6).round() / 1e3),
             bytes_sent: self.bytes_sent,
             bytes_received: self.bytes_received,
@@ -282,7 +287,7 @@ impl Machine {
                 .collect_tree(),
             commands: owned(&self.receiver.tally),
             replaying: self.saved.replay_job.as_ref().map(|job| job.collection().to_owned()),
-            missed: self.missed(broker, spool, config),
+            missed,
             backfill: self.backfill_status(broker, spool, config),
             completeness: Completeness::default(),
             scope: None,

@@ -583,8 +583,8 @@ impl Sender {
             context.settle(parcel.tags(), Settlement::Accept);
         }
         for item in parcel.items.iter_mut() {
-            self.tally.repeated += u64::from(item.redelivered);
-            item.redelivered = true;
+            self.tally.repeated += u64::from(item.is_sent || item.redelivered && context.take_returned());
+            (item.is_sent, item.redelivered) = (true, true);
             if context.config.protocol.is_mqtt()
                 && let Ok(serial) = item.serial().parse()
             {

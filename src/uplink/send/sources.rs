@@ -49,6 +49,7 @@ impl Sources {
             tag,
             held,
             redelivered,
+            is_sent: false,
             key: String::new(),
             is_alarm: false,
             bypasses_spool: false,

@@ -22,7 +22,7 @@ pub(crate) struct Tally {
     pub confirmed_at: Option<Mono>,
     /// Messages of `connected_only` that the far end has refused.
     pub refused_unspooled: u64,
-    /// Messages that were sent again.
+    /// Messages that were sent again after a try in this run.
     pub repeated: u64,
     /// Messages that were dropped because they had passed this gateway before.
     pub looped: u64,

@@ -1,13 +1,14 @@
 // Home's sentence in chosen states, and in random ones against what each of its claims requires. See test_console_pages.py.
 import assert from "node:assert/strict";
-import { alarmsSentence, devicesClause, forwardingOutcome, sitesClause, stallText, uplinksClause } from "../../../src/http/page/sentence.js";
+import { alarmsSentence, devicesClause, sitesClause, stallText, uplinksClause } from "../../../src/http/page/sentence.js";
 
 const NOW = 1_800_000_000_000;
 const SEEDS = 2000;
 
 function uplink({ until = NOW - 2000, missing = [], ...more } = {}) {
   const usual = { name: "cloud", state: "running", troubled: false, waiting_messages: 0, confirmed: 9, parked_waiting: 0, missed: [], oldest_age_ms: null };
-  return { ...usual, completeness: { until_ms: until, missing }, ...more };
+  const lacksMessages = missing.length > 0 || (more.parked_waiting > 0 && !more.has_parked_only_reports);
+  return { ...usual, lacks_messages: lacksMessages, completeness: { until_ms: until, missing }, ...more };
 }
 
 const [WHOLE, PART] = [{ devices: 3, left_out: 0 }, { devices: 1, left_out: 2 }];
@@ -47,17 +48,6 @@ for (const [ageMs, expected] of [[59_001, "1 min"], [60_000, "1 min"], [359_000,
   assert.equal(said([uplink({ until: NOW - ageMs })]), `cloud has everything until ${expected} ago`);
 }
 
-// A device's last message arrived half a minute ago.
-for (const [change, expected, problems = []] of [
-  [{}, "passed,keeps up"],
-  [{ oldest_age_ms: 40_000 }, "unknown,has yet to deliver it"],
-  [{ state: "idle", troubled: true }, "failed,has a problem"],
-  [{ state: "paused" }, "failed,is paused"],
-  [{ missing: [{ from_ms: 0, to_ms: NOW }] }, "failed,lacks it"],
-  [{ entered: 0, confirmed: 0, completeness: { since_ms: NOW - 5000, until_ms: NOW, missing: [] } }, "unknown,has no record of that time"],
-  [{}, "unknown,confirms messages that nobody there receives", [{ name: "uplink_unrouted", about: "cloud" }]],
-]) assert.equal(forwardingOutcome({ ...uplink({ entered: 9, ...change }), ...change }, problems, NOW - 30_000, NOW).join(), expected);
-
 const down = { state: "down", troubled: true, waiting_messages: 70, oldest_age_ms: 300_000, until: NOW - 300_000 };
 for (const [uplinks, expected] of [
   [[], "no uplink is configured"],
@@ -65,6 +55,7 @@ for (const [uplinks, expected] of [
   [[uplink()], "cloud has everything until 2 s ago"],
   [[uplink({ confirmed: 0 })], "cloud has nothing waiting"],
   [[uplink({ until: null, waiting_messages: 4 })], "cloud has 4 messages waiting"],
+  [[uplink({ parked_waiting: 1, has_parked_only_reports: true })], "cloud has everything until 2 s ago; 1 loss report is parked"],
   [[uplink(down)], "cloud is down. It has delivered everything until 5 min ago"],
   [[uplink({ ...down, state: "paused", troubled: false })], "cloud is paused. It has delivered everything until 5 min ago"],
   [[uplink({ ...down, missing: [{}] })], "cloud is down and lacks some messages, with 70 more waiting"],

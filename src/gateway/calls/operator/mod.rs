@@ -4,13 +4,13 @@
 pub(crate) mod moves;
 pub(crate) mod trace;
 
-use gatewayd_auth::{Acl, Identity};
+use gatewayd_auth::{Identity, Shown};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{TopicFilter, literal_beginning, matches_text};
 use gatewayd_broker::{QueueKind, Seen};
-use gatewayd_documents::{Document, FollowedMessage, QueuedMessage};
+use gatewayd_documents::{Acknowledged, Cleared, Document, FollowedMessage, QueuedMessage};
 
 use super::listings::Listing;
 use super::listings::topics::{Inspector, Walk, checked};
@@ -67,11 +67,15 @@ impl Gateway {
     }
 
     /// Acknowledges the losses of one queue, or of all. Returns how many messages that covers.
-    pub fn acknowledge_losses(&mut self, now: Now, queue: Option<&str>) -> (u64, Ticket) {
-        let before = self.view().open_losses(now);
+    pub fn acknowledge_losses(&mut self, now: Now, queue: Option<&str>) -> (Acknowledged, Ticket) {
+        let (critical, warned) = (self.view().unacknowledged_losses(), self.view().warned_losses(now));
         self.broker.acknowledge_losses(now, queue);
         let gate = self.broker.commit(now);
-        (before - self.view().open_losses(now), self.answer_behind(now, gate))
+        let answer = Acknowledged {
+            acknowledged: critical.saturating_sub(self.view().unacknowledged_losses()),
+            warnings_ended: warned.saturating_sub(self.view().warned_losses(now)),
+        };
+        (answer, self.answer_behind(now, gate))
     }
 
     /// Retires the sessions of a removed user, as [`gatewayd_broker::Broker::retire_sessions`] does. The ticket is
@@ -135,25 +139,30 @@ impl Gateway {
     }
 }
 
-impl Listing<(u64, Ticket)> {
+impl Listing<(Cleared, Ticket)> {
     /// Deletes the retained messages that match `filter` and that the inspector could replace by publishing.
-    /// Yields their number, and a ticket that is reported when the change is on flash.
+    /// Yields the counts, and a ticket that is reported when the change is on flash.
     ///
     /// # Errors
     /// Why `filter` is no topic filter.
     pub fn clear_retained(filter: &str, inspector: Inspector) -> Result<Self, String> {
         let filter = checked(filter)?;
         let mut walk = Walk::new(literal_beginning(&filter));
-        let mut cleared = 0;
+        let (mut cleared, mut denied) = (0, 0);
         Ok(Self::new(move |gateway, now| {
             let mut topics = Vec::new();
             let walked = walk.step(&gateway.broker, |view| {
-                let may_publish = |acl: &Acl| acl.may_publish(inspector.identity(), view.topic);
-                if view.retained.is_some()
-                    && matches_text(&filter, view.topic)
-                    && inspector.rules(gateway.acl.as_ref()).is_none_or(may_publish)
-                {
-                    topics.push(view.topic.to_owned());
+                let Some(message) = view.retained.filter(|_| matches_text(&filter, view.topic)) else {
+                    return;
+                };
+                match inspector.rules(gateway.acl.as_ref()) {
+                    Some(acl) if !acl.may_publish(inspector.identity(), view.topic) => {
+                        // The count tells of no message that the list of retained messages would hide.
+                        let is_listed = acl.may_see(inspector.identity(), Shown::Topic(view.topic))
+                            && gateway.broker.is_upheld(message);
+                        denied += u64::from(is_listed);
+                    }
+                    _ => topics.push(view.topic.to_owned()),
                 }
             });
             for topic in topics {
@@ -163,7 +172,7 @@ impl Listing<(u64, Ticket)> {
             gateway.drain(now);
             walked.map_break(|()| {
                 let gate = gateway.broker.commit(now);
-                (cleared, gateway.answer_behind(now, gate))
+                (Cleared { cleared, denied }, gateway.answer_behind(now, gate))
             })
         }))
     }

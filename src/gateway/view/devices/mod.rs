@@ -13,7 +13,7 @@ use gatewayd_base::message::is_reserved;
 use gatewayd_base::time::Now;
 pub use gatewayd_broker::{Farewell, MessageKind, has_no_measurement, is_presence_word};
 use gatewayd_broker::{LastMessage, is_earlier_publisher, last_messages, last_publisher, presence_of};
-use gatewayd_documents::{Client, DeviceTopic, Disconnect, Selection};
+use gatewayd_documents::{Client, DeviceTopic, Disconnect, Selection, UplinkStatus};
 use gatewayd_ingest::DATABASE_TOPICS;
 pub use gatewayd_ingest::{UnreadableTopic, UnreadableTopics};
 
@@ -21,6 +21,7 @@ use super::View;
 use crate::insight::client_errors::ListedError;
 use crate::insight::device_topics::{SHELLY_EVENTS, SPARKPLUG, is_announcement, is_housekeeping};
 use crate::insight::disconnects::Visit;
+use crate::insight::receivers::Receiver;
 use crate::insight::unstored::is_unstored_reading;
 pub use crate::services::misreadings::{is_of_presence, misreading_problem};
 pub use crate::services::unwatched::unwatched_problem;
@@ -100,6 +101,12 @@ impl<'a> Heard<'a> {
         &self.0.payload
     }
 
+    /// The payload, if all of it is kept and it is text.
+    #[must_use]
+    pub fn whole_text(self) -> Option<&'a str> {
+        std::str::from_utf8(&self.0.payload).ok().filter(|text| text.len() == self.0.payload_bytes)
+    }
+
     /// The document of the topic, without its collection.
     #[must_use]
     pub fn document(self, topic: &str) -> DeviceTopic {
@@ -161,6 +168,18 @@ impl<'a> DeviceEvidence<'a> {
             .or(written_ms)
             .max(self.view.services.readings.newest_found_ms)
             .map_or(started_ms, |ms| ms.min(started_ms))..started_ms
+    }
+
+    /// When a receiver got its present topics, or else the start.
+    #[must_use]
+    pub fn receiver_since_ms(&self, receiver: &Receiver) -> i64 {
+        self.ms_before_now(self.now.mono.since(receiver.since))
+    }
+
+    /// The status of each uplink.
+    #[must_use]
+    pub fn uplinks(&self) -> Vec<UplinkStatus> {
+        if self.is_viewer() { self.view.uplink_status(self.now) } else { Vec::new() }
     }
 
     fn ms_before_now(&self, age: std::time::Duration) -> i64 {

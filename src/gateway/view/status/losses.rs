@@ -59,12 +59,9 @@ impl<'a> View<'a> {
         (count > 0 && self.insight.facts.last_stop == "clean").then_some(count)
     }
 
-    /// Lost messages that are a problem, critical or not.
-    pub(crate) fn open_losses(&self, now: Now) -> u64 {
-        self.broker
-            .graded_losses()
-            .map(|loss| self.critical_messages(&loss) + self.warning_messages(now, &loss))
-            .sum()
+    /// Lost messages that are a warning now.
+    pub(crate) fn warned_losses(&self, now: Now) -> u64 {
+        self.broker.graded_losses().map(|loss| self.warning_messages(now, &loss)).sum()
     }
 
     /// The messages of a receipt that an operator has still to acknowledge.

@@ -144,10 +144,11 @@ impl View<'_> {
             if let Some(uplink) =
                 uplinks.iter().find(|uplink| missed_by(graded.receipt) == Some(&uplink.name))
             {
+                let (first_ms, last_ms) = (loss.first_received_at_ms, loss.last_received_at_ms);
                 loss.missed.clone_from(&uplink.missed);
-                loss.missed.retain(|span| {
-                    span.from_ms <= loss.last_received_at_ms && loss.first_received_at_ms < span.to_ms
-                });
+                loss.missed.retain(|span| span.from_ms <= last_ms && first_ms < span.to_ms);
+                loss.missing.clone_from(&uplink.completeness.missing);
+                loss.missing.retain(|span| span.from_ms <= last_ms && first_ms < span.to_ms);
             }
             loss
         };
