@@ -3,8 +3,9 @@
 import random
 import socket
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 from operator import add
 
 from servers import PATIENCE_S
@@ -17,6 +18,7 @@ INTERVAL_MS = 250_000
 SLOT_MS = 250
 JITTER_MS = range(1, 201)
 IN_FLIGHT = 1000
+LINES_PER_REQUEST = 5000
 POOL_SIZE = 20_000
 KINDS = ["air"] * 7 + ["meter"] * 2 + ["pump"]
 ROUTE = '[ingest.readings]\ntopics = ["sensors/#"]\ntime = ["ts"]\nold_timestamps = "buffer"\n'
@@ -83,20 +85,33 @@ class Site:
         for fields, times in self.rounds("%s=%s"):
             yield b"".join(map(bytes.__mod__, formats, zip(fields, times, strict=True)))
 
-    def publish(self, port: int) -> None:
-        """Publishes all readings as JSON at QoS 1."""
+    def requests(self, _server: str, /) -> Iterator[bytes]:
+        rounds = self.lines()
+        while body := b"".join(islice(rounds, max(1, LINES_PER_REQUEST // self.devices))):
+            yield body
+
+    def packets(self) -> Iterator[list[bytes]]:
+        """Each round as JSON."""
         formats: list[bytes] = []
-        with socket.create_connection(("127.0.0.1", port), PATIENCE_S) as link, link.makefile("rb") as answers:
-            link.sendall(b"\x10\x0c\0\4MQTT\4\2\0\0\0\0")
-            answers.read(4)
-            for fields, times in self.rounds('"%s":%s'):
-                formats = formats or list(map(packet_format, range(self.devices), fields, times))
-                packets = list(map(bytes.__mod__, formats, zip(fields, times, strict=True)))
-                for first in range(0, self.devices, IN_FLIGHT):
-                    some = packets[first : first + IN_FLIGHT]
-                    link.sendall(b"".join(some))
-                    if len(answers.read(4 * len(some))) < 4 * len(some):
-                        sys.exit("the gateway has closed the connection")
+        for fields, times in self.rounds('"%s":%s'):
+            formats = formats or list(map(packet_format, range(self.devices), fields, times))
+            yield list(map(bytes.__mod__, formats, zip(fields, times, strict=True)))
+
+    def publish(self, port: int) -> None:
+        publish(port, self.packets())
+
+
+def publish(port: int, rounds: Iterable[list[bytes]]) -> None:
+    """Sends PUBLISH packets of QoS 1. It waits for their acknowledgements after each round, and after each IN_FLIGHT of a round."""
+    with socket.create_connection(("127.0.0.1", port), PATIENCE_S) as link, link.makefile("rb") as answers:
+        link.sendall(b"\x10\x0c\0\4MQTT\4\2\0\0\0\0")
+        answers.read(4)
+        for packets in rounds:
+            for first in range(0, len(packets), IN_FLIGHT):
+                some = packets[first : first + IN_FLIGHT]
+                link.sendall(b"".join(some))
+                if len(answers.read(4 * len(some))) < 4 * len(some):
+                    sys.exit("the gateway has closed the connection")
 
 
 def packet_format(device: int, fields: bytes, time_ms: int) -> bytes:

@@ -34,8 +34,11 @@ class Query:
     window_ms: int = 0
     # What gatewayd is asked in place of `influxql`.
     own_target: str = ""
+    # What VictoriaMetrics is asked in place of `metricsql`.
+    victoria_target: str = ""
     # The usual MetricsQL for a site's mean is a mean of means. It is timed, and this slower form is checked.
     exact_metricsql: str = ""
+    compares_cells: bool = True
     compares_topics: bool = True
     compares_times: bool = True
     # False if the answer depends on the moment of asking, or if 0.12.0 has only estimated it.
@@ -47,6 +50,8 @@ class Query:
             return self.own_target
         if server != "victoria":
             return self.influxql and influx_target(self.influxql)
+        if self.victoria_target:
+            return self.victoria_target
         if not self.window_ms:
             return self.metricsql and target("/api/v1/query", query=self.metricsql, time=end_ms // 1000, nocache=1)
         steps = {"start": (first_ms + self.window_ms) // 1000, "end": end_ms // 1000, "step": self.window_ms // 1000}
