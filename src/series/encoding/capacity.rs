@@ -1,6 +1,6 @@
 //! How large a chunk may get.
 //!
-//! Each chunk repeats its skeleton. A wide device's field names would leave no room for values in one page, so its
+//! Each chunk repeats the names of its fields. Those of a wide device would leave no room for values in one page, so its
 //! chunks take several, and hold about as many readings as those of a narrower device.
 
 use gatewayd_store::disk::PAGE_BYTES;
@@ -10,28 +10,39 @@ use crate::terms::document::{COLUMN_BYTES, NUMBER, STRING, WORD};
 
 /// A chunk may be at least so many times as large as the part that does not depend on its number of readings.
 const FIXED_SHARE: usize = 3;
+/// The same for readings of several skeletons, which mostly have few values for each name.
+const VARIED_FIXED_SHARE: usize = 6;
+/// About the bytes that a fragment's column and set take beside their values.
+const FRAGMENT_BYTES: usize = COLUMN_BYTES + 6;
 const PAGES_MAX: usize = 32;
 /// A chunk of one page with fewer bytes than this is still open for more readings.
 const OPEN_BYTES_MAX: usize = 3_650;
 
-/// The limits of a chunk, which follow from the skeleton of its first reading. A single reading may exceed them.
+/// The limits of a chunk, which follow from the names of its fields. A single reading may exceed them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Capacity {
     /// A power of two, as redb allocates them.
     pages: usize,
-    /// The bytes of the skeleton in a chunk of several pages.
-    skeleton_bytes: usize,
+    /// The bytes of a chunk that do not depend on its number of readings.
+    fixed_bytes: usize,
 }
 
 impl Capacity {
-    pub const PAGE: Self = Self { pages: 1, skeleton_bytes: 0 };
+    pub const PAGE: Self = Self { pages: 1, fixed_bytes: 0 };
 
     pub fn of(skeleton: &[u8]) -> Self {
         let columns = skeleton.iter().filter(|byte| matches!(**byte, NUMBER | STRING | WORD)).count();
         let fixed_bytes = skeleton.len() + columns * COLUMN_BYTES;
-        let pages = (FIXED_SHARE * fixed_bytes).div_ceil(PAGE_BYTES).next_power_of_two().min(PAGES_MAX);
-        let wide = Self { pages, skeleton_bytes: skeleton.len() };
+        let pages = pages_for(FIXED_SHARE * fixed_bytes);
+        let wide = Self { pages, fixed_bytes: skeleton.len() };
         if pages > 1 && fixed_bytes < wide.bytes_max() { wide } else { Self::PAGE }
+    }
+
+    /// For a chunk of so many fragments, with a directory of this size.
+    pub fn of_fragments(count: usize, directory_bytes: usize) -> Self {
+        let fixed_bytes =
+            directory_bytes.saturating_add(count * FRAGMENT_BYTES).min(PAGES_MAX / 2 * PAGE_BYTES);
+        Self { pages: pages_for(VARIED_FIXED_SHARE * fixed_bytes), fixed_bytes }
     }
 
     pub const fn is_wide(self) -> bool {
@@ -49,7 +60,7 @@ impl Capacity {
 
     /// How many readings should fit, after so many have taken too many `bytes`.
     pub const fn readings_that_fit(self, readings: usize, bytes: usize) -> usize {
-        readings * (self.bytes_max() - self.skeleton_bytes) / (bytes - self.skeleton_bytes)
+        readings * (self.bytes_max() - self.fixed_bytes) / (bytes - self.fixed_bytes)
     }
 
     /// Whether a chunk has enough room left to be worth packing again with more readings.
@@ -57,7 +68,11 @@ impl Capacity {
         if !self.is_wide() {
             return bytes < OPEN_BYTES_MAX;
         }
-        let reading_bytes = bytes.saturating_sub(self.skeleton_bytes) / readings.max(1);
+        let reading_bytes = bytes.saturating_sub(self.fixed_bytes) / readings.max(1);
         bytes + reading_bytes < self.bytes_max() * 3 / 4
     }
+}
+
+fn pages_for(bytes: usize) -> usize {
+    bytes.div_ceil(PAGE_BYTES).next_power_of_two().min(PAGES_MAX)
 }

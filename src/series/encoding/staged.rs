@@ -19,7 +19,7 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use crate::encoding::blocks::{put_signed, read_signed, unzigzag, zigzag};
 use crate::encoding::chunk::{Chunk, Moment, Row};
 use crate::encoding::column::{Draft, Value, decimal};
-use crate::encoding::slots::Needed;
+use crate::encoding::needed::Needed;
 use crate::encoding::stamps::first_offset;
 use crate::encoding::table::Table;
 use crate::terms::document::{NUMBER, Slot, join, split, split_as};
@@ -222,7 +222,7 @@ impl Staged {
         let alike = all.chunk_by(|one, other| one.1 == other.1);
         let chunk = |dated: &[Dated]| {
             let rows: Vec<Row> = dated.iter().map(|(row, _)| row.clone()).collect();
-            Chunk::of_slots(&rows, dated[0].1, needed)
+            Chunk::of_needed(&rows, dated[0].1, needed)
         };
         alike.map(chunk).collect()
     }
@@ -455,7 +455,6 @@ mod tests {
     use gatewayd_base::random::Random;
 
     use super::*;
-    use crate::encoding::slots::Slots;
 
     fn staged(all: &[Dated], step: usize) -> Staged {
         let mut staged = Staged::default();
@@ -498,7 +497,7 @@ mod tests {
             let dated = |chunk: &Chunk| -> Vec<Dated> {
                 chunk.rows().into_iter().map(|row| (row, chunk.estimated)).collect()
             };
-            assert_eq!(staged.chunks(&Slots::all).iter().flat_map(dated).collect::<Vec<_>>(), all);
+            assert_eq!(staged.chunks(Needed::All).iter().flat_map(dated).collect::<Vec<_>>(), all);
             assert_eq!(staged.newest().as_ref(), all.iter().map(|(row, _)| row).max_by_key(|row| row.time));
         }
     }
@@ -513,7 +512,7 @@ mod tests {
             let mut staged = Staged::default();
             let readings = staged.append(&bytes) as usize;
             assert_eq!(
-                staged.chunks(&Slots::all).iter().map(|chunk| chunk.rows().len()).sum::<usize>(),
+                staged.chunks(Needed::All).iter().map(|chunk| chunk.rows().len()).sum::<usize>(),
                 readings
             );
         }

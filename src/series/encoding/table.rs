@@ -8,7 +8,8 @@ use std::ops::Range;
 use crate::encoding::capacity::Capacity;
 use crate::encoding::chunk::{self, Chunk, Packed, Row};
 use crate::encoding::column::{Draft, Value};
-use crate::encoding::slots::{Needed, Slots};
+use crate::encoding::fragments::Fragments;
+use crate::encoding::needed::Needed;
 use crate::encoding::staged::{self, Staged};
 use crate::encoding::stamps::Stamps;
 use crate::terms::document::{SLOTS_MAX, Slot, join, split_as, split_for_chunk};
@@ -28,8 +29,8 @@ impl Table {
     /// An empty table for `count` readings, whose slots are of the same kinds as these.
     pub(super) fn new(skeleton: &[u8], slots: &[Slot<'_>], needed: Needed<'_>, count: usize) -> Self {
         let count = count.min(RESERVED_VALUES_MAX / slots.len().max(1));
-        let needed = needed(skeleton);
-        let draft = |(at, slot): (usize, &Slot<'_>)| Draft::new(slot.kind, needed.contains(at), count);
+        let needed = Fragments::uniform(skeleton, Vec::new(), count).needed_columns(needed);
+        let draft = |(at, slot): (usize, &Slot<'_>)| Draft::new(slot.kind, needed.contains(0, at), count);
         Self {
             times: Vec::with_capacity(count),
             stamps: Stamps::with_capacity(count),
@@ -45,7 +46,7 @@ impl Table {
         let mut slots = Vec::new();
         split_for_chunk(example, &mut skeleton, &mut slots);
         let count = chunks.iter().map(Chunk::len).sum::<usize>() + staged.readings as usize + rows.len();
-        let mut table = Self::new(&skeleton, &slots, &Slots::all, count);
+        let mut table = Self::new(&skeleton, &slots, Needed::All, count);
         chunks.iter().try_for_each(|chunk| table.push_chunk(chunk))?;
         if slots.len() <= SLOTS_MAX {
             staged.add_to(&mut table, &slots, None)?;
@@ -60,7 +61,8 @@ impl Table {
     }
 
     fn push_chunk(&mut self, chunk: &Chunk) -> Option<()> {
-        for (draft, column) in self.columns.iter_mut().zip(chunk.columns_of(&self.skeleton)?) {
+        let columns = chunk.payloads.columns_of(&self.skeleton).filter(|_| !chunk.has_identities())?;
+        for (draft, column) in self.columns.iter_mut().zip(columns) {
             draft.push_column(column, chunk.len());
         }
         self.times.extend_from_slice(&chunk.times);
@@ -98,13 +100,15 @@ impl Table {
         let mut stamps = Stamps::with_capacity(range.len());
         stamps.extend_from(&self.stamps, range.clone());
         let columns = self.columns.iter().map(|draft| draft.column(range.clone())).collect();
-        Chunk::of_columns(self.times[range].to_vec(), stamps, None, self.skeleton.clone(), columns)
+        let payloads = Fragments::uniform(&self.skeleton, columns, range.len());
+        Chunk::of_payloads(self.times[range].to_vec(), stamps, None, payloads)
     }
 
     /// All readings as one chunk for a query.
     pub(super) fn into_chunk(self, estimated: Option<u32>) -> Chunk {
         let columns = self.columns.into_iter().map(Draft::into_column).collect();
-        Chunk::of_columns(self.times, self.stamps, estimated, self.skeleton, columns)
+        let payloads = Fragments::uniform(&self.skeleton, columns, self.times.len());
+        Chunk::of_payloads(self.times, self.stamps, estimated, payloads)
     }
 }
 

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::encoding::chunk::{Chunk, Moment};
-use crate::encoding::slots::Slots;
 use crate::encoding::stamps::Stamps;
 use crate::query::Query;
 use crate::query::bound::Bound;
@@ -12,6 +11,7 @@ use crate::query::condition::{Condition, FieldRef, TypeCheck};
 use crate::query::point::{PointReader, View};
 use crate::terms::digests;
 use crate::terms::origin::Origin;
+use crate::terms::path::Path;
 use crate::terms::reading::Item;
 use crate::terms::time::ExactTime;
 use crate::terms::value::{Field, Value};
@@ -73,14 +73,11 @@ impl<'q> Projection<'q> {
         }
     }
 
-    /// The slots of a skeleton that its fields, groups and condition look at.
-    pub fn slots(&self, origin: Option<&Origin>, skeleton: &[u8]) -> Slots {
-        if self.payloads {
-            return Slots::all(skeleton);
-        }
+    /// The paths that its fields, groups and condition look at. `None` if it takes whole payloads.
+    pub fn paths(&self, origin: Option<&Origin>) -> Option<Vec<&'q Path>> {
         let compared = self.query.condition.iter().flat_map(Condition::field_refs);
         let field_refs = self.fields.iter().chain(&self.query.by).chain(compared);
-        Slots::of_paths(skeleton, field_refs.flat_map(|named| self.stored(named, origin).paths()))
+        (!self.payloads).then(|| field_refs.flat_map(|named| self.stored(named, origin).paths()).collect())
     }
 }
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use gatewayd_base::text::excerpt;
 
-use crate::encoding::chunk::within;
+use crate::encoding::fragments::within;
 use crate::query::aggregate::judge::Judge;
 use crate::query::aggregate::{Aggregate, Function};
 use crate::query::batch::{Batch, Group, Projection, Values, group_of};

@@ -10,6 +10,7 @@ use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use crate::encoding::chunk::Moment;
+use crate::encoding::needed::Needed;
 use crate::query::QueryError;
 use crate::query::aggregate::Function;
 use crate::query::batch::{Batch, Projection};
@@ -355,9 +356,9 @@ impl<'m> Turn<'_, 'm> {
             }
         });
         let pass = pass.as_mut().map(|pass| -> &mut PieceShortcut<'_> { pass });
-        let Some((chunk, rows)) =
-            cursor.walk.peek_or_pass(context, &|skeleton| projection.slots(origin, skeleton), pass)?
-        else {
+        let paths = projection.paths(origin);
+        let needed = paths.as_deref().map_or(Needed::All, Needed::Paths);
+        let Some((chunk, rows)) = cursor.walk.peek_or_pass(context, needed, pass)? else {
             return Ok(());
         };
 

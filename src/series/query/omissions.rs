@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::encoding::chunk::{Chunk, Located};
-use crate::encoding::slots::Slots;
+use crate::encoding::chunk::Chunk;
+use crate::encoding::fragments::Located;
+use crate::encoding::needed::Needed;
 use crate::query::condition::FieldRef;
 use crate::query::notices::Notice;
 use crate::query::order::Order;
@@ -77,10 +78,8 @@ impl Search<'_> {
         let mut readings_left = self.readings_max;
         let mut payload = Vec::new();
         while readings_left > 0 {
-            let needed = |skeleton: &[u8]| {
-                if self.covered.contains(skeleton) { Slots::none(skeleton) } else { Slots::all(skeleton) }
-            };
-            let Some((chunk, rows)) = walk.peek(context, &needed)? else {
+            let is_covered = |skeleton: &[u8]| self.covered.contains(skeleton);
+            let Some((chunk, rows)) = walk.peek(context, Needed::UnlessKnown(&is_covered))? else {
                 // The answer reports the gaps that it meets itself.
                 if context.ignoring_gaps(|context| walk.pass_gap(context)) {
                     continue;
@@ -102,10 +101,11 @@ impl Search<'_> {
             let mut nulls_by_shape = BTreeMap::<u16, Vec<(Path, Located)>>::new();
             for row in rows.iter().copied().filter(is_asked).take(readings_left) {
                 readings_left -= 1;
-                if self.covered.contains(chunk.skeleton(row)) {
+                let skeleton = chunk.payloads.skeleton(row);
+                if self.covered.contains(&*skeleton) {
                     continue;
                 }
-                let nulls = nulls_by_shape.get(&chunk.shape(row));
+                let nulls = nulls_by_shape.get(&chunk.payloads.shape(row));
                 if nulls.is_some_and(|nulls| nulls.iter().all(|field| is_null(chunk, row, field))) {
                     continue;
                 }
@@ -115,13 +115,13 @@ impl Search<'_> {
                 chunk.payload(row, &mut payload);
                 digests::remove(&mut payload, 0);
                 self.work += payload.len();
-                if let Some(name) = self.inspect(chunk.skeleton(row), &payload, &mut null_names) {
+                if let Some(name) = self.inspect(&skeleton, &payload, &mut null_names) {
                     let name: String = name.chars().take(NAME_CHARS_MAX).collect();
                     let reason = format!("* leaves out fields such as {name}; select them by name");
                     return Ok(Some((reason, chunk.times[row])));
                 }
                 if let Some(nulls) = locate_nulls(chunk, row, &null_names) {
-                    nulls_by_shape.insert(chunk.shape(row), nulls);
+                    nulls_by_shape.insert(chunk.payloads.shape(row), nulls);
                 }
             }
             let count = rows.len();
@@ -154,18 +154,18 @@ impl Search<'_> {
 
 /// The columns of the fields that are null in a reading. `None` if other readings of its shape may differ elsewhere.
 fn locate_nulls(chunk: &Chunk, row: usize, names: &[String]) -> Option<Vec<(Path, Located)>> {
-    if chunk.skeleton(row).first() == Some(&WHOLE) {
+    if chunk.payloads.skeleton(row).first() == Some(&WHOLE) {
         return None;
     }
     let mut nulls = Vec::new();
     for name in names {
         let field_ref = FieldRef::of_listed(name);
-        let mut candidates = field_ref.paths().iter().map(|path| (path.clone(), chunk.locate(path)));
+        let mut candidates = field_ref.paths().iter().map(|path| (path.clone(), chunk.payloads.locate(path)));
         nulls.push(candidates.find(|field| is_null(chunk, row, field))?);
     }
     Some(nulls)
 }
 
 fn is_null(chunk: &Chunk, row: usize, (path, located): &(Path, Located)) -> bool {
-    matches!(chunk.field(row, located, path), Some(Field::Null))
+    matches!(chunk.payloads.field(row, located, path), Some(Field::Null))
 }

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::ops::{Range, RangeInclusive};
 
 use crate::encoding::chunk::{Chunk, Unstamped};
+use crate::encoding::fragments::SparseNumbers;
 use crate::query::Scan;
 use crate::query::batch::Projection;
 use crate::query::bound::Bound;
@@ -56,8 +57,8 @@ pub(super) struct PlainChunk<'c> {
     projection: Projection<'c>,
     pub origin: &'c Origin,
     pub piece: PlainRows<'c>,
-    /// Columns that the condition compares, each with the range that it requires.
-    ranges: Vec<(&'c [f64], RangeInclusive<f64>)>,
+    /// Columns that the condition compares, each with the range that it requires. NaN stands for a missing value.
+    ranges: Vec<(Cow<'c, [f64]>, RangeInclusive<f64>)>,
     /// A reading within those ranges may still fail the condition.
     has_other_tests: bool,
 }
@@ -66,7 +67,15 @@ pub(super) struct PlainChunk<'c> {
 pub(super) struct Selection<'c> {
     pub times: Cow<'c, [i64]>,
     /// For each of [`Projection::fields`] its numbers; `None` if no reading has the field.
-    pub fields: Vec<Option<Cow<'c, [f64]>>>,
+    pub fields: Vec<Option<Numbers<'c>>>,
+}
+
+/// The numbers of one field in a [`Selection`].
+pub(super) enum Numbers<'c> {
+    /// Each reading has one.
+    Dense(Cow<'c, [f64]>),
+    /// Each number with its reading's position in the selection.
+    Sparse { rows: Vec<usize>, numbers: Vec<f64> },
 }
 
 impl<'c> PlainChunk<'c> {
@@ -77,8 +86,8 @@ impl<'c> PlainChunk<'c> {
             let required = condition.required_ranges();
             plain.has_other_tests = required.has_other_tests;
             for (at, range) in required.ranges {
-                match Bound::new(&condition.field_refs()[at], plain.piece.chunk).numbers() {
-                    Some(numbers) => plain.ranges.push((&numbers[plain.piece.rows.clone()], range)),
+                match plain.compared(&condition.field_refs()[at]) {
+                    Some(numbers) => plain.ranges.push((numbers, range)),
                     None => plain.has_other_tests = true,
                 }
             }
@@ -86,16 +95,38 @@ impl<'c> PlainChunk<'c> {
         plain
     }
 
+    fn compared(&self, named: &'c FieldRef) -> Option<Cow<'c, [f64]>> {
+        let bound = Bound::new(named, self.piece.chunk);
+        let own = &self.piece.rows;
+        if let Some(numbers) = bound.numbers() {
+            return Some(numbers[own.clone()].into());
+        }
+        let mut all = vec![f64::NAN; own.len()];
+        self.within_piece(&bound.sparse_numbers(self.origin)?).for_each(|(row, number)| all[row] = number);
+        Some(all.into())
+    }
+
+    /// Each number of the piece, with its reading's position there.
+    fn within_piece(&self, sparse: &SparseNumbers<'c>) -> impl Iterator<Item = (usize, f64)> {
+        let own = self.piece.rows.clone();
+        let all = sparse.rows.iter().zip(sparse.numbers);
+        all.filter_map(move |(row, number)| own.contains(row).then(|| (row - own.start, *number)))
+    }
+
     /// True if one range of the condition rules out all readings.
     pub fn fails_condition(&self) -> bool {
         self.ranges.iter().any(|(numbers, range)| !has_any_within(numbers, range))
     }
 
-    /// The values of one of [`Projection::fields`] in all readings, if those are a column of numbers.
-    pub fn numbers(&self, field: usize) -> Option<&'c [f64]> {
-        Some(
-            &Bound::new(&self.projection.fields[field], self.piece.chunk).numbers()?[self.piece.rows.clone()],
-        )
+    /// The values of one of [`Projection::fields`] in all readings that have one, if those are a column of numbers.
+    pub fn numbers(&self, field: usize) -> Option<Cow<'c, [f64]>> {
+        let bound = Bound::new(&self.projection.fields[field], self.piece.chunk);
+        Some(match bound.numbers() {
+            Some(numbers) => numbers[self.piece.rows.clone()].into(),
+            None => {
+                self.within_piece(&bound.sparse_numbers(self.origin)?).map(|(_, number)| number).collect()
+            }
+        })
     }
 
     /// `None` unless the condition is at most ranges of numbers, and each field is a column of numbers or missing.
@@ -105,11 +136,12 @@ impl<'c> PlainChunk<'c> {
         }
         let field = |named: &'c FieldRef| {
             let bound = Bound::new(named, self.piece.chunk);
-            match bound.numbers() {
-                Some(numbers) => Some(Some(self.select(numbers))),
-                None => {
-                    (bound.is_constant() && named.outside_payload(0, self.origin).is_none()).then_some(None)
-                }
+            if let Some(numbers) = bound.numbers() {
+                Some(Some(Numbers::Dense(self.select(numbers))))
+            } else if bound.is_constant() {
+                named.outside_payload(0, self.origin).is_none().then_some(None)
+            } else {
+                Some(Some(self.select_sparse(&bound.sparse_numbers(self.origin)?)))
             }
         };
         let fields = self.projection.fields.iter().map(field).collect::<Option<_>>()?;
@@ -121,8 +153,25 @@ impl<'c> PlainChunk<'c> {
         if self.ranges.is_empty() {
             return column.into();
         }
-        let passes = |row: usize| self.ranges.iter().all(|(numbers, range)| range.contains(&numbers[row]));
-        (0..column.len()).filter(|row| passes(*row)).map(|row| column[row]).collect()
+        (0..column.len()).filter(|row| self.passes(*row)).map(|row| column[row]).collect()
+    }
+
+    fn select_sparse(&self, sparse: &SparseNumbers<'c>) -> Numbers<'c> {
+        let (mut rows, numbers): (Vec<usize>, _) =
+            self.within_piece(sparse).filter(|(row, _)| self.passes(*row)).unzip();
+        if !self.ranges.is_empty() {
+            let (mut seen, mut passed) = (0, 0);
+            for row in &mut rows {
+                passed += (seen..*row).filter(|earlier| self.passes(*earlier)).count();
+                seen = std::mem::replace(row, passed);
+            }
+        }
+        Numbers::Sparse { rows, numbers }
+    }
+
+    #[inline]
+    fn passes(&self, row: usize) -> bool {
+        self.ranges.iter().all(|(numbers, range)| range.contains(&numbers[row]))
     }
 }
 
@@ -135,7 +184,20 @@ pub(super) fn has_any_within(numbers: &[f64], range: &RangeInclusive<f64>) -> bo
 impl Cell {
     /// As [`Cell::add_numbers`], for a cell that does not [need offsets](super::cell::Needs::needs_offsets).
     #[inline(always)]
-    pub(super) fn add_plain(&mut self, times: &[i64], numbers: &[f64], rows: Range<usize>) {
-        self.add_numbers(&numbers[rows.clone()], |at| (ExactTime::of_ms(times[rows.start + at]), 0));
+    pub(super) fn add_plain(&mut self, times: &[i64], numbers: &Numbers<'_>, rows: Range<usize>) {
+        match numbers {
+            Numbers::Dense(numbers) => {
+                self.add_numbers(&numbers[rows.clone()], |at| (ExactTime::of_ms(times[rows.start + at]), 0));
+            }
+            Numbers::Sparse { rows: own, numbers } => {
+                let [start, end] =
+                    [rows.start, rows.end].map(|bound| own.partition_point(|row| *row < bound));
+                if start < end {
+                    self.add_numbers(&numbers[start..end], |at| {
+                        (ExactTime::of_ms(times[own[start + at]]), 0)
+                    });
+                }
+            }
+        }
     }
 }

@@ -224,7 +224,7 @@ impl Collector for Ranker {
     /// Only a chunk without a contender can do without its stamps, which break ties.
     fn add_plain(&mut self, window: &Window, plain: &PlainChunk<'_>) -> Flow {
         let both = self.windows.get(&window.start.ms).zip(plain.numbers(self.ranked));
-        Ok(both.is_some_and(|(leaders, numbers)| leaders.are_safe_from(numbers, self.ranking, self.ranked)))
+        Ok(both.is_some_and(|(leaders, numbers)| leaders.are_safe_from(&numbers, self.ranking, self.ranked)))
     }
 
     fn bytes(&self) -> usize {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::encoding::slots::Slots;
+use crate::encoding::needed::Needed;
 use crate::query::order::Order;
 use crate::query::relevance::SeriesFields;
 use crate::query::snapshot::Member;
@@ -52,7 +52,7 @@ impl Scan<'_> {
         let mut runs = 0;
         let mut readings = 0;
         while runs < SAMPLED_RUNS_MAX && readings < SAMPLED_READINGS {
-            let Some((chunk, rows)) = walk.peek(&mut self.0, &Slots::all)? else {
+            let Some((chunk, rows)) = walk.peek(&mut self.0, Needed::All)? else {
                 // A sample is no part of the answer.
                 if self.0.ignoring_gaps(|context| walk.pass_gap(context)) {
                     continue;
@@ -65,7 +65,7 @@ impl Scan<'_> {
             let mut shapes = BTreeSet::new();
             for row in rows.iter().copied().filter(is_asked) {
                 readings += 1;
-                if shapes.insert(chunk.shape(row)) {
+                if shapes.insert(chunk.payloads.shape(row)) {
                     payload.clear();
                     chunk.payload(row, &mut payload);
                     digests::remove(&mut payload, 0);

@@ -8,7 +8,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::encoding::chunk;
-use crate::encoding::slots::Slots;
+use crate::encoding::needed::Needed;
 use crate::query::batch::{Batch, Projection};
 use crate::query::merge::Merge;
 use crate::query::order::Order;
@@ -134,7 +134,7 @@ impl SeriesStore {
             let offsets = ExactTime::span(lowest.cast_signed()..from.cast_signed());
             let mut walk = Walk::new(member, Order::Offset, Order::Offset.keys(offsets));
             loop {
-                if let Some((chunk, rows)) = walk.peek(&mut context, &Slots::all)? {
+                if let Some((chunk, rows)) = walk.peek(&mut context, Needed::All)? {
                     if let Some(row) = rows.iter().find(|row| chunk.times[**row] >= time) {
                         from = from.min(chunk.stamps.offsets[*row]);
                         break;

@@ -16,7 +16,7 @@ use std::ops::Range;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, Row, Unstamped};
-use crate::encoding::slots::{Needed, Slots};
+use crate::encoding::needed::Needed;
 use crate::query::condition::TypeCheck;
 use crate::query::gaps::{GapBounds, SeriesGap};
 use crate::query::order::{END, Key, OFFSET_MAX, Order, successor};
@@ -258,7 +258,7 @@ impl<'m> Walk<'m> {
     }
 
     /// The next readings, as rows of a chunk. They stay the next until [`Walk::advance`]. All calls of one walk
-    /// must need the same slots. `None` at the end, and at a gap until [`Walk::pass_gap`].
+    /// must need the same values. `None` at the end, and at a gap until [`Walk::pass_gap`].
     pub fn peek(
         &mut self,
         context: &mut Context<'_>,
@@ -435,7 +435,7 @@ impl<'m> Walk<'m> {
         }
         self.tail_done += rows.len();
         self.open.push(Open {
-            chunk: Chunk::of_slots(&rows, estimated, needed),
+            chunk: Chunk::of_needed(&rows, estimated, needed),
             rows: (0..rows.len()).collect(),
             done: 0,
         });
@@ -638,7 +638,7 @@ pub(super) fn reach_in(view: &ReadView<'_>, member: &Member, is_snapshot: bool) 
 
 /// The lowest and the highest key of a chunk's readings.
 fn exact_bounds(order: Order, start: i64, bytes: &[u8]) -> Option<(Key, Key)> {
-    let chunk = Chunk::read_slots(start, bytes, &Slots::none)?;
+    let chunk = Chunk::read_needed(start, bytes, Needed::NONE)?;
     let keys = || (0..chunk.len()).map(|at| order.in_chunk(&chunk, at));
     keys().min().zip(keys().max())
 }

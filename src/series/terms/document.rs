@@ -140,6 +140,11 @@ pub(crate) fn split_as<'a>(payload: &'a [u8], skeleton: &[u8], slots: &mut Vec<S
     own == skeleton
 }
 
+/// The kinds of a skeleton's slots.
+pub(crate) fn slot_kinds(skeleton: &[u8]) -> impl Iterator<Item = u8> {
+    skeleton.iter().copied().filter(|byte| matches!(*byte, NUMBER | STRING | WORD | WHOLE))
+}
+
 /// Appends the payload of a skeleton. `write` appends the value of the slot with the given number.
 pub(crate) fn join(skeleton: &[u8], out: &mut Vec<u8>, mut write: impl FnMut(usize, &mut Vec<u8>)) {
     let mut slot = 0;

@@ -8,6 +8,7 @@
 //! path lead nowhere, its text is looked for as such a listed name.
 
 mod listed;
+mod names;
 pub(crate) mod spelling;
 
 use std::fmt;
@@ -402,7 +403,8 @@ impl Walk<'_> {
     }
 }
 
-fn string_end(text: &[u8], at: usize) -> usize {
+/// The position after the string that begins at `at`.
+pub(crate) fn string_end(text: &[u8], at: usize) -> usize {
     let mut at = at + 1;
     loop {
         match text.get(at) {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use gatewayd_base::random::Random;
 
 use super::*;
+use crate::terms::value::Field;
 
 fn row(time: i64, payload: &str) -> Row {
     Row {
@@ -84,7 +85,9 @@ fn any_readings_come_back_byte_for_byte() {
         let mut back = Vec::new();
         for packed in pack(&rows, estimated) {
             assert_eq!(summary(&packed.bytes), Some(packed.summary));
-            assert!(packed.bytes.len() <= BYTES_MAX || packed.summary.readings == 1);
+            assert!(
+                packed.bytes.len() <= capacity(&packed.bytes).bytes_max() || packed.summary.readings == 1
+            );
             let chunk = Chunk::read(packed.start, &packed.bytes).expect("it was just packed");
             assert_eq!(chunk.estimated, estimated);
             back.extend(chunk.rows());
@@ -120,10 +123,10 @@ fn bytes_with_a_right_checksum_that_are_no_chunk_are_survived() {
         let crc = crc32fast::hash(&bytes[HEAD..]).to_le_bytes();
         bytes[1..HEAD].copy_from_slice(&crc);
         if let Some(chunk) = Chunk::read(0, &bytes) {
-            let located = chunk.locate(&Path::parse("value").unwrap());
+            let located = chunk.payloads.locate(&Path::parse("value").unwrap());
             for at in 0..chunk.len() {
                 chunk.payload(at, &mut Vec::new());
-                chunk.field(at, &located, &Path::parse("value").unwrap());
+                chunk.payloads.field(at, &located, &Path::parse("value").unwrap());
             }
         }
     }
@@ -134,19 +137,19 @@ fn fields_are_read_from_columns_and_from_whole_documents() {
     let path = Path::parse("value").unwrap();
     let rows = [row(0, "{\"value\": 27.3, \"unit\": \"C\"}"), row(1, "{\"value\": \"x\"}"), row(2, "18.9")];
     let chunk = Chunk::of(&rows, None);
-    let located = chunk.locate(&path);
-    assert_eq!(chunk.field(0, &located, &path), Some(Field::Number(27.3)));
-    assert_eq!(chunk.field(1, &located, &path), Some(Field::Text("x".into())));
-    assert_eq!(chunk.field(2, &located, &path), None);
+    let located = chunk.payloads.locate(&path);
+    assert_eq!(chunk.payloads.field(0, &located, &path), Some(Field::Number(27.3)));
+    assert_eq!(chunk.payloads.field(1, &located, &path), Some(Field::Text("x".into())));
+    assert_eq!(chunk.payloads.field(2, &located, &path), None);
     let payload = Path::parse("payload").unwrap();
-    let located = chunk.locate(&payload);
-    assert_eq!(chunk.field(2, &located, &payload), Some(Field::Number(18.9)));
+    let located = chunk.payloads.locate(&payload);
+    assert_eq!(chunk.payloads.field(2, &located, &payload), Some(Field::Number(18.9)));
     let large = format!("{{\"value\": 5, \"many\": [{}0]}}", "0,".repeat(300));
     let chunk = Chunk::of(&[row(0, &large), row(1, "no json")], None);
-    let located = chunk.locate(&path);
-    assert_eq!(chunk.field(0, &located, &path), Some(Field::Number(5.0)));
-    let located = chunk.locate(&payload);
-    assert_eq!(chunk.field(1, &located, &payload), Some(Field::Text("no json".into())));
+    let located = chunk.payloads.locate(&path);
+    assert_eq!(chunk.payloads.field(0, &located, &path), Some(Field::Number(5.0)));
+    let located = chunk.payloads.locate(&payload);
+    assert_eq!(chunk.payloads.field(1, &located, &payload), Some(Field::Text("no json".into())));
 }
 
 /// Bytes a reading, without the page it lies in, of the kinds of streams that the note measured.

@@ -4,12 +4,12 @@ use std::cell::OnceCell;
 
 use gatewayd_base::message::record::Reader;
 
-use super::{Chunk, FRACTIONS, Head, IDENTITIES, REVISIONS, SKELETONS_MAX, Shape, head, verified};
-use crate::encoding::column::{Column, TEXT_BYTES_MAX, Texts};
+use super::{Chunk, FRACTIONS, Head, IDENTITIES, REVISIONS, head, verified};
+use crate::encoding::column::{TEXT_BYTES_MAX, Texts};
+use crate::encoding::fragments::Fragments;
 use crate::encoding::integers;
-use crate::encoding::slots::Needed;
+use crate::encoding::needed::Needed;
 use crate::encoding::stamps::{Stamps, Stored};
-use crate::terms::document::{NUMBER, SLOTS_MAX, STRING, WHOLE, WORD};
 
 /// A chunk whose stamps are not decoded yet.
 pub(crate) struct Unstamped<'b> {
@@ -32,33 +32,8 @@ impl<'b> Unstamped<'b> {
         let stored_times = reader;
         integers::skip(&mut reader, count)?;
         let mut text_bytes_left = TEXT_BYTES_MAX;
-        let mut shapes = Vec::new();
-        let skeletons = reader.integer()?;
-        if skeletons > SKELETONS_MAX as u64 + 1 {
-            return None;
-        }
-        for _ in 0..skeletons {
-            let skeleton = reader.bytes()?.to_vec();
-            shapes.push(Shape { skeleton, columns: Vec::new(), readings: 0 });
-        }
-        let numbers = if let [only] = &mut shapes[..] {
-            only.readings = count;
-            Vec::new()
-        } else {
-            integers::read(&mut reader, count)?
-        };
-        let mut positions = Vec::with_capacity(numbers.len());
-        for number in numbers {
-            let number = u16::try_from(number).ok()?;
-            let shape = shapes.get_mut(usize::from(number))?;
-            positions.push((number, u32::try_from(shape.readings).ok()?));
-            shape.readings += 1;
-        }
-        let ends_with_columns = flags & (IDENTITIES | FRACTIONS | REVISIONS) == 0;
-        for (number, shape) in (1..).zip(&mut shapes) {
-            let may_stop = ends_with_columns && number == skeletons;
-            shape.read_columns(&mut reader, needed, may_stop, &mut text_bytes_left)?;
-        }
+        let is_last = flags & (IDENTITIES | FRACTIONS | REVISIONS) == 0;
+        let payloads = Fragments::read(&mut reader, count, needed, is_last, &mut text_bytes_left)?;
         let identities = if flags & IDENTITIES != 0 {
             let kind = reader.byte()?;
             Some(Texts::read(&mut reader, kind, count, &mut text_bytes_left)?)
@@ -66,8 +41,7 @@ impl<'b> Unstamped<'b> {
             None
         };
         let estimated = summary.estimated;
-        let chunk =
-            Chunk { times: Vec::new(), stamps: Stamps::default(), estimated, shapes, positions, identities };
+        let chunk = Chunk { times: Vec::new(), stamps: Stamps::default(), estimated, payloads, identities };
         Some(Self { chunk, start, count, stored_times, times: OnceCell::new(), stamps, flags, reader })
     }
 
@@ -104,38 +78,5 @@ impl<'b> Unstamped<'b> {
             chunk.stamps.read_revisions(&mut reader)?;
         }
         reader.is_empty().then_some(chunk)
-    }
-}
-
-impl Shape {
-    /// With `may_stop`, nothing follows these columns, so the numbers after the last needed column are not even
-    /// stepped over.
-    fn read_columns(
-        &mut self,
-        reader: &mut Reader<'_>,
-        needed: Needed<'_>,
-        may_stop: bool,
-        text_bytes_left: &mut usize,
-    ) -> Option<()> {
-        let needed = needed(&self.skeleton);
-        let (mut slots, mut used_slots) = (0, 0);
-        for kind in self.skeleton.iter().filter(|byte| matches!(**byte, NUMBER | STRING | WORD | WHOLE)) {
-            if !may_stop || *kind != NUMBER || needed.contains(slots) {
-                used_slots = slots + 1;
-            }
-            slots += 1;
-        }
-
-        self.columns.reserve_exact(slots.min(SLOTS_MAX));
-        for slot in 0..used_slots {
-            let read = if needed.contains(slot) { Column::read } else { Column::skip };
-            self.columns.push(read(reader, self.readings, text_bytes_left)?);
-        }
-        if used_slots < slots {
-            // Each stored column takes at least a byte, which bounds the memory for a damaged skeleton.
-            std::mem::replace(reader, Reader::new(&[])).take(slots - used_slots)?;
-            self.columns.resize_with(slots, || Column::Skipped);
-        }
-        Some(())
     }
 }

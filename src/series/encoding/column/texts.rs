@@ -45,13 +45,17 @@ impl Texts {
         if dictionary.bytes.len() + 2 * texts.len() <= plain_bytes || known.len() <= 1 + texts.len() / 4 {
             return dictionary;
         }
-        let mut plain =
-            Self { references: Vec::new(), ends: Vec::new(), bytes: Vec::with_capacity(plain_bytes) };
-        for text in texts {
-            plain.bytes.extend_from_slice(text);
-            plain.ends.push(plain.bytes.len());
-        }
-        plain
+        Self::each(texts)
+    }
+
+    /// The column of these texts, without a dictionary.
+    pub fn each(texts: &[&[u8]]) -> Self {
+        let mut end = 0;
+        let ends = texts.iter().map(|text| {
+            end += text.len();
+            end
+        });
+        Self { references: Vec::new(), ends: ends.collect(), bytes: texts.concat() }
     }
 
     /// Bytes of the different texts.

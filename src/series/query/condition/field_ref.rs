@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::encoding::chunk::within;
+use crate::encoding::fragments::within;
 use crate::terms::captions::field_key;
 use crate::terms::document::Payload;
 use crate::terms::origin::Origin;

@@ -10,7 +10,7 @@
 use gatewayd_base::text::excerpt;
 
 use super::{Condition, Expression, Field, FieldRef, Mode, Node, Operand, Unknown, ValueType};
-use crate::encoding::chunk::within;
+use crate::encoding::fragments::within;
 use crate::terms::reading::Item;
 use crate::terms::value::is_placeholder;
 

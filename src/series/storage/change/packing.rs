@@ -13,7 +13,6 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_store::StoreError;
 
-use crate::encoding::capacity::Capacity;
 use crate::encoding::chunk::{self, Chunk, READINGS_MAX, Row, Summary};
 use crate::encoding::staged::{self, Dated, Encoder, Staged};
 use crate::encoding::table::Table;
@@ -350,8 +349,7 @@ impl<'s> Change<'s> {
             };
             let start = start_of(&key);
             let age = time.saturating_sub(start);
-            let capacity =
-                chunk::first_skeleton(&bytes).map_or(Capacity::PAGE, |(first, _)| Capacity::of(first));
+            let capacity = chunk::capacity(&bytes);
             let is_open = summary.readings < READINGS_MAX
                 && capacity.is_open(summary.readings, bytes.len())
                 && age < self.span_max(id);
@@ -373,7 +371,7 @@ impl<'s> Change<'s> {
             // Readings that compress well fill a chunk by their payloads, which its header does not show.
             if capacity.is_wide()
                 && !is_repacked
-                && chunk.payload_bytes_min() > capacity.payload_bytes_max() / 2
+                && chunk.payloads.payload_bytes_min() > capacity.payload_bytes_max() / 2
             {
                 break;
             }

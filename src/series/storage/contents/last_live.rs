@@ -9,7 +9,7 @@ use gatewayd_base::freshness::Freshness;
 use gatewayd_base::sort::CompactSort;
 
 use crate::encoding::chunk::Chunk;
-use crate::encoding::slots::Slots;
+use crate::encoding::needed::Needed;
 use crate::encoding::stamps::RANK_BITS;
 use crate::storage::file::database::SeriesFile;
 use crate::storage::records::keys;
@@ -97,7 +97,7 @@ impl Search {
             view.range_back(&keys::index(id, 0), &keys::index(id, u64::MAX), |key, value| {
                 let Some((offsets, key)) = keys::read_index(key, value) else { return true };
                 let read =
-                    || Chunk::read_slots(keys::read_chunk(&key)?.1, &view.get(&key).ok()??, &Slots::none);
+                    || Chunk::read_needed(keys::read_chunk(&key)?.1, &view.get(&key).ok()??, Needed::NONE);
                 if let Some(Chunk { times, stamps, .. }) =
                     (offsets.end > search.from_offset).then(read).flatten()
                 {

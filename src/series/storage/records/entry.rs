@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::encoding::chunk::{self, Chunk};
-use crate::encoding::slots::Slots;
+use crate::encoding::needed::Needed;
 use crate::terms::document::WHOLE;
 use crate::terms::path::Path;
 
@@ -50,20 +50,13 @@ impl Outline {
     pub fn of_chunk(first_ms: i64, bytes: &[u8]) -> Self {
         let last_ms = first_ms.saturating_add(chunk::peek(bytes).map_or(0, |summary| summary.span));
         let mut skeletons = Vec::new();
-        if let Some((skeleton, 1)) = chunk::summary(bytes).and_then(|_| chunk::first_skeleton(bytes)) {
+        if let Some(skeleton) = chunk::summary(bytes).and_then(|_| chunk::only_skeleton(bytes)) {
             skeletons.push(SkeletonSpan { skeleton: skeleton.into(), first_ms, last_ms });
-        } else if let Some(chunk) = Chunk::read_slots(first_ms, bytes, &Slots::none) {
-            for (row, time_ms) in chunk.times.iter().copied().enumerate() {
-                let skeleton = chunk.skeleton(row);
-                match skeletons.iter_mut().find(|known| *known.skeleton == *skeleton) {
-                    Some(known) => known.last_ms = time_ms,
-                    None => skeletons.push(SkeletonSpan {
-                        skeleton: skeleton.into(),
-                        first_ms: time_ms,
-                        last_ms: time_ms,
-                    }),
-                }
-            }
+        } else if let Some(chunk) = Chunk::read_needed(first_ms, bytes, Needed::NONE) {
+            chunk.payloads.each_outline(&mut |skeleton, rows| {
+                let (first_ms, last_ms) = (chunk.times[*rows.start()], chunk.times[*rows.end()]);
+                skeletons.push(SkeletonSpan { skeleton: skeleton.into(), first_ms, last_ms });
+            });
         } else {
             return Self::unknown(first_ms, last_ms);
         }

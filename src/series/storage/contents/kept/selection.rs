@@ -54,7 +54,7 @@ impl<'c> Selection<'c> {
         let mut depths = Vec::new();
         let mut payload = Vec::new();
         for (depth, at) in (0..chunk.times.len()).rev().enumerate() {
-            let shape = usize::from(chunk.shape(at));
+            let shape = usize::from(chunk.payloads.shape(at));
             depths.resize(depths.len().max(shape + 1), usize::MAX);
             if depth < depths[shape] {
                 payload.clear();
