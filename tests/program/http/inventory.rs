@@ -141,7 +141,10 @@ fn lists_keep_the_caller_s_rights() {
     }
     assert_eq!(column(&ask("bob", "GET", "topics/tree"), "topics_below"), json!([1, 1]));
     assert_eq!(ask("eve", "DELETE", "retained?topic=%23").status, 403);
-    assert_eq!(ask("bob", "DELETE", "retained?topic=%23").json(), json!({ "cleared": 1 }));
+    assert_eq!(ask("bob", "DELETE", "retained?topic=%23").json(), json!({ "cleared": 1, "denied": 1 }));
+    let refused = ask("bob", "DELETE", "retained?topic=%23");
+    assert!(refused.status == 403 && refused.body.contains("the right to publish"), "{}", refused.body);
+    assert_eq!(ask("bob", "DELETE", "retained?topic=secret").json(), json!({ "cleared": 0, "denied": 0 }));
 
     let users = ask("ann", "GET", "users");
     assert_eq!(column(&users, "role"), json!(["admin", "operator", "admin", "viewer"]));
