@@ -75,6 +75,8 @@ documents! {
     pub struct Cleared {
         /// Retained messages deleted.
         pub cleared: u64,
+        /// Matching messages that stay, because the access rules let the caller read their topics but not publish to them.
+        pub denied: u64,
     }
 
     /// The traffic through the whole gateway.

@@ -1,8 +1,34 @@
 """The console's actions on queues, clients and messages, and its login."""
 
+import pytest
 from helpers.actions import run_table, with_roles
+from helpers.clients import Mqtt
 
 
+@pytest.mark.timeout(600)
 def test_the_console_says_what_the_gateway_did(gateway):
-    with_roles(gateway).set("queue.work", declare=True).set("queue.other", declare=True).start()
-    run_table(gateway, "page_broker_actions.cjs")
+    with_roles(gateway, paul="secret", lena="secret").set("auth", lockout_failures=2, lockout_for="7m")
+    gateway.set("ingest.readings", time="at")
+    everything = "topic #, queue *, exchange *"
+    gateway.rules(
+        ada=everything,
+        otto="topic lamp/#, topic read locked/#, topic jobs/#, queue *, exchange *",
+        vera=everything,
+        paul=everything,
+    )
+    gateway.set("queue.other", declare=True).set("queue.small", messages_max=5)
+    for queue in ["work", "small", "long"]:
+        gateway.set(f"[queue.{queue}.bind]", exchange="amq.topic", key=f"jobs.{queue}")
+    # Nobody listens there, so the spool stays.
+    gateway.set("uplink.cloud", url=f"amqp://{gateway.address('amqps')}", source=["up/#"]).start()
+    sender = Mqtt("ada", "secret")
+    for topic in ["jobs/small", "jobs/long"] * 30 + ["up/a"]:
+        assert sender.publish(topic, b"job")
+    gateway.stop().start()
+
+    run_table(
+        gateway,
+        "page_broker_actions.cjs",
+        operators=lambda *users: gateway.set("auth", operators=list(users)).reload(),
+        limit=lambda connections: gateway.set("limits", connections_max=connections).write(),
+    )

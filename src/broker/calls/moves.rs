@@ -117,6 +117,14 @@ pub struct QueueMove {
     report: MoveReport,
 }
 
+impl Broker {
+    /// Whether the queue of this name can be the source or the target of a move.
+    #[must_use]
+    pub fn is_movable(&self, name: &str) -> bool {
+        ordinary_queue(self, name).is_ok()
+    }
+}
+
 impl QueueMove {
     /// Begins to move at most `limit` of the messages that are ready in the queue `name` now: into the queue `to`, or
     /// else each into the queue in which it died last.

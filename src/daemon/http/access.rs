@@ -18,10 +18,13 @@ use crate::guard::socket_pool::{Phase, SlotPermit};
 use crate::guard::tokens::TokenId;
 use crate::socket::active_listener::ActiveListener;
 use gatewayd_auth::{Challenge, Login, Role, is_local_peer};
+use gatewayd_base::units::show_duration;
 use gatewayd_codec::websocket::Site;
 use gatewayd_config::{Auth, DefaultRole, Listener, LoopbackAdmin};
 use gatewayd_gateway::{LoginCheck, Refusal, RefusalKind, RefusedClient};
 use gatewayd_http::routes::{Operation, Route};
+
+const WRONG_LOGIN: &str = "the user name or the password is wrong";
 
 /// Every request logs in, so the log records a user's login only after a pause of this length.
 const LOGIN_LOG_PAUSE: Duration = Duration::from_mins(10);
@@ -252,7 +255,7 @@ async fn check_password(
             if is_genuine {
                 return Ok(());
             }
-            "the user name or the password is wrong"
+            WRONG_LOGIN
         }
     };
     client.slot.set_phase(Phase::Unauthenticated);
@@ -260,7 +263,17 @@ async fn check_password(
     core.gateway_mut().login_refused(core.now(), login);
     let delay = core.gateway().failed_delay();
     tokio::time::sleep(delay).await;
-    Err(ApiError::Unauthorized)
+    Err(wrong_login(&core.guard().auth()))
+}
+
+fn wrong_login(auth: &Auth) -> ApiError {
+    ApiError::WrongLogin(match auth.lockout_failures {
+        0 => WRONG_LOGIN.to_owned(),
+        failures => format!(
+            "{WRONG_LOGIN}, or the user is locked out: after {failures} wrong passwords, even the right one can be refused for {}",
+            show_duration(auth.lockout_for)
+        ),
+    })
 }
 
 fn log_login(core: &Core, client: &HttpClient, user: &str) {

@@ -14,6 +14,8 @@ pub(super) enum ApiError {
     BadRequest(String),
     /// The request has no valid login. The answer does not say what is wrong with it.
     Unauthorized,
+    /// Its password is wrong, or its user is unknown or locked out. The text is the same for all three.
+    WrongLogin(String),
     Forbidden(String),
     NotFound(String),
     RequestTimeout(String),
@@ -47,7 +49,7 @@ impl ApiError {
     pub const fn status(&self) -> u16 {
         match self {
             Self::BadRequest(_) | Self::Doubt(_) => 400,
-            Self::Unauthorized => 401,
+            Self::Unauthorized | Self::WrongLogin(_) => 401,
             Self::Forbidden(_) => 403,
             Self::NotFound(_) => 404,
             Self::RequestTimeout(_) => 408,
@@ -72,6 +74,7 @@ impl ApiError {
             Self::Doubt(doubt) => doubt.to_string(),
             Self::Unauthorized => "a user name and password are needed".to_owned(),
             Self::BadRequest(why)
+            | Self::WrongLogin(why)
             | Self::Forbidden(why)
             | Self::NotFound(why)
             | Self::RequestTimeout(why)

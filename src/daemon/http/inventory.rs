@@ -10,12 +10,12 @@ use super::error::ApiError;
 use super::lists::refresh_rates;
 use super::response::ok;
 use super::state::HttpState;
-use super::workers::{once_kept, unbind};
+use super::workers::{once_kept, unbind, until_kept};
 use crate::core::Core;
 use crate::log::recent;
 use gatewayd_auth::Resource;
 use gatewayd_base::sort::CollectTree;
-use gatewayd_documents::{Cleared, SessionRemoved};
+use gatewayd_documents::SessionRemoved;
 use gatewayd_gateway::{Listing, unstored_topics};
 use gatewayd_http::Response;
 use gatewayd_http::routes::{Call, InventoryOperation, PAGE_ROWS_MAX};
@@ -82,8 +82,14 @@ pub(super) async fn answer(
         }
         InventoryOperation::ClearRetained => {
             let listing = Listing::clear_retained(topic.unwrap_or_default(), caller.inspector());
-            let (cleared, ticket) = complete(core, listing.map_err(ApiError::BadRequest)?).await;
-            once_kept(core, ticket, Cleared { cleared }).await?
+            let (counts, ticket) = complete(core, listing.map_err(ApiError::BadRequest)?).await;
+            until_kept(core, ticket).await?;
+            if counts.cleared == 0 && counts.denied > 0 {
+                return Err(ApiError::forbidden(
+                    "nothing was deleted: that needs the right to publish to the topic, which the access rules do not give you",
+                ));
+            }
+            ok(&counts)
         }
         InventoryOperation::Exchanges => Response::page(&core.gateway().view().exchanges(&selection)),
         InventoryOperation::Bindings => {

@@ -14,7 +14,13 @@ class Outcome {
   /** @param {Tone} tone @param {string} text */
   constructor(tone, text) {
     this.tone = tone;
-    this.text = text;
+    this.text = text.replaceAll(/`(gatewayd [^`]*)`/gu, "$1");
+  }
+
+  /** @param {HTMLElement} [place] */
+  show(place) {
+    if (place) [place.className, place.textContent] = [this.tone, this.text];
+    else notify(this.text, this.tone);
   }
 }
 
@@ -49,10 +55,6 @@ export async function attempt(action, place) {
   } catch (error) {
     outcome = new Outcome("bad", reason(error));
   }
-  if (outcome instanceof Outcome) {
-    const text = outcome.text.replaceAll(/`(gatewayd [^`]*)`/gu, "$1");
-    if (place) [place.className, place.textContent] = [outcome.tone, text];
-    else notify(text, outcome.tone);
-  }
+  if (outcome instanceof Outcome) outcome.show(place);
   refresh();
 }

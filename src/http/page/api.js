@@ -2,6 +2,7 @@
 
 import { button, save } from "./dom.js";
 import { SECOND } from "./format.js";
+import { slowly } from "./refresh.js";
 
 /** @typedef {Record<string, string | number | boolean>} Query */
 
@@ -13,7 +14,7 @@ const ROWS_MAX = 1000;
 
 /** @type {Api.Caller} */
 let caller = { user: null, role: null };
-let knowsCaller = false;
+let knowsLogin = false;
 
 /** @type {Record<string, {properties: Record<string, {description: string}>}>} */
 let schemas = {};
@@ -61,7 +62,7 @@ export class NoAnswer extends Error {
 }
 
 /** Browsers word a failed connection for programmers, and each in its own way. @param {string} [method] @returns {(error: Error) => never} */
-const unanswered = method => error => {
+export const unanswered = method => error => {
   throw ["TypeError", "TimeoutError"].includes(error.name) ? new NoAnswer(method) : error;
 };
 
@@ -112,20 +113,23 @@ export async function allRows(path, query) {
   return all;
 }
 
-/** Saves an answer as a file. A plain link would not carry the token. @param {string} address @param {string} name */
+/** Saves an answer as a file, and returns its size. A plain link would not carry the token. @param {string} address @param {string} name */
 export async function download(address, name) {
   const answer = await answerTo(new URL(address, location.origin + location.pathname), { signal: null });
-  save(await answer.blob(), name);
+  const content = await answer.blob().catch(error => {
+    throw new Error(`The transfer of ${name} broke off, so nothing was saved. Try again.`, { cause: error });
+  });
+  save(content, name);
+  return content.size;
 }
 
-/** Asks for the status, and who the user is unless that is known. @returns {Promise<Api.Status>} */
+/** Asks for the status, and now and then for the user's role, which a reload may change. @returns {Promise<Api.Status>} */
 export async function loadStatus() {
-  if (knowsCaller) return get(["status"]);
   // This finds out whether a login is needed, and leaves the header Authorization to a proxy that has passwords of its own.
-  if (token() === null) await send("POST", ["login"]).catch(error => needsLogin(error) && Promise.reject(error));
-  const [user, state] = await Promise.all([get(["caller"]), get(["status"])]);
+  if (!knowsLogin && token() === null) await send("POST", ["login"]).catch(error => needsLogin(error) && Promise.reject(error));
+  const [user, state] = await Promise.all([slowly("caller", () => get(["caller"])), get(["status"])]);
   caller = user;
-  knowsCaller = true;
+  knowsLogin = true;
   return state;
 }
 
@@ -136,7 +140,7 @@ export async function loadSchemas() {
 
 /** Makes `loadStatus` and `loadSchemas` ask for all again. */
 export function forgetCallerAndSchemas() {
-  knowsCaller = false;
+  knowsLogin = false;
   schemas = {};
 }
 
@@ -149,10 +153,15 @@ export const meaning = (schema, member) => schemas[schema]?.properties[member]?.
 export const hasRole = role => ROLES.indexOf(caller.role ?? "") >= ROLES.indexOf(role);
 
 /**
- * A button that needs a role. The gateway checks the role itself; this only tells the user beforehand.
- * @param {"operator" | "admin"} role @param {string} verb @param {string} object @param {() => unknown} action
+ * Greys out a button unless the user has the role. The gateway checks the role itself; this only tells the user beforehand.
+ * @param {"operator" | "admin"} role @param {HTMLButtonElement} control
  */
-export function roleButton(role, verb, object, action) {
-  const refusal = hasRole(role) ? null : { disabled: "", title: `Needs the role ${role}` };
-  return button({ "aria-label": `${verb} ${object}`, ...refusal }, action, verb);
+export function needingRole(role, control) {
+  control.disabled = !hasRole(role);
+  if (control.disabled) control.title = `Needs the role ${role}`;
+  else control.removeAttribute("title");
+  return control;
 }
+
+/** @param {"operator" | "admin"} role @param {string} verb @param {string} object @param {() => unknown} action */
+export const roleButton = (role, verb, object, action) => needingRole(role, button({ "aria-label": `${verb} ${object}` }, action, verb));

@@ -2,7 +2,6 @@
 
 import { attempt, notify } from "./action.js";
 import { MINUTE, shortened } from "./format.js";
-import { refresh } from "./refresh.js";
 
 /** @typedef {Node | string | null} Child */
 /** @typedef {"good" | "warn" | "bad"} Tone */

@@ -36,7 +36,7 @@ const sessionTable = new PagedTable("session-list", "Session", [sessionState, se
   countColumn("subscriptions", "subscriptions"),
   countColumn("ready", "ready"),
   durationColumn("oldest", "oldest_ms"),
-  countColumn("dropped", "dropped"),
+  countColumn("dropped since the start", "dropped"),
   { label: "expires in", member: "expires_in_s", kind: "number", format: seconds },
   { label: "", member: "client_identifier", kind: "number", format: name => roleButton("operator", "Remove", name, () => removeSession(name)) },
 ]);
@@ -92,7 +92,7 @@ const queueTable = new PagedTable("queue-list", "Queue", [queueKind, queueOrder]
   durationColumn("oldest", "oldest_ms"),
   { label: "fill", member: "fill_percent", kind: "number", format: fillBar },
   { label: "full in", member: "full_in_s", kind: "number", format: seconds },
-  countColumn("dropped", "dropped"),
+  countColumn("lost", "lost"),
 ]);
 
 /** @param {Api.Status} state */

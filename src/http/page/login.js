@@ -1,8 +1,12 @@
 // The login form and the logout.
 
 import { attempt, reason } from "./action.js";
-import { download, needsLogin, request, send, setToken, shareLogin, token } from "./api.js";
+import { download, needsLogin, NoAnswer, request, send, setToken, shareLogin, token } from "./api.js";
 import { byId, onSubmit, typedById } from "./dom.js";
+import { stopFollowing } from "./messages.js";
+
+/** A logout has failed, so the page still holds what the last user saw. */
+let isLeftOver = false;
 
 export const awaitsLogin = () => !byId("login").hidden;
 
@@ -25,17 +29,32 @@ export function askForLogin() {
 /** @param {Record<string, string>} fields */
 async function logIn({ user, password }) {
   const credentials = btoa(String.fromCodePoint(...new TextEncoder().encode(`${user}:${password}`)));
-  byId("login-failure").textContent = "";
+  const answer = await request(["login"], {}, { method: "POST", headers: { Authorization: `Basic ${credentials}` } }).catch(error => {
+    // A login whose answer is lost has no effect.
+    throw error instanceof NoAnswer ? new NoAnswer() : error;
+  });
+  /** @type {Api.Login} */
+  const login = await answer.json();
+  setToken(login.token ?? "");
+  if (isLeftOver) return location.reload();
+  typedById("credentials", HTMLFormElement).reset();
+  showForm(false);
+}
+
+async function logOut() {
   try {
-    const answer = await request(["login"], {}, { method: "POST", headers: { Authorization: `Basic ${credentials}` } });
-    /** @type {Api.Login} */
-    const login = await answer.json();
-    setToken(login.token ?? "");
-    typedById("credentials", HTMLFormElement).reset();
-    showForm(false);
+    await send("POST", ["logout"]);
   } catch (error) {
-    byId("login-failure").textContent = needsLogin(error) ? "The user or the password is wrong." : reason(error);
+    if (!needsLogin(error)) {
+      // The browser forgets the token all the same. Loading the page anew has to wait until the gateway answers.
+      isLeftOver = true;
+      setToken("");
+      stopFollowing();
+      askForLogin();
+      throw new Error(`This browser has forgotten the login, but it may still be valid until it expires. ${reason(error)}`, { cause: error });
+    }
   }
+  askForLogin();
 }
 
 /** Begins with the login of another tab, if there is one. A wall display has no part in that. */
@@ -44,9 +63,8 @@ export function resumeLogin() {
   showForm(false);
 }
 
-onSubmit("credentials", logIn);
-// The tab forgets its token even if the gateway cannot be reached.
-byId("logout").onclick = () => attempt(() => send("POST", ["logout"]).finally(askForLogin));
+onSubmit("credentials", logIn, byId("login-failure"));
+byId("logout").onclick = () => attempt(logOut, byId("login-failure"));
 for (const link of document.querySelectorAll("footer a")) {
   link.addEventListener("click", event => {
     if (token() === null) return;

@@ -1,7 +1,7 @@
 // The view that publishes a message and follows topics.
 
-import { attempt, notify } from "./action.js";
-import { request } from "./api.js";
+import { attempt, done, warned } from "./action.js";
+import { request, send } from "./api.js";
 import { byId, onSubmit, typedById } from "./dom.js";
 import { counted, exactTime, SECOND } from "./format.js";
 import { countColumn, flagColumn, payloadColumn, Table, topicColumn } from "./table.js";
@@ -53,7 +53,7 @@ async function readFollowed(signal) {
     } else if (performance.now() - since >= IDLE_MS) {
       [reader, rest] = [await open(), ""];
     } else {
-      throw new Error("The gateway ended the stream.");
+      throw new Error("Following has stopped: the gateway has ended it, or the connection broke.");
     }
   }
 }
@@ -87,8 +87,10 @@ export function enterMessages(address) {
 
 /** @param {Record<string, string>} fields */
 async function publish({ topic, qos, payload, retain }) {
-  await request(["publish"], { topic, qos, retain: Boolean(retain) }, { method: "POST", body: payload });
-  notify(`Published to ${topic}.`);
+  /** @type {Api.Published} */
+  const { received } = await send("POST", ["publish"], { topic, qos, retain: Boolean(retain) }, { body: payload });
+  if (retain) return done(`Published to ${topic}${payload ? ", and retained" : ". An empty message clears the retained one"}.`);
+  return received === false ? warned(`Published to ${topic}, but no subscriber, queue, collection or uplink takes this topic.`) : done(`Published to ${topic}.`);
 }
 
 onSubmit("publish", publish);

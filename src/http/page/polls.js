@@ -60,6 +60,8 @@ const fieldTable = new Table("poll-test", "PollTestField", [
 ]);
 
 let openedName = "";
+/** Counts the tests, so that a late answer does not stand under the heading of another. */
+let tests = 0;
 
 /** @param {Api.PollStatus["failures"]} failures */
 function failuresByKind(failures) {
@@ -70,12 +72,14 @@ function failuresByKind(failures) {
 /** @param {string} name */
 function openPoll(name) {
   openedName = name;
+  tests++;
   byId("poll-test").hidden = true;
   pollDetails.open(`poll ${name}`);
 }
 
 /** @param {string} name @param {number} unit @param {string | null} host */
 async function test(name, unit, host) {
+  const number = ++tests;
   byId("poll-test").hidden = false;
   byId("poll-tested").textContent = `Test of ${unitName(unit, host)}`;
   fieldTable.show([], "Testing…");
@@ -84,7 +88,7 @@ async function test(name, unit, host) {
   const { fields, error } = await send("POST", ["polls", name, "test"], host ? { unit, host } : { unit })
     // The refusal of a failed test lists the fields too.
     .catch(refusal => (refusal instanceof Refusal && refusal.body.fields ? refusal.body : { fields: [], error: reason(refusal) }));
-  if (name === openedName) fieldTable.show(fields, error ?? "");
+  if (number === tests) fieldTable.show(fields, error ?? "");
 }
 
 /** @returns {Promise<void>} */

@@ -77,17 +77,19 @@ const peekTable = new Table("peeked", "QueuedMessage", [
   momentColumn("received", "received_at_ms"),
   { label: "dead letter", member: "reason", kind: "word", format: (why, { original_queue: queue }) => why && stacked(why, `in ${shortened(queue ?? "", 40)}`) },
   { label: "properties, headers", member: "properties", kind: "text", format: (properties, { headers }) => stacked(pairs(properties), pairs(headers)) },
-  { label: "", member: "sequence", kind: "word", format: (sequence, message) => (sequence && !message.in_flight && moveButton(`message ${sequence}`, sequence)) || null },
+  { label: "", member: "sequence", kind: "word", format: (sequence, message) => (sequence && !message.in_flight && isMovable ? moveButton(`message ${sequence}`, message) : null) },
 ]);
 
 /** @type {Subject} */
 let subject = { kind: "queue", name: "" };
+let isMovable = false;
 
 /** @param {URLSearchParams} address */
 export function enterQueue(address) {
   const kind = ["queue", "stream", "session", "collection", "client"].find(one => one === address.get("kind")) ?? "";
   subject = { kind, name: address.get("name") ?? "", peer: address.get("peer") ?? undefined };
   byId("peeked").hidden = true;
+  byId("queue-actions").replaceChildren();
   queueChart.show([], queueChart.span);
   subscriptionTable.reset();
   bindingTable.reset();
@@ -144,7 +146,8 @@ function queueFigures(queue) {
     figure("consumers", "consumers", count),
     figure("last acknowledgement", "last_acknowledged_at_ms", time => (time === null ? "none since the start" : localTime(time))),
     figure("when full", "overflow", words),
-    figure("dropped", "dropped", count),
+    figure("lost", "lost", count),
+    figure("dropped since the start", "dropped", count),
   ];
 }
 
@@ -153,6 +156,9 @@ function disconnectFigures(disconnect) {
   const figure = figuresOf("Disconnect", disconnect);
   return [figure("why", "why", String), figure("when", "ended_at_ms", localTime), figure("after", "lasted_ms", duration), figure("address", "peer", String)];
 }
+
+/** @param {Subject} wanted */
+const queueOf = ({ kind, name }) => findRow(["queues"], { search: name, order: "name", kind: kind || "messages" }, (/** @type {Api.Queue} */ one) => one.name === name);
 
 /** Asks for all parts of a subject. Any of them may be gone. @param {Subject} wanted */
 async function partsOf({ kind, name, peer }) {
@@ -163,31 +169,39 @@ async function partsOf({ kind, name, peer }) {
   const [client, session, queue, disconnects] = await Promise.all([
     isClient ? findRow(["clients"], search, isItsClient) : undefined,
     kind === "session" ? findRow(["sessions"], search, (/** @type {Api.Session} */ one) => one.client_identifier === name) : undefined,
-    kind === "client" ? undefined : findRow(["queues"], { ...search, kind: kind || "messages" }, (/** @type {Api.Queue} */ one) => one.name === name),
+    kind === "client" ? undefined : queueOf({ kind, name }),
     /** @type {Promise<Api.Disconnect[]> | []} */ (isClient && name ? get(["disconnects"], { client: name }) : []),
   ]);
   return { client, session, queue, disconnect: disconnects.at(0) };
 }
 
 /** @param {Subject} wanted */
-async function peek({ kind, name }) {
-  const answer = await request(["queues", name, "messages"], { kind, limit: PEEKED_MAX });
+async function peek(wanted) {
+  const [answer, queue] = await Promise.all([request(["queues", wanted.name, "messages"], { kind: wanted.kind, limit: PEEKED_MAX }), queueOf(wanted)]);
   /** @type {Api.QueuedMessage[]} */
   const messages = await answer.json();
+  if (wanted !== subject) return;
   const hidden = Number(answer.headers.get("X-Hidden-Count"));
-  const note = hidden > 0 ? `The access rules hide ${count(hidden)} of the oldest ${count(messages.length + hidden)} from you.` : "";
+  const [peeked, all] = [messages.length + hidden, queue ? queue.ready + queue.in_flight : 0];
+  const note = [
+    peeked === PEEKED_MAX && all > peeked && `These are the oldest ${peeked} of ${count(all)} messages.`,
+    hidden > 0 && `The access rules hide ${count(hidden)} of the oldest ${peeked} from you.`,
+  ].filter(Boolean).join(" ");
   peekTable.show(messages, note || "No messages to show.");
   byId("peeked-note").textContent = messages.length > 0 ? note : "";
   byId("peeked").hidden = false;
   byId("peeked").scrollIntoView({ block: "nearest" });
 }
 
-/** Only a queue's messages can be moved. @param {string} object @param {number} [sequence] */
-function moveButton(object, sequence) {
-  const shown = subject;
-  // A move that fails may have moved some.
-  const action = () => move(shown.name, sequence).finally(() => byId("peeked").hidden || peek(shown));
-  return shown.kind === "queue" ? roleButton("operator", "Move", object, action) : undefined;
+/** After a change, the peeked messages are shown as they are now, or not at all. */
+function peekAgain() {
+  if (!byId("peeked").hidden) peek(subject).catch(() => (byId("peeked").hidden = true));
+}
+
+/** @param {string} object @param {Api.QueuedMessage | null} message */
+function moveButton(object, message) {
+  const { name } = subject;
+  return roleButton("operator", "Move", object, () => move(name, message, peekAgain));
 }
 
 /** @param {Subject} wanted */
@@ -235,15 +249,12 @@ export async function showQueue(state) {
     return showQueue(state);
   }
 
-  const purgeShown = async () => {
-    await purge(kind, name);
-    if (!byId("peeked").hidden) await peek(shown);
-  };
+  isMovable = queue?.movable ?? false;
   const isSpool = kind === "queue" && spoolOwner(name) !== undefined;
   update(byId("queue-actions"), [
     queue && roleButton("operator", "Peek", name, () => peek(shown)),
-    queue && moveButton(name),
-    queue && !isSpool && roleButton("operator", "Purge", name, purgeShown),
+    isMovable && moveButton(name, null),
+    queue && !isSpool && roleButton("operator", "Purge", name, () => purge(kind, name, peekAgain)),
     session && roleButton("operator", "Remove session", name, () => removeSession(name)),
     client && roleButton("operator", "Kick", name || client.peer, () => kick(client)),
   ].flatMap(action => action || []));

@@ -1,9 +1,9 @@
 // The topic tree, the list of retained messages, and the details of one topic.
 
-import { done } from "./action.js";
-import { get, roleButton, send } from "./api.js";
+import { done, warned } from "./action.js";
+import { get, needingRole, roleButton, send } from "./api.js";
 import { Details } from "./details.js";
-import { button, byId, dim, element, onSubmit, opener, payloadText, pill, topicText, update } from "./dom.js";
+import { button, byId, dim, element, onSubmit, opener, payloadText, pill, topicText, typedById, update } from "./dom.js";
 import { bytes, count, counted, localTime, NONE, seconds, shortened, total } from "./format.js";
 import { addressOf } from "./links.js";
 import { ask } from "./question.js";
@@ -108,7 +108,10 @@ const retainedTable = new PagedTable("retained-list", "RetainedMessage", [], [
   { label: "", member: "topic", kind: "number", format: topic => roleButton("operator", "Clear", topic, () => clearRetained(topic)) },
 ]);
 
-export const showRetained = () => retainedTable.load(["retained"], {}, "No message is retained.");
+export function showRetained() {
+  needingRole("operator", typedById("clear-matching", HTMLButtonElement));
+  return retainedTable.load(["retained"], {}, "No message is retained.");
+}
 
 /** @param {string} filter */
 async function clearRetained(filter) {
@@ -116,8 +119,10 @@ async function clearRetained(filter) {
   if (matching === 0) throw new Error(`No retained message matches ${filter}.`);
   ask(`Delete ${counted(matching, "retained message")} of ${filter}? This cannot be undone.`, ["Clear"], async () => {
     /** @type {Api.Cleared} */
-    const { cleared } = await send("DELETE", ["retained"], { topic: filter });
-    return done(`Cleared ${counted(cleared, "retained message")}.`);
+    const { cleared, denied } = await send("DELETE", ["retained"], { topic: filter });
+    const outcome = `Cleared ${counted(cleared, "retained message")}`;
+    if (denied > 0) return warned(`${outcome}, and left ${count(denied)}: the access rules do not give you the right to publish there.`);
+    return cleared > 0 ? done(`${outcome}.`) : warned("Nothing was cleared. No retained message matches any more.");
   });
 }
 

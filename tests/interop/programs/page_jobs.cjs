@@ -190,7 +190,7 @@ exports.exchanges = async page => {
   await inspect(page, "exchanges");
   await press(page, `Open exchange orders ${MARKUP}`);
   await press(page, `Open queue jobs ${MARKUP}`, "#exchange");
-  await see(page, "#its-queue", /ready0.*dropped[1-9]/);
+  await see(page, "#its-queue", /ready0.*lost[1-9].*dropped since the start[1-9]/);
   await go(page, "Delivery", "Bindings");
   await see(page, "#binding-list tbody", `orders ${MARKUP}jobs ${MARKUP}urgent.`);
   await inspect(page, "bindings");

@@ -9,6 +9,7 @@ pub(crate) mod sessions;
 pub(crate) mod trace;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
@@ -51,10 +52,16 @@ impl View<'_> {
 
     pub(super) fn queue_documents(&self, now: Now) -> impl Fn(&QueueStatus) -> documents::Queue {
         let dropping = self.dropping_queues(now);
+        let mut lost = BTreeMap::<&str, u64>::new();
+        for loss in self.broker.graded_losses() {
+            *lost.entry(&loss.receipt.queue).or_default() += loss.receipt.unacknowledged - loss.owed;
+        }
         move |queue| {
             let rates = self.insight.samples.activity.of_queue(queue);
             let mut document = queue_document(queue, rates, dropping.contains(&*queue.name), now);
+            document.lost = lost.get(&*queue.name).copied().unwrap_or(0);
             if queue.kind == QueueKind::Named {
+                document.movable = self.broker.is_movable(&queue.name);
                 document.keeps_transient = self.broker.keeps_transient(&queue.name).then_some(true);
                 document.memory_only_bytes =
                     Some(self.broker.memory_only_bytes(&queue.name)).filter(|bytes| *bytes > 0);
