@@ -129,6 +129,9 @@ documents! {
         pub until_ms: i64,
         /// The series that it covers now.
         pub series: usize,
+        /// What alarms call the series. Left out if the topic has wildcards.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub name: Option<String> as private,
         /// Why they are muted. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub note: Option<String> as private,

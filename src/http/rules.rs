@@ -95,7 +95,16 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[POINT, TOPICS, TAGS, EXACT, BY, NOTE],
+        parameters: &[
+            POINT,
+            TOPICS,
+            TAGS,
+            EXACT,
+            text("time_ms", "Only an alarm that still has this time_ms, and not one that has begun since")
+                .of(Kind::Integer { min: 0, max: i64::MAX.cast_unsigned() }),
+            BY,
+            NOTE,
+        ],
         errors: &[BAD_PARAMETER, NOT_FOUND, NO_ALARMS, FLASH],
         ..control::<AlarmsAcknowledged>(
             RuleOperation::Acknowledge,
@@ -125,7 +134,14 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[POINT, TOPICS, TAGS, EXACT],
+        parameters: &[
+            POINT,
+            TOPICS,
+            TAGS,
+            EXACT,
+            text("alone", "Only the mute with this very topic and these tags, and none that they include")
+                .of(Kind::Flag),
+        ],
         errors: &[BAD_PARAMETER, NOT_FOUND, NO_ALARMS, FLASH],
         ..control::<Unmuted>(
             RuleOperation::Unmute,

@@ -12,8 +12,8 @@ use gatewayd_documents as documents;
 use gatewayd_series::captions::{has_tag, is_granted};
 use gatewayd_series::{Allowed, Origin};
 
-use crate::alarm::{Alarms, FIELD_TAG, Mute, Mutes};
-use crate::plan::millis;
+use crate::alarm::{Alarms, FIELD_TAG, Mute, Mutes, name_of};
+use crate::plan::{Plan, millis};
 use crate::rule::{Machine, Rule, Surroundings};
 use crate::step::Step;
 use crate::turn::Turn;
@@ -24,11 +24,13 @@ use crate::{Rules, history};
 pub struct Actor<'a> {
     pub name: &'a str,
     pub note: Option<&'a str>,
+    /// The time of the change that they have seen. An alarm that has changed since is not acknowledged.
+    pub seen_ms: Option<i64>,
 }
 
 impl<'a> From<&'a str> for Actor<'a> {
     fn from(name: &'a str) -> Self {
-        Self { name, note: None }
+        Self { name, note: None, seen_ms: None }
     }
 }
 
@@ -134,8 +136,11 @@ impl Rules {
     ) -> Result<usize, ActionRefused> {
         let by = by.into();
         self.act_on_alarms(now, broker, name, |alarms, step| {
-            let indexes =
-                alarms.table.select(|origin, watch| watch.is_open() && series.takes_within(allowed, origin));
+            let indexes = alarms.table.select(|origin, watch| {
+                watch.is_open()
+                    && series.takes_within(allowed, origin)
+                    && by.seen_ms.is_none_or(|seen_ms| seen_ms == watch.changed_ms())
+            });
             indexes.into_iter().map(|index| usize::from(alarms.acknowledge(step, index, by))).sum::<usize>()
         })
         .map(|counts| counts.iter().sum())
@@ -170,7 +175,7 @@ impl Rules {
                 is_estimated: !step.moment.is_trusted,
                 until_listened_ms: step.moment.listened_ms.saturating_add(millis(length)),
             };
-            let document = mute_document(name, alarms, &mute);
+            let document = mute_document(step.plan, alarms, &mute);
             let is_added = alarms.mutes.add(mute);
             for index in
                 alarms.table.select(|origin, watch| is_added && watch.is_open() && series.takes(origin))
@@ -184,17 +189,20 @@ impl Rules {
         parts.and_then(|parts| merged(parts).pop()).ok_or(ActionRefused::TooManyMutes)
     }
 
-    /// Ends the mutes that `series` includes, and returns their number.
+    /// Ends the mutes that `series` includes, or with `is_alone` only its own. Returns their number.
     pub fn unmute(
         &mut self,
         now: Now,
         broker: &mut Broker,
         name: &str,
         series: &SeriesFilter,
+        is_alone: bool,
     ) -> Result<usize, ActionRefused> {
         self.act_on_alarms(now, broker, name, |alarms, step| {
             alarms.begin_review(step.plan);
-            alarms.mutes.remove(|mute| series.includes(&mute.series))
+            alarms
+                .mutes
+                .remove(|mute| if is_alone { *series == mute.series } else { series.includes(&mute.series) })
         })
         .map(|counts| counts.into_iter().max().unwrap_or(0))
     }
@@ -206,7 +214,7 @@ impl Rules {
         for (_, rule) in self.rules() {
             let Machine::Alarms(alarms) = &rule.machine else { continue };
             let visible = alarms.mutes.iter().filter(|mute| mute.series.is_within(allowed, alarms));
-            all.extend(visible.map(|mute| mute_document(&rule.plan.name, alarms, mute)));
+            all.extend(visible.map(|mute| mute_document(&rule.plan, alarms, mute)));
         }
         all.compact_sort_by_key(|mute| mute.until_ms);
         merged(all)
@@ -255,7 +263,10 @@ fn merged(parts: Vec<documents::Mute>) -> Vec<documents::Mute> {
     let mut all: Vec<documents::Mute> = Vec::new();
     for part in parts {
         let mut same_end = all.iter_mut().rev().take_while(|known| known.until_ms == part.until_ms);
-        match same_end.find(|known| **known == documents::Mute { series: known.series, ..part.clone() }) {
+        let is_copy = |known: &documents::Mute| {
+            *known == documents::Mute { series: known.series, name: known.name.clone(), ..part.clone() }
+        };
+        match same_end.find(|known| is_copy(known)) {
             Some(known) => known.series += part.series,
             None => all.push(part),
         }
@@ -263,9 +274,24 @@ fn merged(parts: Vec<documents::Mute>) -> Vec<documents::Mute> {
     all
 }
 
-fn mute_document(rule: &str, alarms: &Alarms, mute: &Mute) -> documents::Mute {
+/// The name of the one sensor or point that a filter selects.
+fn name_of_filter(plan: &Plan, series: &SeriesFilter) -> Option<String> {
+    if series.topics.contains(['+', '#']) {
+        return None;
+    }
+    let field = series.tags.iter().find(|(name, _)| name == FIELD_TAG).map(|(_, key)| key.as_str());
+    let tags = series.tags.iter().filter(|(name, _)| name != FIELD_TAG);
+    let sensor = Origin {
+        topic: series.topics.as_str().into(),
+        tags: tags.map(|(name, value)| (name.as_str().into(), value.as_str().into())).collect(),
+    };
+    Some(name_of(&plan.captions.of(&sensor), &sensor, plan.tagging.own_tags(&sensor), field))
+}
+
+fn mute_document(plan: &Plan, alarms: &Alarms, mute: &Mute) -> documents::Mute {
     documents::Mute {
-        rule: rule.to_owned(),
+        rule: plan.name.clone(),
+        name: name_of_filter(plan, &mute.series),
         topic: mute.series.topics.clone(),
         tags: mute.series.tags.iter().cloned().collect_tree(),
         exact: mute.series.is_exact,

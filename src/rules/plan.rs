@@ -94,7 +94,6 @@ impl Plan {
         let keys = entries(settings).into_iter().take_while(|entry| entry.name != "clear_for");
         let written: String = keys.filter_map(|entry| entry.assignment()).collect();
         let collection = config.collections.get(&settings.collection).copied().unwrap_or_default();
-        let zone = settings.time_zone.as_ref().or_else(|| Some(&routes().next()?.time_zone));
         let mut constants = config.gateway.labels.clone();
         constants.insert("id".to_owned(), gateway_id.to_owned());
         Self {
@@ -120,7 +119,7 @@ impl Plan {
             tagging,
             message_bytes_max: config.limits.message_bytes_max,
             time_fields: routes().flat_map(|route| &route.time).map(ToString::to_string).collect(),
-            zone: zone.unwrap_or_else(|| config.zone()).rules.clone(),
+            zone: settings.time_zone.as_ref().unwrap_or_else(|| config.zone()).rules.clone(),
             gateway_zone: config.zone().rules.clone(),
             names_zone: settings.zone.is_some(),
             earlier_windows: None,

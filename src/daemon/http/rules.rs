@@ -79,7 +79,8 @@ pub(super) async fn answer(
         }
         RuleOperation::Acknowledge => {
             let filters = alarms_of(state, call, caller).await?;
-            let by = Actor { name: &person(call, caller)?, note: note(call)? };
+            let seen_ms = call.integer("time_ms").map(u64::cast_signed);
+            let by = Actor { name: &person(call, caller)?, note: note(call)?, seen_ms };
             act(core, |rules, now, broker| {
                 let mut acknowledged = 0;
                 for series in &filters {
@@ -93,7 +94,7 @@ pub(super) async fn answer(
         }
         RuleOperation::Mute => {
             let filters = alarms_to_mute(state, call, caller).await?;
-            let by = Actor { name: &person(call, caller)?, note: note(call)? };
+            let by = Actor { name: &person(call, caller)?, note: note(call)?, seen_ms: None };
             let length = Duration::from_millis(call.duration_ms("for").unwrap_or_default());
             act(core, |rules, now, broker| {
                 let mut last = Mute::default();
@@ -109,10 +110,11 @@ pub(super) async fn answer(
         }
         RuleOperation::Unmute => {
             let filters = alarms_to_mute(state, call, caller).await?;
+            let is_alone = call.parameter("alone") == Some("true");
             act(core, |rules, now, broker| {
                 let mut ended = 0;
                 for series in &filters {
-                    ended += rules.unmute(now, broker, call.name(), series)?;
+                    ended += rules.unmute(now, broker, call.name(), series, is_alone)?;
                 }
                 Ok(Unmuted { ended })
             })

@@ -1,7 +1,7 @@
 // The views of open alarms, their history, the mutes, and the rules.
 
-import { done, notify, warned } from "./action.js";
-import { get, roleButton, send } from "./api.js";
+import { done, warned } from "./action.js";
+import { allRows, get, roleButton, send } from "./api.js";
 import { chartAddress, LIMITS_RULE, watchedFields } from "./charted.js";
 import { button, byId, dim, element, pill, prose, topicText } from "./dom.js";
 import { age, HOUR, localTime, MINUTE, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
@@ -28,11 +28,18 @@ export const alarmPill = state =>
 /** @param {string} rule */
 const ruleLabel = rule => (rule === LIMITS_RULE ? "the limits" : `the rule ${rule}`);
 
+/** @param {string} rule */
+const ruleName = rule => (rule === LIMITS_RULE ? "limits" : rule);
+
 /** @param {Series} series */
 const seriesLabel = ({ name, topic }) => withoutOverrides(name || (topic === "#" ? "all devices" : topic));
 
-/** @param {Series} series */
-const alarmSubject = ({ topic, tags }) => element("div", {}, topicText(topic), element("div", { class: "dim" }, tagsText(tags)));
+/** The name of what is muted, and below it what tells it from its namesakes. @param {Api.Mute} muted */
+function muteSubject(muted) {
+  const { _field: field, ...tags } = muted.tags;
+  const details = [muted.name && !muted.name.startsWith(muted.topic) && muted.topic, tagsText(tags), field];
+  return element("div", {}, topicText(seriesLabel(muted)), element("div", { class: "dim" }, details.filter(Boolean).join(" · ")));
+}
 
 /** The gateway's sentence without the acknowledgement, which `handling` gives with its time. @param {Api.Alarm} alarm */
 function sentence({ text, rule, topic, state, acknowledged_by: by }) {
@@ -46,7 +53,7 @@ function sentence({ text, rule, topic, state, acknowledged_by: by }) {
 export const ALARM_COLUMNS = [
   { label: "alarm", member: "text", kind: "text", format: (_, alarm) => element("div", {}, sentence(alarm), element("div", { class: "dim" }, handling(alarm))) },
   { label: "state", member: "state", kind: "word", format: alarmPill },
-  { label: "rule", member: "rule", kind: "word", format: rule => (rule === LIMITS_RULE ? "limits" : rule) },
+  { label: "rule", member: "rule", kind: "word", format: ruleName },
 ];
 const alarmState = choice("State", { "": "all alarms", raised: "raised", silent: "no data" });
 const alarmTable = new PagedTable("alarm-list", "Alarm", [alarmState], [
@@ -62,8 +69,8 @@ const historyTable = new PagedTable("alarm-history", "Alarm", [], [
   { label: "", member: "topic", kind: "number", format: (_, alarm) => chartButton(alarm, false) },
 ]);
 const muteTable = new Table("mute-list", "Mute", [
-  { label: "topic", member: "topic", kind: "text", format: (_, series) => alarmSubject(series) },
-  textColumn("rule", "rule"),
+  { label: "muted", member: "topic", kind: "text", format: (_, muted) => muteSubject(muted) },
+  { label: "rule", member: "rule", kind: "text", format: ruleName },
   countColumn("series", "series"),
   textColumn("by", "by"),
   textColumn("note", "note"),
@@ -90,7 +97,7 @@ function actions(alarm) {
   return element("div", { class: "controls" },
     chartButton(alarm, true),
     alarm.acknowledged_by === null ? offer("Acknowledge", acknowledge) : null,
-    offer("Mute", mute),
+    alarm.muted_until_ms === null ? offer("Mute", mute) : offer("Unmute", unmuteAlarm),
     alarm.state === "silent" ? offer("Forget", forget) : null);
 }
 
@@ -132,9 +139,9 @@ async function openChart(alarm, isOpen) {
 function acknowledge(alarm) {
   ask(sentence(alarm), ["Acknowledge"], async ({ note }) => {
     /** @type {Api.AlarmsAcknowledged} */
-    const { acknowledged } = await send("POST", ["rules", alarm.rule, "ack"], { ...selecting(alarm), ...(note ? { note } : null) });
+    const { acknowledged } = await send("POST", ["rules", alarm.rule, "ack"], { ...selecting(alarm), time_ms: alarm.time_ms, ...(note ? { note } : null) });
     if (acknowledged > 0) return done(`The alarm of ${seriesLabel(alarm)} is acknowledged.`);
-    return warned("Nothing was acknowledged. The alarm may have ended, or somebody else was quicker.");
+    return warned("Nothing was acknowledged. That alarm has ended or changed, or somebody else was quicker.");
   }, noteInput());
 }
 
@@ -142,23 +149,44 @@ function acknowledge(alarm) {
 function mute(series) {
   const subject = `${ruleLabel(series.rule)} for ${seriesLabel(series)}`;
   ask(`Mute ${subject}? Nobody is notified during that time.`, [...MUTE_LENGTHS.keys()], async ({ note }, answer) => {
-    await send("POST", ["rules", series.rule, "mute"], { ...selecting(series), for: MUTE_LENGTHS.get(answer) ?? "", ...(note ? { note } : null) });
-    return done(`Muted ${subject}, for ${answer}.`);
+    /** @type {Api.Mute} */
+    const { until_ms: end } = await send("POST", ["rules", series.rule, "mute"], { ...selecting(series), for: MUTE_LENGTHS.get(answer) ?? "", ...(note ? { note } : null) });
+    return done(`Muted ${subject}, until ${localTime(end)}.`);
   }, noteInput());
 }
 
-/** @param {Series} series */
-async function unmute(series) {
-  await send("POST", ["rules", series.rule, "unmute"], selecting(series));
-  notify(`The mute of ${series.topic} has ended.`);
+/** Ends one mute, and none of those that it includes. @param {Api.Mute} muted */
+async function unmute(muted) {
+  /** @type {Api.Unmuted} */
+  const { ended } = await send("POST", ["rules", muted.rule, "unmute"], { ...selecting(muted), alone: true });
+  return ended > 0 ? done(`The mute of ${seriesLabel(muted)} has ended.`) : warned("That mute had ended already.");
 }
 
-/** @param {Series} series */
-function forget(series) {
-  const { rule, topic } = series;
-  ask(`Make ${ruleLabel(rule)} forget ${topic}? Its alarm ends, and it is watched again once it reports.`, ["Forget"], async () => {
-    await send("POST", ["rules", rule, "forget"], selecting(series));
-    return done(`${topic} is forgotten by ${ruleLabel(rule)}.`);
+/** @param {Api.Alarm} alarm @returns {Promise<Api.Alarm | undefined>} the same alarm as it is now, unless its state has changed */
+const present = async ({ rule, published_on: topic, time_ms: time }) =>
+  (await allRows(["alarms"], { rule })).find(one => one.published_on === topic && one.time_ms === time);
+
+/** Ends the mute that an alarm shows, which may be for other alarms too. @param {Api.Alarm} alarm */
+async function unmuteAlarm(alarm) {
+  /** @type {Api.Mute[]} */
+  const all = await get(["alarms", "mutes"]);
+  const muted = all.find(({ rule, topic, tags, until_ms: end, by }) => rule === alarm.rule && end === alarm.muted_until_ms && by === alarm.muted_by
+    && (topic === alarm.topic || /[+#]/u.test(topic)) && Object.entries(tags).every(([name, value]) => alarm.tags[name] === value));
+  if (!muted) return warned("That mute has ended already, or it is for topics that you may not read.");
+  return ask(`End the mute of ${ruleLabel(muted.rule)} for ${seriesLabel(muted)}, which ${withoutOverrides(muted.by)} has set?`, ["Unmute"], async () => {
+    const outcome = await unmute(muted);
+    const end = (await present(alarm))?.muted_until_ms ?? null;
+    return end === null ? outcome : warned(`Another mute still covers ${seriesLabel(alarm)}, until ${localTime(end)}.`);
+  });
+}
+
+/** @param {Api.Alarm} alarm */
+function forget(alarm) {
+  const [rule, name] = [ruleLabel(alarm.rule), seriesLabel(alarm)];
+  ask(`Make ${rule} forget ${name}? Its alarm ends, and it is watched again once it reports.`, ["Forget"], async () => {
+    /** @type {Api.Forgotten} */
+    const { forgotten } = (await present(alarm)) ? await send("POST", ["rules", alarm.rule, "forget"], selecting(alarm)) : { forgotten: 0 };
+    return forgotten > 0 ? done(`${name} is forgotten by ${rule}.`) : warned("Nothing was forgotten. That alarm has ended or changed.");
   });
 }
 

@@ -1,19 +1,19 @@
 // Captions: the list of them, and the form that gives one series or a pattern its name, group, units and limits.
 
-import { notify } from "./action.js";
+import { done, warned } from "./action.js";
 import { get, hasRole, roleButton, send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
-import { button, byId, dim, element, labelledInput, onSubmit, save, topicText, typedById, update } from "./dom.js";
+import { button, byId, dim, element, fieldsOf, labelledInput, onSubmit, save, topicText, typedById, update } from "./dom.js";
 import { count, isoTime, localTime, NONE, numberOf, sensorText, tagsParameter, tagsText } from "./format.js";
 import { LIMIT_KEYS, limitInputs, limitsText, openGroupLimits } from "./limits.js";
-import { ask } from "./question.js";
+import { ask, closeQuestion } from "./question.js";
 import { openRecord } from "./record.js";
-import { openReplacement } from "./replacement.js";
+import { meterChanges, openReplacement } from "./replacement.js";
 import { PagedTable, textColumn } from "./table.js";
 import { parseLocalTime } from "./zone.js";
 
-/** A field in the form. That of a pattern has no value. @typedef {{field: string, name?: string | null, counter?: boolean | null, amount?: boolean | null, point?: string | null} & Partial<Omit<Api.TileValue, "name" | "counter">>} FieldRow */
+/** A field in the form. That of a pattern has no value. @typedef {{field: string, name?: string | null, counter?: boolean | null, amount?: boolean | null, point?: string | null, line?: Api.Tile["line"]} & Partial<Omit<Api.TileValue, "name" | "counter">>} FieldRow */
 
 /** The inputs of a field that are sent as they are, but for its limits. */
 const FIELD_KEYS = ["field_name", "unit", "decimals", "states", "calibration", "point", "stands_for"];
@@ -61,11 +61,14 @@ function actions(caption) {
 }
 
 /** @param {Api.Caption} caption */
-function remove({ topic, tags, in_group: group }) {
-  const what = group ? `the limits for ${group}` : `all that was set for ${topic}, including its limits and offsets`;
+function remove({ topic, tags, in_group: group, replaces = [], meter_changes: changed = [] }) {
+  const records = replaces.length + changed.length > 0 ? ", and its changes of sensor and meter" : "";
+  const what = group ? `the limits for ${group}` : `all that was set for ${topic}, including its limits and offsets${records}`;
   ask(`Remove ${what}? The readings stay.`, ["Remove"], async () => {
-    await send("DELETE", ["captions"], { topic, ...tagsParameter(tags), ...(group ? { in_group: group } : null) });
+    /** @type {Api.CaptionsRemoved} */
+    const { removed } = await send("DELETE", ["captions"], { topic, ...tagsParameter(tags), ...(group ? { in_group: group } : null) });
     forgetTiles();
+    return removed > 0 ? done(`Removed the settings of ${group ?? topic}.`) : warned("Those settings were gone already.");
   });
 }
 
@@ -126,6 +129,11 @@ function addFieldRow(row, main, isPoint = false) {
     element("details", field === main ? { open: "" } : {},
       element("summary", {}, limits ? `Limits and more: ${limitsText(limits, row)}` : "Limits and more"),
       element("div", { class: "point-inputs" }, ...pointInputs(row, at, tileId === null ? Boolean(row.point) : !isPoint)))));
+
+  // Words make a state of a value without a unit. Those of a gauge would only be for its error codes.
+  control(`states ${at}`).oninput = () => {
+    if (control(`kind ${at}`).value === "Gauge" && !control(`unit ${at}`).value) control(`kind ${at}`).value = "Automatic";
+  };
 }
 
 const addEmptyRow = () => addFieldRow({ field: "" }, null);
@@ -140,7 +148,7 @@ async function openForm(title, texts, ticks, ...offers) {
   for (const id of ["caption-pattern", "caption-more"]) byId(id).hidden = tileId !== null;
   byId("caption-hint").hidden = tileId === null;
   control("topic").readOnly = control("tags").readOnly = texts.topic !== "";
-  opened = Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)]));
+  opened = fieldsOf(form);
   dialog.open(title);
   dialog.offer(...offers);
   control(texts.topic ? "name" : "topic").focus();
@@ -151,15 +159,26 @@ async function openForm(title, texts, ticks, ...offers) {
 
 /** @param {string} id */
 async function openCaptionOfTile(id) {
-  /** @type {Api.Tile} */
-  const tile = await get(["tiles", id]);
+  /** @type {[Api.Tile, Api.Caption[]]} */
+  const [tile, captions] = await Promise.all([get(["tiles", id]), get(["captions"], { tile: id })]);
   const { topic, name, named, group, hidden, main, fields, point, earlier, exempt, unwatched } = tile;
   tileId = id;
   byId("caption-fields").replaceChildren();
-  for (const field of point && main ? [main] : fields) addFieldRow(field, main?.field ?? null, point);
-  byId("caption-hint").replaceChildren(...earlier.map(one => element("div", {}, earlierText(one))));
+  for (const field of point && main ? [main] : fields) addFieldRow({ ...field, line: field.field === main?.field ? tile.line : null }, main?.field ?? null, point);
+  byId("caption-hint").replaceChildren(...earlier.map(one => element("div", {}, earlierText(one))), ...meterChanges(tile, captions));
   await openForm(sensorText(tile), { topic, tags: "", name: named ? name : "", group }, { tile_hidden: point ? null : hidden, exempt: exempt || (unwatched ? false : null) },
-    button({}, () => openRecord(tile), "Monthly record"), button({}, () => openReplacement(tile), "Replace sensor"));
+    button({}, () => leaveFor(openRecord, tile), "Monthly record"), button({}, () => leaveFor(openReplacement, tile), "Replace sensor"));
+}
+
+/** Another dialog takes the form's place, so what was typed is saved first. @param {(tile: Api.Tile) => unknown} openOther @param {Api.Tile} tile */
+function leaveFor(openOther, tile) {
+  if (Object.keys(changedSettings(fieldsOf(form))).length === 0) return openOther(tile);
+  return form.reportValidity() && ask("Your changes are not saved yet.", ["Save and go on"], async () => {
+    const outcome = await saveCaption(fieldsOf(form));
+    closeQuestion();
+    await openOther(await get(["tiles", tile.id]));
+    return outcome;
+  });
 }
 
 /** @param {Api.EarlierSeries} sensor */
@@ -196,7 +215,7 @@ function datedCalibration(entered, suffix) {
 }
 
 /** @param {Record<string, string>} entered */
-async function saveCaption(entered) {
+function changedSettings(entered) {
   /** @param {string | number} at */
   const fieldAt = at => entered[`field ${at}`].trim() || "value";
   const series = changes(entered, ["name", "group", "tile_hidden", "exempt"], "");
@@ -207,10 +226,19 @@ async function saveCaption(entered) {
     // A row that was added to the open form has had no kind.
     const kind = entered[`kind ${at}`];
     const isNewKind = kind !== (opened[`kind ${at}`] ?? "Automatic");
-    const changed = { ...(isNewKind ? KINDS[kind] : null), ...changes(entered, [...FIELD_KEYS, ...LIMIT_KEYS], ` ${at}`), ...datedCalibration(entered, ` ${at}`) };
+    const inputs = changes(entered, [...FIELD_KEYS, ...LIMIT_KEYS], ` ${at}`);
+    // A gauge may be one only by a guess, which a unit or words would change.
+    const staysGauge = kind === "Gauge" && ("unit" in inputs || "states" in inputs);
+    const changed = { ...(isNewKind || staysGauge ? KINDS[kind] : null), ...inputs, ...datedCalibration(entered, ` ${at}`) };
     if (Object.keys(changed).length > 0) fields.set(fieldAt(at), { ...fields.get(fieldAt(at)), ...changed });
   }
   if (fields.size > 0) series.fields = JSON.stringify(Object.fromEntries(fields));
+  return series;
+}
+
+/** @param {Record<string, string>} entered */
+async function saveCaption(entered) {
+  const series = changedSettings(entered);
   if (Object.keys(series).length === 0) return closeDetails();
 
   // The gateway saves all of one request or none of it, so a form that is refused stays as it is.
@@ -220,14 +248,13 @@ async function saveCaption(entered) {
   const answer = await send("POST", ["captions"], { ...which, ...series, scope: "point" });
   forgetTiles();
   closeDetails();
-  notify(answer.warning ?? `Saved for ${count(answer.series)} series.`, answer.warning ? "warn" : "good");
+  return done(`Saved for ${count(answer.series)} series.`, answer.warning);
 }
 
 async function exportCaptions() {
   /** @type {Api.CaptionsExported} */
   const { toml } = await get(["captions", "export"]);
-  if (toml.trim()) save(new Blob([toml], { type: "application/toml" }), "captions.toml");
-  else notify("Nothing has been set outside the configuration.", "warn");
+  return toml.trim() ? save(new Blob([toml], { type: "application/toml" }), "captions.toml") : warned("Nothing has been set outside the configuration.");
 }
 
 export function showCaptions() {

@@ -1,6 +1,6 @@
 // The list of wall displays, and the form that chooses what one shows.
 
-import { done, notify } from "./action.js";
+import { done } from "./action.js";
 import { get, hasRole, roleButton, send } from "./api.js";
 import { closeDetails, Details } from "./details.js";
 import { button, byId, dim, element, keepingFocus, onSubmit, topicText, typedById, update } from "./dom.js";
@@ -31,6 +31,8 @@ const choiceTable = new PagedTable("display-choices", "Tile", [], [
 let chosenGroups = [];
 /** In the order in which the display shows them. @type {Chosen[]} */
 let chosenTiles = [];
+/** The display as it was when its form was opened; null for a new one. @type {Api.Display | null} */
+let opened = null;
 
 /** @param {string} name */
 function groupLabel(name) {
@@ -82,6 +84,7 @@ async function showChoices() {
 
 /** @param {Api.Display | null} display null for a new one */
 function openForm(display) {
+  opened = display;
   chosenGroups = display?.groups ?? [];
   chosenTiles = display?.tiles ?? [];
   nameInput.value = display?.name ?? "";
@@ -94,14 +97,25 @@ function openForm(display) {
 /** @param {string[]} items */
 const listed = items => items.map(item => item.replaceAll(",", "\\,")).join(",");
 
+/** @param {Chosen} tile */
+const tileParameter = ({ id, field }) => (field === null ? id : `${id}:${field}`);
+
+/** The present list, with what the form has added and removed. @param {string[]} before @param {string[]} chosen @param {string[]} present */
+const merged = (before, chosen, present) =>
+  [...new Set([...chosen.filter(one => present.includes(one) || !before.includes(one)), ...present.filter(one => !before.includes(one))])];
+
 /** @param {Record<string, string>} fields */
 async function saveDisplay({ name }) {
   if (chosenGroups.length + chosenTiles.length === 0) throw new Error("Choose at least one group or value.");
-  const choice = { groups: listed(chosenGroups), tiles: listed(chosenTiles.map(({ id, field }) => (field === null ? id : `${id}:${field}`))) };
-  if (nameInput.readOnly) {
+  /** Somebody else may have changed it meanwhile. @type {Api.Display[]} */
+  const all = opened ? await get(["displays"]) : [];
+  const present = all.find(one => one.name === name) ?? opened;
+  const [before, chosen, now] = [opened?.tiles, chosenTiles, present?.tiles].map(tiles => (tiles ?? []).map(tileParameter));
+  const choice = { groups: listed(merged(opened?.groups ?? [], chosenGroups, present?.groups ?? [])), tiles: listed(merged(before, chosen, now)) };
+  if (opened) {
     await send("PUT", ["displays", name], choice);
     closeDetails();
-    return notify(`The display ${name} shows the new choice.`);
+    return done(`The display ${name} shows the new choice.`);
   }
   /** @type {Api.DisplayKey} */
   const { key } = await send("POST", ["displays", name], choice);
@@ -110,7 +124,8 @@ async function saveDisplay({ name }) {
   byId("display-is-local").hidden = !/^(?:localhost|127\.[\d.]+|\[::1\])$/u.test(location.hostname);
   keyDialog.open(`The address of ${name}`);
   // Only a page that came over HTTPS or from this machine has the clipboard.
-  keyDialog.offer(isSecureContext && button({}, () => navigator.clipboard.writeText(link.href).then(() => notify("Copied.")), "Copy"));
+  keyDialog.offer(isSecureContext && button({}, () => navigator.clipboard.writeText(link.href).then(() => done("Copied.")), "Copy"));
+  return done(`The display ${name} is added.`);
 }
 
 /** @param {string} name */

@@ -1,6 +1,6 @@
 // Alarm limits: their inputs, their short text, and the form that sets them for a whole group.
 
-import { notify } from "./action.js";
+import { done } from "./action.js";
 import { allRows, get, hasRole, send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
@@ -9,7 +9,7 @@ import { exactDuration, numberOf, quantity } from "./format.js";
 import { booleanWord } from "./tile.js";
 
 /** @typedef {Api.PointLimits | null | undefined} Limits */
-/** What is known of the field that limits are for. @typedef {{field: string, counter?: boolean | null} & Partial<Pick<Api.TileValue, "value" | "unit" | "states">>} Sample */
+/** What is known of the field that limits are for. @typedef {{field: string, counter?: boolean | null, line?: Api.Tile["line"]} & Partial<Pick<Api.TileValue, "value" | "unit" | "states">>} Sample */
 
 const NUMBER = { type: "number", step: "any" };
 const DURATION = { list: "delays", title: "A duration, such as 10m or 2h" };
@@ -54,7 +54,8 @@ const asParameters = limits => Object.fromEntries(Object.entries(SETTINGS).map((
 
 /**
  * The hysteresis for a new limit: 2 degrees, or 2 % of another limit. It is 0 unless the field is a measured number, since
- * a state has no values in between. It leaves room for the present values, or they would never end an alarm.
+ * a state has no values in between. It leaves room for the present values and for the usual ones of the last day, or they would
+ * never end an alarm. A value beyond the limit does not tell what is usual, so it gets none.
  * @param {Sample[]} samples @param {number} low @param {number} high either may be infinite
  */
 function proposedHysteresis(samples, low, high) {
@@ -63,15 +64,20 @@ function proposedHysteresis(samples, low, high) {
   /** A small whole number without a unit may well be a code. @param {Sample} sample */
   const isMeasured = ({ field, value, unit, counter, states }) => typeof value === "number" && !counter && Object.keys(states ?? {}).length === 0
     && !/state|status|mode|code|error|alarm|fault/iu.test(field) && (isTemperature || Boolean(unit) || !Number.isInteger(value) || size >= 20);
-  if (size < 0 || !samples.every(sample => (sample.value === undefined ? isTemperature : isMeasured(sample)))) return 0;
+  if (size < 0 || !samples.every(isMeasured)) return 0;
 
-  const margins = samples.map(({ value }) => Math.min(Number(value) - low, high - Number(value))).filter(margin => margin >= 0);
-  return Math.max(0, Number(Math.min(isTemperature ? 2 : size / 50, (high - low) / 4, ...margins.map(margin => margin / 2)).toPrecision(2)));
+  /** @param {unknown} value */
+  const margin = value => Math.min(Number(value) - low, high - Number(value));
+  const margins = samples.flatMap(({ value, line }) => {
+    const ofDay = (line ?? []).filter(mean => mean !== null).map(margin).toSorted((a, b) => a - b);
+    return [margin(value), ofDay[ofDay.length >> 1] ?? Infinity];
+  });
+  return Math.max(0, Number(Math.min(isTemperature ? 2 : size / 50, (high - low) / 4, ...margins.map(room => room / 2)).toPrecision(2)));
 }
 
 /** The words for 0 and 1, or for false and true. Null for a field that has more states, or is a number. @param {Sample} sample */
-function twoStates({ field, value, states = {} }) {
-  if (typeof value === "boolean") return [false, true].map(state => states[String(state)] ?? states[Number(state)] ?? booleanWord(field, state));
+function twoStates({ value, states = {} }) {
+  if (typeof value === "boolean") return [false, true].map(state => states[String(state)] ?? states[Number(state)] ?? booleanWord(state));
   return typeof value === "number" && Object.keys(states).join() === "0,1" ? Object.values(states) : null;
 }
 
@@ -153,6 +159,14 @@ export function rangeText(limits, unit) {
   return `${low === null ? "max" : `${quantity(low, {})} to`} ${quantity(high, { unit })}`;
 }
 
+/** Such as "ends at 3 °C", if a hysteresis holds an alarm at this value. @param {Api.TileValue} main */
+export function endingText({ value, word, unit, limits }) {
+  const gap = limits?.hysteresis ?? 0;
+  if (typeof value !== "number" || word || gap === 0) return "";
+  const [from, to] = [(limits?.low ?? -Infinity) + gap, (limits?.high ?? Infinity) - gap];
+  return value > to || value < from ? `ends at ${quantity(Number((value > to ? to : from).toPrecision(12)), { unit })}` : "";
+}
+
 /** @param {Limits} limits @param {Sample} [sample] */
 export function limitsText(limits, sample) {
   const state = sample && stateLimitText(limits, sample);
@@ -166,10 +180,13 @@ export const fieldKey = field => (field === "payload" ? "value" : field.replaceA
 /** A group's limit for `temperature` also covers the point `DS18B20-1.Temperature`. @param {string} field */
 const quantityOf = field => fieldKey(field).replace(/^.*\./u, "").toLowerCase();
 
+/** The limits that the chosen field and topics had when the form was opened. @param {boolean} declared in the configuration */
+const groupLimits = declared =>
+  group.captions.find(one => one.topic === topicInput.value && one.declared === declared && one.fields[fieldKey(fieldChoice.value)])?.fields[fieldKey(fieldChoice.value)].limits;
+
 function showGroupInputs() {
   const key = fieldKey(fieldChoice.value);
-  const captions = group.captions.filter(one => one.topic === topicInput.value && one.fields[key]);
-  const [own, configured] = [false, true].map(declared => captions.find(one => one.declared === declared)?.fields[key].limits);
+  const [own, configured] = [false, true].map(groupLimits);
   const samples = group.values.filter(({ field }) => fieldKey(field) === key || quantityOf(field) === key);
   byId("group-inputs").replaceChildren(...limitInputs(own, configured, "", samples.length > 0 ? samples : [{ field: key }]));
 }
@@ -198,12 +215,15 @@ export const groupLimitsButton = name =>
   (name && hasRole("operator") ? button({ class: "link", "aria-label": `Limits for ${name}` }, () => openGroupLimits(name), "Limits") : null);
 
 /** @param {Record<string, string>} entered */
-async function saveGroupLimits(entered) {
+async function saveGroupLimits({ field, topic, ...entered }) {
+  const before = asParameters(groupLimits(false));
+  const changed = Object.entries(entered).filter(([key, text]) => text.trim() !== before[key]);
+  if (changed.length === 0) return closeDetails();
   /** @type {Api.CaptionSet} */
-  const { warning } = await send("POST", ["captions"], { in_group: group.name, ...entered });
+  const { warning } = await send("POST", ["captions"], { in_group: group.name, field, topic, ...Object.fromEntries(changed) });
   forgetTiles();
   closeDetails();
-  notify(warning ?? `The limits for ${group.name} are saved.`, warning ? "warn" : "good");
+  return done(`The limits for ${group.name} are saved.`, warning);
 }
 
 fieldChoice.onchange = showGroupInputs;

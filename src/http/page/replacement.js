@@ -1,11 +1,12 @@
 // The dialog that records that another sensor has taken the place of a tile's, or that its meter was changed.
 
-import { done, notify } from "./action.js";
+import { done, warned } from "./action.js";
 import { send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
 import { button, dim, element, onSubmit, topicText, typedById } from "./dom.js";
-import { isoTime, NONE, sensorText } from "./format.js";
+import { isoTime, localTime, NONE, sensorText } from "./format.js";
+import { fieldKey } from "./limits.js";
 import { ask } from "./question.js";
 import { ageColumn, PagedTable } from "./table.js";
 import { valueText } from "./tile.js";
@@ -47,16 +48,37 @@ function replaceWith(successor) {
 onSubmit("meter-change", () => {
   if (!timeInput.value) {
     timeInput.focus();
-    notify("Enter when the new meter began: after the old one's last reading, and no later than its own first.", "warn");
-    return;
+    return warned("Enter when the new meter began: after the old one's last reading, and no later than its own first.");
   }
-  ask(`Record that ${replaced.name} has a new meter from ${timeInput.value.replace("T", " ")} on?`, ["Record"], async () => {
+  return ask(`Record that ${replaced.name} has a new meter from ${timeInput.value.replace("T", " ")} on?`, ["Record"], async () => {
     await send("POST", ["tiles", replaced.id, "replace"], { same_series: true, ...enteredTime() });
     forgetTiles();
     closeDetails();
     return done(`The meter change of ${replaced.name} is recorded.`);
   });
 });
+
+/** @param {Api.Tile} tile @param {number} time @param {HTMLElement} line tells of the change in the open form, which stays as it is */
+function undoMeterChange({ id, name }, time, line) {
+  ask(`Undo the meter change of ${name} at ${localTime(time)}? The step between the totals then counts as consumption.`, ["Undo"], async () => {
+    await send("POST", ["tiles", id, "replace"], { same_series: true, undo: true, at: isoTime(time) });
+    forgetTiles();
+    line.remove();
+    return done(`The meter change of ${name} is undone.`);
+  });
+}
+
+/** A line for each meter change of a tile. @param {Api.Tile} tile @param {Api.Caption[]} captions those that apply to it */
+export function meterChanges(tile, captions) {
+  const own = tile.point && tile.main ? fieldKey(tile.main.field) : null;
+  const all = captions.flatMap(({ declared, meter_changes: changes = [] }) => changes.map(change => ({ ...change, declared })));
+  return all.filter(({ field }) => field === own || field === null).map(({ at_ms: time, field, by, declared }) => {
+    const line = element("div", {}, `A new meter began at ${localTime(time)}${by ? ` (recorded by ${by})` : ""}. `);
+    if (declared || field !== own) line.append(declared ? "That is in the configuration." : "That is for the whole device.");
+    else line.append(button({ class: "link", "aria-label": `Undo the meter change at ${localTime(time)}` }, () => undoMeterChange(tile, time, line), "Undo"));
+    return line;
+  });
+}
 
 /** @param {Api.Tile} tile */
 export function openReplacement(tile) {

@@ -1,9 +1,9 @@
 // The button and the dialog that write a value to a device. A tile goes on showing only what the device reports.
 
-import { reason } from "./action.js";
-import { get, hasRole, Refusal, request, send } from "./api.js";
+import { done } from "./action.js";
+import { get, hasRole, send } from "./api.js";
 import { Details } from "./details.js";
-import { button, byId, dim, element, labelledInput } from "./dom.js";
+import { button, byId, dim, element, labelledInput, onSubmit } from "./dom.js";
 import { MINUTE, now } from "./format.js";
 import { valueText } from "./tile.js";
 
@@ -56,19 +56,14 @@ async function showReported() {
   }
 }
 
-/** @param {Target} target @param {string} value @returns {Promise<[tone: string, text: string]>} */
+/** @param {Target} target @param {string} value */
 async function write({ setpoint, name }, value) {
   // A browser may send a request again by itself when its connection breaks.
   const id = crypto.getRandomValues(new Uint32Array(2)).join("-");
   const query = { value, id, ...(setpoint.require_id_and_time ? { time: Math.round(now()) } : null) };
-  try {
-    /** @type {Api.SetpointResult} */
-    const { result } = await (await request(["setpoints", name, "set"], query, { method: "POST", signal: null })).json();
-    return ["good", SUCCESSES[result] ?? result];
-  } catch (error) {
-    const isAnswer = error instanceof Refusal && error.status < 500;
-    return ["bad", isAnswer ? reason(error) : `unknown: the gateway has not answered, so check the device (${reason(error)})`];
-  }
+  /** @type {Api.SetpointResult} */
+  const { result } = await send("POST", ["setpoints", name, "set"], query, { signal: null });
+  return done(SUCCESSES[result] ?? result);
 }
 
 /** @param {Target & {reported: HTMLElement}} target */
@@ -82,14 +77,14 @@ function targetForm(target) {
   const outcome = element("p", { role: "status" });
   const form = element("form", {}, element("h3", {}, value.name), reported, controls, outcome);
 
-  form.onsubmit = async event => {
-    event.preventDefault();
-    // A number input allows .5, and JSON does not.
-    const wanted = String(new FormData(form, event.submitter).get("value")).replace(/^(-?)\./u, "$10.");
+  // An outcome is about the value that was sent. The browser itself rejects one that is out of range.
+  form.oninput = () => outcome.replaceChildren();
+  form.addEventListener("invalid", () => ([outcome.className, outcome.textContent] = ["bad", `Not sent: enter a number from ${min} to ${max}.`]), true);
+  onSubmit(form, async ({ value: wanted }) => {
     [controls.disabled, outcome.className, outcome.textContent] = [true, "", "Waiting for the device…"];
-    [outcome.className, outcome.textContent] = await write(target, wanted);
-    controls.disabled = false;
-  };
+    // A number input allows .5, and JSON does not.
+    return write(target, wanted.replace(/^(-?)\./u, "$10.")).finally(() => (controls.disabled = false));
+  }, outcome);
   return form;
 }
 
@@ -105,4 +100,8 @@ export function setButton(tile) {
 }
 
 /** @param {string} name */
-export const acknowledgeSetpoint = name => send("POST", ["setpoints", name, "acknowledge"]);
+export async function acknowledgeSetpoint(name) {
+  /** @type {string[]} */
+  const names = await send("POST", ["setpoints", name, "acknowledge"]);
+  return done(`The problem of ${names.join(", ")} is acknowledged.`);
+}

@@ -1,17 +1,17 @@
 // Whether a tile is watched, and the question that resolves a limit which does not apply to it.
 
-import { done } from "./action.js";
+import { done, warned } from "./action.js";
 import { get, hasRole, send } from "./api.js";
-import { forgetTiles } from "./charted.js";
+import { forgetTiles, LIMITS_RULE } from "./charted.js";
 import { button, byId, dim, element } from "./dom.js";
-import { fieldKey, rangeText, stateLimitText } from "./limits.js";
+import { endingText, fieldKey, rangeText, stateLimitText } from "./limits.js";
 import { ask } from "./question.js";
 import { UNWATCHED, valueText } from "./tile.js";
 
 const [WATCH, EXEMPT] = ["Watch this value", "Exempt"];
 
 /** The line under a tile's name: the range that its limits allow, or else what watches it. @param {Api.Tile} tile */
-export function watchLine({ id, name, main, watched_by: watchers, unwatched, exempt }) {
+export function watchLine({ id, name, main, alarm, watched_by: watchers, unwatched, exempt }) {
   if (unwatched) {
     const attributes = { class: "link unwatched", title: unwatched.text };
     return hasRole("operator") ? button({ ...attributes, "aria-label": `${UNWATCHED}: ${name}` }, () => resolveUnwatched(id), UNWATCHED) : element("span", attributes, UNWATCHED);
@@ -22,8 +22,8 @@ export function watchLine({ id, name, main, watched_by: watchers, unwatched, exe
   const hasLimits = ofMain.some(({ rule }) => rule === null);
   const state = main && hasLimits && stateLimitText(main.limits, main);
   if (state) return `Alarm ${state}`;
-  const hasRange = typeof main?.value === "number" && hasLimits;
-  if (ofMain.length > 0) return (hasRange && rangeText(main?.limits, main?.unit ?? null).replaceAll(/-(?=\d)/gu, "−")) || "Watched";
+  const range = typeof main?.value === "number" && hasLimits ? [rangeText(main.limits, main.unit), alarm?.state === "raised" && alarm.rule === LIMITS_RULE && endingText(main)] : [];
+  if (ofMain.length > 0) return range.filter(Boolean).join(", ").replaceAll(/-(?=\d)/gu, "−") || "Watched";
   const others = [...new Set(watchers.flatMap(({ fields }) => fields))];
   return `Only ${others.join(", ") || "silence"} watched`;
 }
@@ -32,7 +32,7 @@ export function watchLine({ id, name, main, watched_by: watchers, unwatched, exe
 export async function resolveUnwatched(id) {
   /** @type {Api.Tile} */
   const { name, fields, unwatched } = await get(["tiles", id]);
-  if (!unwatched) return;
+  if (!unwatched) return warned(`That is resolved already for ${name}.`);
   const { fields: [limited], candidate, text } = unwatched;
   const values = limited ? fields.filter(({ value }) => typeof value !== "string") : [];
   const choice = element("select", { required: "" }, candidate ? null : element("option", { value: "" }, "None of them"), ...values.map(value =>
@@ -47,4 +47,5 @@ export async function resolveUnwatched(id) {
     return done(`${name} is ${answer === WATCH ? "watched now" : "exempt"}.`, warning);
   }, ...inputs);
   if (values.length > 0) byId("answers").lastElementChild?.setAttribute("class", "primary");
+  return null;
 }

@@ -95,8 +95,12 @@ impl<'a> RuleFindings<'a> {
             rules.alarms_by_series().into_iter().filter(|alarm| !(alarm.is_raised || alarm.is_implied));
         // A verdict pages nobody, so it need not wait the minutes that a problem does.
         let repeated = pending_misreadings(rules, now).filter(|one| one.readings >= MISREADINGS_MIN);
-        let unwatched =
-            unwatched_tiles(rules).filter(|tile| tile.why.cause != UnwatchedCause::NeverEvaluated);
+        let unwatched = unwatched_tiles(rules).filter(|tile| match tile.why.cause {
+            UnwatchedCause::NeverEvaluated => false,
+            // A door among freezers sends nothing that the group's limits could be meant for.
+            UnwatchedCause::Group => tile.why.is_text || tile.why.candidate.is_some(),
+            UnwatchedCause::Own => true,
+        });
         Self {
             silences: silences.map(|alarm| (alarm.origin.topic.clone(), alarm)).collect_tree(),
             misreadings: repeated

@@ -1,4 +1,4 @@
-//! What a sensor takes over from the one whose name or place it gets, and a field from the one that it stands for.
+//! What a sensor takes over from the one that it replaces, and a field from the one that it stands for.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,28 +16,6 @@ fn heritable(caption: &SeriesCaption, key: &str) -> FieldCaption {
     let limits: Option<PointLimits> =
         caption.own_layers().find_map(|own| own.fields.get(key)?.limits.clone());
     FieldCaption { offsets: Vec::new(), limits, ..caption.field(key) }
-}
-
-/// A sensor that gets the name of another also gets its group, main field, units and limits, unless it has its own.
-pub(super) fn inherit(caption: &mut Caption, own: Option<&Entry>, sent: &[&SentField], namesake: &Entry) {
-    let own = own.map(|entry| entry.caption.clone()).unwrap_or_default();
-    if caption.group.is_none() && own.group.is_none() {
-        caption.group.clone_from(&namesake.caption.group);
-    }
-    if caption.main.is_none() && own.main().is_none() {
-        caption.main = namesake.caption.main().map(str::to_owned);
-    }
-
-    for key in namesake.caption.field_keys() {
-        // The other sensor may go on reporting, so it keeps the tiles of its points.
-        let mut inherited =
-            FieldCaption { point: None, group: None, exempt: None, ..heritable(&namesake.caption, key) };
-        inherited.stands_for.take_if(|_| sent.iter().all(|field| field.key != key));
-
-        let field = caption.fields.entry(key.to_owned()).or_default();
-        fill_field(field, &inherited, &own.field(key));
-        field.limits = field.limits.take().or(inherited.limits);
-    }
 }
 
 /// Completes the declaration that the field `key` stands for another. It takes the place of the fields that have meant

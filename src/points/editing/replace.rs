@@ -44,6 +44,12 @@ pub(super) fn replace(known: &Known<'_>, tile: &str, with: &str, at_ms: Option<i
 
     let mut caption = successor(captions, &before, &new.origin, &sensors, empty_caption(&new));
     caption.since_ms = Some(at_ms);
+    // The old sensor may have further series under earlier tags, which only its name joins.
+    if caption.namesakes.is_some() || new.namesakes().is_some() {
+        let topics = caption.namesakes.get_or_insert_default();
+        topics.retain(|topic| **topic != *old.origin.topic);
+        topics.push(old.origin.topic.to_string());
+    }
     caption.replaces.push(ReplacedSensor {
         topic: old.origin.topic.to_string(),
         tags: old.tags(),

@@ -12,7 +12,7 @@ use jiff::tz::TimeZone;
 
 use super::choice::{Choice, choose};
 use super::edit::Form;
-use super::inheritance::{hand_back, inherit, set_limits, stand_in, superseded_keys};
+use super::inheritance::{hand_back, set_limits, stand_in, superseded_keys};
 use super::overlap::{Overlap, overlaps};
 use super::settings::{
     Given, OF_FIELD, OF_LIMITS, OF_POINT, OF_SERIES, parse_answer, parse_number, parse_states,
@@ -21,9 +21,6 @@ use super::subject::Subject;
 use super::{Change, IndexKind, Known, Outcome, Stop, invalid, warnings};
 use crate::Refused;
 use crate::tiles::Entry;
-
-/// Keeps a caption within the size of its memo.
-const NAMESAKES_MAX: usize = 64;
 
 /// A caption while a form is laid over it.
 struct Draft<'d> {
@@ -44,10 +41,9 @@ pub(super) fn set(known: &Known<'_>, subject: &Subject, form: &Form) -> Result<C
 
     let is_renamed = draft.change_first_part(&field)?;
 
-    // The further fields follow what a new name brings along, so that a form can change a part of that.
     let parts = parts_of(form, &field);
     let about_retirement = draft.return_to_service(is_renamed, &parts);
-    let about_name = draft.join_namesake(is_renamed)?;
+    let about_name = draft.keep_apart(is_renamed)?;
     for (key, given) in &form.fields {
         draft.change_field(key, given).map_err(|stop| match stop {
             Stop::Refused(Refused::BadRequest(why)) => format!("{key}: {why}").into(),
@@ -293,10 +289,12 @@ impl Draft<'_> {
         None
     }
 
-    /// Notes which series the sensor may join by its name, and inherits from the one that has its new name.
-    fn join_namesake(&mut self, is_renamed: bool) -> Result<Option<String>, Stop> {
-        let Self { known, subject, form, .. } = *self;
-        if subject.point.is_some() || !form.is_naming() || is_pattern(&self.caption.topic) {
+    /// Keeps a sensor from joining another that has its name. Returns a warning if it may be meant to replace that one.
+    fn keep_apart(&mut self, is_renamed: bool) -> Result<Option<String>, Stop> {
+        let Self { known, subject, .. } = *self;
+        // What a name has joined under an earlier version stays joined while name and group stay.
+        let is_changed = is_renamed || self.caption.group != known.stored_or(subject.empty_caption()).group;
+        if subject.point.is_some() || !is_changed || is_pattern(&self.caption.topic) {
             return Ok(None);
         }
         let index = if self.may_have_namesake()? { Some(known.index(IndexKind::Current)?) } else { None };
@@ -304,14 +302,28 @@ impl Draft<'_> {
         let Self { caption, .. } = self;
         let own = subject.own();
         let name = caption.name.as_ref().or_else(|| own?.caption.name.as_ref());
-        let others = index.iter().flat_map(|index| index.series());
-        let others = others.filter(|one| name.is_some() && one.caption.name.as_ref() == name);
-        caption.namesakes = joinable_topics(caption, others.map(|one| &**one), known.allowed);
+        let is_shared = name.is_some()
+            && index.is_some_and(|index| {
+                let group = caption.group.as_deref();
+                let of_series = index
+                    .series()
+                    .iter()
+                    .map(|one| (&*one.origin.topic, &one.caption.name, Some(one.group())));
+                // A sensor may have its name before its first reading.
+                let of_captions =
+                    known.captions().exact().map(|one| (&*one.topic, &one.name, one.group.as_deref()));
+                of_series.chain(of_captions).any(|(topic, other, of)| {
+                    topic != caption.topic
+                        && other.as_ref() == name
+                        && (group.is_none() || of.is_none() || of == group)
+                })
+            });
+        let reads_all = known.allowed.is_none_or(|allowed| is_granted("#", |topic| allowed.takes(topic)));
+        caption.namesakes = (is_shared || !reads_all).then(Vec::new);
 
         let tiles = index.filter(|_| is_renamed).map_or(&[][..], |index| &index.entries);
-        let Some(namesake) = only_namesake(caption, subject, tiles, known.allowed) else { return Ok(None) };
-        inherit(caption, own, &subject.sent(known)?, namesake);
-        Ok(Some(warnings::about_namesake(known, namesake, &caption.topic)))
+        let namesake = only_namesake(caption, subject, tiles, known.allowed);
+        Ok(namesake.map(|namesake| warnings::about_namesake(namesake, &caption.topic)))
     }
 
     /// Whether another series may have the same name. Only then are all series listed again.
@@ -376,24 +388,4 @@ fn only_namesake<'t>(
     let is_elsewhere = caption.group.is_none()
         && subject.own().is_some_and(|own| !own.group().is_empty() && own.group() != namesake.group());
     (!is_elsewhere).then_some(&**namesake)
-}
-
-/// [`Caption::namesakes`], given the series with the same name. Who reads all needs a list only to join one that has one.
-fn joinable_topics<'e>(
-    caption: &Caption,
-    others: impl Iterator<Item = &'e Entry>,
-    allowed: Option<&Allowed>,
-) -> Option<Vec<String>> {
-    let mut needs_list = allowed.is_some_and(|allowed| !is_granted("#", |topic| allowed.takes(topic)));
-    let mut topics = Vec::new();
-    for other in others.filter(|one| *one.origin.topic != *caption.topic) {
-        if !other.is_readable(allowed) {
-            needs_list = true;
-        } else if caption.group.as_ref().is_none_or(|group| group == other.group()) {
-            needs_list |= other.namesakes().is_some();
-            topics.push(other.origin.topic.to_string());
-        }
-    }
-    topics.truncate(NAMESAKES_MAX);
-    needs_list.then_some(topics)
 }

@@ -292,12 +292,21 @@ pub fn split_list(text: &str) -> Vec<String> {
 
 pub(super) fn parse_states(text: &str) -> Result<BTreeMap<String, String>, String> {
     let mut states = BTreeMap::new();
-    for pair in split_list(text) {
-        let parsed =
-            pair.split_once('=').and_then(|(value, word)| parse_name(value).ok().zip(parse_name(word).ok()));
-        let (value, word) =
-            parsed.ok_or_else(|| wrong("states", &pair, "is not a pair such as false=open"))?;
-        states.insert(value, word);
+    for part in split_list(text) {
+        // A semicolon separates pairs too, unless it is a part of the only word.
+        let has_several = part.matches('=').count() > 1 || part.ends_with(';');
+        for pair in part.split(|c| has_several && c == ';').map(str::trim).filter(|pair| !pair.is_empty()) {
+            let has_further_pair = |word: &str| {
+                word.split('=').rev().skip(1).any(|before| before.trim_end().ends_with(char::is_alphanumeric))
+            };
+            let parsed = pair.split_once('=').filter(|(_, word)| !has_further_pair(word));
+            let (value, word) = parsed
+                .and_then(|(value, word)| parse_name(value).ok().zip(parse_name(word).ok()))
+                .ok_or_else(|| {
+                    wrong("states", pair, "is not a pair such as false=open; put commas between pairs")
+                })?;
+            states.insert(value, word);
+        }
     }
     Ok(states)
 }

@@ -3,12 +3,12 @@
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::shell_command;
 use gatewayd_base::time::calendar;
-use gatewayd_base::topic::matches_text;
 use gatewayd_documents::{Caption, PointLimits};
 use gatewayd_series::captions::{
     SentField, SeriesCaption, UnwatchedCause, can_compare, check_limits, is_beyond, is_pattern, plain_filter,
 };
 use gatewayd_series::{Origin, Value};
+use jiff::tz::TimeZone;
 
 use super::edit::Form;
 use super::settings::{Given, OF_LIMITS};
@@ -116,33 +116,12 @@ fn displaced_field(caption: &Caption, key: &str, given: &Given, sent: &[&SentFie
         .then(|| format!("the last readings have {other} too: its limits now watch {key} in its place"))
 }
 
-pub(super) fn about_namesake(known: &Known<'_>, old: &Entry, topic: &str) -> String {
-    let warning = format!(
-        "{} has this name too: when the older of the two has stopped, the newer continues its chart",
-        old.origin.topic
-    );
-
-    let mut left_behind = known.gateway.rules().conditions();
-    left_behind.retain(|rule| {
-        let takes = |topic: &str| rule.topics.iter().any(|filter| matches_text(&plain_filter(filter), topic));
-        rule.kind == "alarm"
-            && *rule.collection == *old.collection
-            && !takes(topic)
-            && old.succession(None).any(|one| takes(&one.origin.topic))
-    });
-    let replace = shell_command(&["gatewayd", "point", "replace", &old.id, "--with", topic]);
-    if !left_behind.is_empty() {
-        let names: Vec<String> = left_behind.into_iter().map(|rule| rule.rule).collect();
-        format!(
-            "{warning}. These rules do not watch {topic}: {}. They follow after {replace}",
-            names.join(", ")
-        )
-    } else if old.caption.limits().is_empty() {
-        warning
-    } else {
-        // A name does not tell a replaced sensor from one of two that has died.
-        format!("{warning}. Its limits still watch it, and will miss its data. If it is gone, run {replace}")
-    }
+pub(super) fn about_namesake(other: &Entry, topic: &str) -> String {
+    let replace = shell_command(&["gatewayd", "point", "replace", &other.id, "--with", topic]);
+    format!(
+        "{} has this name too, and keeps its own settings and history. If this sensor replaces it, run {replace}",
+        other.origin.topic
+    )
 }
 
 /// What the limits that `caption` hands to a new sensor will make of its last values.
@@ -163,7 +142,7 @@ pub(super) fn about_replacement(
     });
 
     let mut findings = Findings::default();
-    findings.note_values(new, &captions, sent, &|_| true);
+    findings.note_values(&known.gateway.zone().rules, new, &captions, sent, &|_| true);
     let all: Vec<String> = about_missing.into_iter().chain(findings.into_warnings()).collect();
     (!all.is_empty()).then(|| all.join("; "))
 }
@@ -197,7 +176,7 @@ pub(super) fn about_limits(
         let captions = [known.captions().of(&entry.origin), after.of(&entry.origin)];
         // Each tile of a group is a member by itself. Otherwise the subject is a whole series.
         let is_own = |point: Option<&str>| subject.in_group.is_none() || point == entry.point.as_deref();
-        findings.note_values(entry, &captions, fields, &is_own);
+        findings.note_values(&known.gateway.zone().rules, entry, &captions, fields, &is_own);
 
         let applies = |key: &str, limits: &PointLimits| {
             fields.iter().any(|field| field.key == key && can_compare(limits, &field.value))
@@ -270,6 +249,7 @@ impl Findings {
     /// Notes what the limits of a tile say of its last values, if they have changed.
     fn note_values(
         &mut self,
+        zone: &TimeZone,
         entry: &Entry,
         [before, after]: &[SeriesCaption; 2],
         fields: &[SentField],
@@ -288,10 +268,10 @@ impl Findings {
             if is_beyond(&limits, &value)
                 && !before.active_limits(key).is_some_and(|old| is_beyond(&old, &value))
             {
-                let minute: String = calendar::show(*time_ms).replace('T', " ").chars().take(16).collect();
+                let minute = calendar::show_minute(*time_ms, zone);
                 let counts = Some(*time_ms) >= after.since_ms();
                 let list = if counts { &mut self.beyond } else { &mut self.beyond_before_replacement };
-                list.push(format!("{name} ({key} was {value} at {minute} UTC)"));
+                list.push(format!("{name} ({key} was {value} at {minute})"));
             }
             // Each caption is checked by itself, but a point's limits are made of several.
             if let Err((_, why)) = check_limits(&limits) {

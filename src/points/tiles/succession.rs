@@ -80,7 +80,7 @@ const fn is_followed_by(old: &Entry, new: &Entry) -> bool {
     old.extent.last < new.extent.last && (old.is_stale || old.extent.last <= new.extent.first)
 }
 
-/// A name changes nothing about a series that its author may not read.
+/// A name that an operator repeats joins nothing. One in the configuration, or from up to 0.12.0, does.
 fn may_join(one: &Entry, other: &Entry) -> bool {
     let lists =
         |entry: &Entry, topic: &str| entry.namesakes().is_some_and(|all| all.iter().any(|one| one == topic));

@@ -2,7 +2,7 @@
 
 use gatewayd_base::text::{is_invisible, shortened};
 use gatewayd_base::time::calendar::{show_length, show_minute};
-use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_key, with_decimals};
+use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_key, normal_range, with_decimals};
 use gatewayd_series::{FieldRef, Origin, Value};
 
 use super::implied::IMPLIED_MS;
@@ -61,9 +61,9 @@ impl<'w> Wording<'w> {
                 let length = show_length(watch.terms(plan).clear_for_ms);
                 format!("{}; the alarm ends when it has been normal for {length}", statement())
             }
-            State::Raised => self
-                .own_text(is_reminder)
-                .unwrap_or_else(|| self.breach(&watch.alarm().known, "is", is_reminder)),
+            State::Raised => self.own_text(is_reminder).unwrap_or_else(|| {
+                self.breach(&watch.alarm().known, "is", is_reminder) + &self.ending().unwrap_or_default()
+            }),
             State::Ok
                 if watch.alarm().reading.is_empty()
                     && (watch.alarm().change.was == State::Silent || !has_values) =>
@@ -125,6 +125,17 @@ impl<'w> Wording<'w> {
             None if self.watch.limits().is_some() => format!("{statement}, {still}in alarm"),
             None => format!("{statement}, {still}in alarm ({})", self.plan.name),
         }
+    }
+
+    /// Such as "; the alarm ends at 3 °C", if a hysteresis holds it beyond the limit itself.
+    fn ending(&self) -> Option<String> {
+        let (field, value) = self.only_value(&self.watch.alarm().known)?;
+        let number = value.number().filter(|_| self.word(field, value).is_none())?;
+        let limits = &self.watch.limits()?.values;
+        limits.hysteresis.filter(|hysteresis| *hysteresis > 0.0)?;
+        let (low, high) = normal_range(limits).into_inner();
+        let end = (number > high).then_some(high).or_else(|| (number < low).then_some(low))?;
+        Some(format!("; the alarm ends at {}", self.with_unit(field, &words_of(&Value::Number(end)))))
     }
 
     /// The rule's `text`. What a placeholder brings is not expanded again.

@@ -64,8 +64,11 @@ fn each_probe_has_its_own_offset_delay_and_acknowledgement() {
     let sensor = SeriesFilter { is_exact: true, ..SeriesFilter::of_topics("sensors/t") };
     let fish = SeriesFilter { tags: vec![("_field".into(), "DS-1.T".into())], ..sensor.clone() };
     site.operate(|rules, now, broker| {
-        let [ann, carl] =
-            [("ann", "door"), ("carl", "repair")].map(|(name, note)| Actor { name, note: Some(note) });
+        let [ann, carl] = [("ann", "door"), ("carl", "repair")].map(|(name, note)| Actor {
+            name,
+            note: Some(note),
+            seen_ms: None,
+        });
         assert_eq!(rules.acknowledge(now, broker, LIMITS_RULE, (&fish, None), ann), Ok(1));
         assert_eq!(rules.mute(now, broker, LIMITS_RULE, (&sensor, HOUR), carl).unwrap().series, 2);
     });
@@ -185,7 +188,7 @@ fn the_record_of_an_alarm_has_everybody_who_has_muted_it() {
     let all = SeriesFilter::of_topics("#");
     for (name, note) in [("ann", Some("defrost")), ("bob", None), ("ann", Some("repair"))] {
         site.operate(|rules, now, broker| {
-            rules.mute(now, broker, LIMITS_RULE, (&all, HOUR), Actor { name, note }).unwrap()
+            rules.mute(now, broker, LIMITS_RULE, (&all, HOUR), Actor { name, note, seen_ms: None }).unwrap()
         });
     }
 

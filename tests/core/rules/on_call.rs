@@ -101,7 +101,10 @@ fn no_clock_and_no_downtime_makes_a_mute_last_longer() {
         },
         |site| {
             let all = SeriesFilter::of_topics("#");
-            assert_eq!(site.operate(|rules, now, broker| rules.unmute(now, broker, "warm", &all)), Ok(1));
+            assert_eq!(
+                site.operate(|rules, now, broker| rules.unmute(now, broker, "warm", &all, false)),
+                Ok(1)
+            );
         },
     ];
     for interrupt in interruptions {

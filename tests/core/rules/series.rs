@@ -46,7 +46,7 @@ fn a_series_whose_tags_another_has_too_is_selected_alone() {
     site.publish("radio/north", r#"{"id":11,"value":30}"#);
     assert_eq!(site.states(), ["alarms/warm/radio/north/id=11 raised"]);
     site.operate(|rules, now, broker| rules.mute(now, broker, "warm", (&wide, HOUR), "ann")).unwrap();
-    assert_eq!(site.operate(|rules, now, broker| rules.unmute(now, broker, "warm", &plain)), Ok(1));
+    assert_eq!(site.operate(|rules, now, broker| rules.unmute(now, broker, "warm", &plain, false)), Ok(1));
     assert_eq!(
         site.operate(|rules, now, broker| rules.acknowledge(now, broker, "warm", (&plain, None), "ann")),
         Ok(1)

@@ -58,7 +58,7 @@ pub(super) fn acknowledge(site: &mut Site, device: usize) {
 pub(super) fn mute(site: &mut Site, device: usize, seconds: u64) {
     operate(site, device, |rules, now, broker, series| {
         if seconds == 0 {
-            rules.unmute(now, broker, "warm", series).unwrap();
+            rules.unmute(now, broker, "warm", series, false).unwrap();
         } else {
             rules.mute(now, broker, "warm", (series, Duration::from_secs(seconds)), "ann").unwrap();
         }
