@@ -200,7 +200,7 @@ fn a_sensor_that_only_shares_its_name_stays_watched_and_the_edit_says_how_to_end
     site.temperature("b", -20);
     let target = "captions?topic=sensors/b/temp&name=Freezer";
     let answer = gatewayd_test_support::points::edit(&mut site.world, target).unwrap();
-    assert!(answer["warning"].to_string().contains("If it is gone, run gatewayd point replace"), "{answer}");
+    assert!(answer["warning"].to_string().contains("replaces it, run gatewayd point replace"), "{answer}");
     site.world.pass(25 * HOUR);
     site.temperature("b", -20);
     site.world.pass(2 * HOUR);

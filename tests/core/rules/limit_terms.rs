@@ -36,13 +36,13 @@ fn a_slow_crossing_is_one_alarm_with_a_hysteresis_and_many_without() {
 
 #[test]
 fn a_value_at_the_limit_is_one_alarm_with_a_hysteresis_or_a_delay_for_clearing() {
-    for settings in ["hysteresis=0.5", "clear_delay=5m"] {
+    for (settings, ending) in [("hysteresis=0.5", "; the alarm ends at -15.5"), ("clear_delay=5m", "")] {
         let mut site = freezer(settings);
         for value in [-14.9, -15.1].repeat(20) {
             site.temperature("a", value);
             site.world.pass(MINUTE);
         }
-        assert_eq!(site.texts(), ["Fish is -14.9, above -15"], "{settings}");
+        assert_eq!(site.texts(), [format!("Fish is -14.9, above -15{ending}")], "{settings}");
         site.hold("a", -15.5, 5);
         assert_eq!(site.texts(), ["Fish is -15.5, back to normal"], "{settings}");
     }
@@ -125,7 +125,7 @@ fn a_limit_reminds_with_its_severity_until_it_is_acknowledged() {
         site.published().iter().map(|(_, one)| json!([one["state"], one["severity"]])).collect();
     assert_eq!(messages, Value::from(vec![json!(["raised", "warning"]); 4]));
 
-    let (all, ann) = (SeriesFilter::of_topics("#"), Actor { name: "ann", note: None });
+    let (all, ann) = (SeriesFilter::of_topics("#"), Actor::from("ann"));
     site.operate(|rules, now, broker| rules.acknowledge(now, broker, LIMITS_RULE, (&all, None), ann))
         .unwrap();
     site.published();

@@ -268,10 +268,8 @@ fn a_replaced_sensor_continues_the_tile_the_chart_and_the_wall() {
     let bearer = format!("Authorization: Bearer {}", made["key"].as_str().unwrap());
     send(&daemon, "new", 3, -12);
     tiles(&daemon, 2);
-    assert!(
-        verb(&daemon, "caption set --topic sensors/new --name Fish")
-            .contains("sensors/old has this name too")
-    );
+    let replaced_ms = start_ms + 3 * HOUR_MS;
+    verb(&daemon, &format!("point replace Fish --with sensors/new --at {replaced_ms}"));
     daemon.kill_and_restart();
 
     wait_until("the alarm is raised", || tiles(&daemon, 1)[0]["alarm"]["state"] == "raised");

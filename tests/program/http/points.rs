@@ -230,7 +230,7 @@ fn a_replacement_is_recorded_and_the_export_says_the_same() {
 }
 
 #[test]
-fn a_name_outlasts_a_new_tag_and_its_reuse_names_the_rule_that_stays_behind() {
+fn a_name_outlasts_a_new_tag_and_its_reuse_offers_the_replacement() {
     let settings = |level: &str| {
         format!("[ingest.readings]\ntopics = 'z/{level}'\n[rule.warm]\ntopics = 'z/a'\nraise = 'value > 5'\n")
     };
@@ -246,8 +246,7 @@ fn a_name_outlasts_a_new_tag_and_its_reuse_names_the_rule_that_stays_behind() {
     publish(&daemon, "z/b", "3");
     tiles(&daemon, 2);
     let answer = verb(&daemon, "caption set --topic z/b --name Fish");
-    let (_, advice) =
-        answer.split_once("do not watch z/b: warm. They follow after gatewayd ").expect(&answer);
+    let (_, advice) = answer.split_once("If this sensor replaces it, run gatewayd ").expect(&answer);
     verb(&daemon, &advice.trim().replace('\'', ""));
     publish(&daemon, "z/b", "6");
     wait_until("the rule follows", || tiles(&daemon, 1)[0]["alarm"]["rule"] == "warm");
@@ -276,9 +275,9 @@ fn a_name_does_not_take_over_a_tile_that_its_author_cannot_read() {
     assert!(tiles(&daemon, 2).iter().all(|tile| tile["earlier"] == json!([])));
 
     verb(&daemon, "caption set --topic sensors/otto --name Freezer");
-    assert_eq!(tiles(&daemon, 1)[0]["topic"], "sensors/otto", "an admin may join them");
+    assert!(tiles(&daemon, 2).iter().all(|tile| tile["earlier"] == json!([])), "nor does an admin's name");
 
-    verb(&daemon, "tile replace Freezer --with sensors/olga");
+    verb(&daemon, "point replace --topic sensors/otto --with sensors/olga");
     let as_olga = |method, target| Request::new(method, target).login("olga:secret").send(&daemon);
     assert_eq!(as_olga("DELETE", "/api/v1/captions?tile=Freezer").status, 403);
     assert!(

@@ -253,11 +253,10 @@ fn a_tile_keeps_its_live_reading_across_a_restart_although_a_newer_one_was_repla
 
 #[test]
 fn a_message_about_an_old_reading_says_when_that_was_also_after_a_restart() {
-    let mut site = Site::new(
-        &SETTINGS
-            .replace("time =", "time_zone = 'Asia/Tokyo'\ntime =")
-            .replace("raise", "remind = '1h'\nraise"),
-    );
+    // The route's zone is only that of the devices' timestamps.
+    let settings =
+        SETTINGS.replace("time =", "time_zone = 'UTC'\ntime =").replace("raise", "remind = '1h'\nraise");
+    let mut site = Site::new(&format!("{settings}\n[gateway]\ntime_zone = 'Asia/Tokyo'\n"));
     let old_ms = site.now_ms() - 3 * DAY_MS;
     let in_tokyo = gatewayd_base::time::calendar::show(old_ms + 9 * HOUR_MS).replace('T', " ");
     let when = format!("(reading of {in_tokyo:.16} JST)");
