@@ -162,7 +162,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
     let reserved = ReservedSockets::reserve(&settings).map_err(RunError::Bind)?;
     rehearsal::remove_copy(&disk);
     if let Some(mark) = rehearsal::awaited_mark(&disk) {
-        let stays = rehearse(&settings, clock, &disk, &mark);
+        let stays = rehearse(&source, &settings, clock, &disk, &mark);
         rehearsal::remove_copy(&disk);
         let stays = stays.map_err(|error| RunError::Rehearsal(error.to_string()))?;
         return if stays { Err(RunError::StartAgain) } else { Ok(()) };
@@ -229,6 +229,7 @@ pub(super) fn http_state(tasks: &Tasks, folder: &Path) -> Rc<HttpState> {
 /// Runs the gateway on a copy of the state, without listeners and uplinks. Returns true when the file `mark`
 /// has appeared, and false when a signal has ended the run.
 fn rehearse(
+    source: &SettingsSource,
     settings: &LoadedSettings,
     clock: Clock,
     state: &FileDisk,
@@ -244,11 +245,12 @@ fn rehearse(
     if started.series.store().is_some_and(SeriesStore::is_migrating) {
         return Err(RunError::Series(StoreError::Full("series.redb could not be migrated".into())));
     }
+    let uplinks = PreparedUplinks::read(&settings.config, &source.files);
     let mut stays = false;
     let ran = without_listeners(clock, started, async |tasks| {
         let control = bind_control(&settings.config.control_socket()).map_err(io::Error::other)?;
         spawn_local(watch::feed_watchdog(Rc::clone(&tasks.core)));
-        let served = rehearsal::serve(&tasks.core, &control.listener, mark).await;
+        let served = rehearsal::serve(tasks, &uplinks, &control.listener, mark).await;
         control.remove();
         stays = served?;
         Ok(())

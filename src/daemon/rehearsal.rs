@@ -2,8 +2,8 @@
 //! still be rolled back.
 //!
 //! The previous version cannot read migrated state. So the gateway migrates a copy and answers nothing but
-//! `status`. The updater can judge it, and whether the update stays or not, no acknowledged message exists
-//! only in the copy.
+//! `status` and `uplink test`. The updater can judge it, and whether the update stays or not, no acknowledged
+//! message exists only in the copy.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,9 +13,10 @@ use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::core::Core;
 use super::http::status_only;
 use super::systemd::notify;
+use super::tasks::Tasks;
+use super::uplink::PreparedUplinks;
 use gatewayd_store::disk::PAGE_BYTES;
 use gatewayd_store::{self as store, Disk, FileDisk};
 
@@ -63,8 +64,13 @@ pub(super) fn remove_copy(state: &FileDisk) {
     }
 }
 
-/// Answers `status` until the file `mark` exists or a signal comes. Returns true in the first case.
-pub(super) async fn serve(core: &Core, control: &UnixListener, mark: &Path) -> io::Result<bool> {
+/// Answers requests until the file `mark` exists or a signal comes. Returns true in the first case.
+pub(super) async fn serve(
+    tasks: &Tasks,
+    uplinks: &PreparedUplinks,
+    control: &UnixListener,
+    mark: &Path,
+) -> io::Result<bool> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     // SIGHUP is ignored, because the real start reads the configuration anyway.
@@ -80,7 +86,7 @@ pub(super) async fn serve(core: &Core, control: &UnixListener, mark: &Path) -> i
             () = sleep(MARK_INTERVAL) => continue,
             accepted = control.accept() => accepted?.0,
         };
-        status_only::serve(core, stream, &notice).await;
+        status_only::serve(tasks, uplinks, stream, &notice).await;
     }
     Ok(true)
 }

@@ -8,6 +8,7 @@ import tarfile
 
 import pytest
 from helpers.gateway import PROGRAM, ROOT, run, until
+from helpers.state import checksums
 
 TRIAL = ROOT / "board/root/usr/lib/gateway-board/trial"
 STAND_INS = {
@@ -143,18 +144,29 @@ def test_an_image_that_records_no_uplinks_can_be_updated(gateway, update):
         assert not update.lacks() and "the image before did not record them" in update.said
 
 
-def test_an_update_that_migrates_the_state_is_not_blamed_for_its_uplinks(gateway, update):
-    add_uplinks(gateway, gateway.sibling("centre").start())
+def test_an_update_that_migrates_the_state_must_pass_a_test_of_each_uplink(gateway, update):
+    centre, spare = add_uplinks(gateway, gateway.sibling("centre").start()), gateway.sibling("spare").start()
+    gateway.set("uplink.cluster", url=[f"amqp://{one.address('amqp')}" for one in (spare, centre)], source=["sensors/#"])
+    gateway.set("uplink.retired", url=f"amqp://{spare.address('amqp')}", source=["sensors/#"])
     boot(gateway)
     update.install()
     gateway.kill()
     assert update.lacks() == {"a healthy gateway"}
 
-    with tarfile.open(ROOT / "tests/program/released/0.1.0/killed.tar.gz") as archive:
+    with tarfile.open(ROOT / "tests/program/released/0.12.0/killed.tar.gz") as archive:
         archive.extractall("old")
-    gateway.set("storage", path=str(gateway.folder / "old/state")).write()
+    old_state = gateway.folder / "old/state"
+    before = checksums(old_state)
+    gateway.set("storage", path=str(old_state)).set("uplink.retired", enabled=False).write()
     variables = os.environ | {"GATEWAYD_MIGRATE_AFTER": str(gateway.folder / "run/gateway-slot-stays")}
     with open("log", "w") as log:
         gateway.process = subprocess.Popen(gateway.command("run"), stderr=log, env=variables)
     gateway.logged("rehearsing")
-    assert not update.lacks() and "before the state is migrated" in update.said
+    spare.kill()
+    centre.kill()
+    [lacking] = update.lacks()
+    assert lacking.startswith("the uplink ") and checksums(old_state) == before
+
+    centre.start()
+    assert "rehearsing" in gateway.verb("uplink test web-centre --send", status=1)
+    assert not update.lacks() and "uplinks were not checked" not in update.said

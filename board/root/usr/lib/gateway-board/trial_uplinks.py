@@ -4,7 +4,7 @@ usage: trial_uplinks.py working          print the names of those that work now,
        trial_uplinks.py missing FILE     print "the uplink NAME" for each name in FILE that does not work
 
 `working` fails if the gateway does not answer, since an empty list would pass for a check.
-`missing` ends with status 3 while the gateway rehearses a migration, during which no uplink runs.
+While the gateway rehearses a migration, no uplink runs. `missing` then tests each, and ends with status 3 if all pass.
 """
 
 import json
@@ -19,7 +19,7 @@ Uplink = dict[str, Any]
 COMMAND_TIMEOUT_S = 30
 # A longer back-off could outlast the trial, when the network has come up late.
 BACKOFF_MAX_MS = 30_000
-REHEARSING = 3
+ALL_TESTS_PASSED = 3
 
 
 def gatewayd(*words: str) -> subprocess.CompletedProcess[str]:
@@ -32,10 +32,15 @@ def works(uplink: Uplink) -> bool:
     return uplink["state"] in ("running", "throttled", "idle") or is_waking
 
 
+def passes_test(name: str) -> bool:
+    """The test sends no message."""
+    return gatewayd("uplink", "test", "--", name).returncode == 0
+
+
 def still_works(uplink: Uplink) -> bool:
-    """Without an open connection the state may be days old, and the site offline by now. The test sends no message."""
+    """Without an open connection the state may be days old, and the site offline by now."""
     is_connected = uplink["state"] in ("running", "throttled") and uplink["protocol"] not in ("http", "smtp")
-    return is_connected or works(uplink) and gatewayd("uplink", "test", "--", uplink["name"]).returncode == 0
+    return is_connected or works(uplink) and passes_test(uplink["name"])
 
 
 def print_working(uplinks: dict[str, Uplink]) -> None:
@@ -63,9 +68,14 @@ def main(action: str, file: str = "") -> int:
     if action == "working":
         print_working(uplinks)
         return listed.returncode
+    wanted = Path(file).read_text().splitlines()
     if listed.returncode != 0 and "rehearsing a migration" in listed.stdout + listed.stderr:
-        return REHEARSING
-    print_missing(uplinks, Path(file).read_text().splitlines())
+        # Each failure may take its whole timeout, and one is enough.
+        failed = next((name for name in wanted if not passes_test(name)), None)
+        if failed is None:
+            return ALL_TESTS_PASSED
+        wanted = [failed]
+    print_missing(uplinks, wanted)
     return 0
 
 
