@@ -62,12 +62,14 @@ impl NewConnection {
             self.record_ban(None);
             return;
         }
-        let slot = self.core().guard().handshakes.acquire(&self.peer, Phase::Handshake).await;
+        let slot = self.core().guard().handshakes.acquire(&self.peer, Phase::BeforeHello).await;
         spawn_local(self.handshake(stream, tls, slot));
     }
 
     async fn handshake(self, stream: Stream, tls: ActiveTls, slot: SlotPermit) {
-        match slot.run_until_evicted(tls.handshakes.handshake(stream, &tls, &self.listener.config)).await {
+        let on_hello = || slot.set_phase(Phase::Handshake);
+        let handshake = tls.handshakes.handshake(stream, &tls, &self.listener.config, on_hello);
+        match slot.run_until_evicted(handshake).await {
             Some(Ok((stream, tls))) => {
                 slot.renew_grace_of_address();
                 self.hand_to_protocol(stream, Some(tls)).await;

@@ -1,14 +1,20 @@
 """Many at once: connections and descriptors are shared, and who gets none is told why."""
 
+import contextlib
 import json
 import os
+import ssl
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pika
 import proton
-from helpers.clients import OTHER, Amqp, Amqp10, Http, Mqtt, dial, silent
+from helpers.clients import CLOSED, OTHER, Amqp, Amqp10, Http, Mqtt, dial, silent
 from helpers.gateway import (
+    HOST,
     same,
+    tls,
 )
 
 
@@ -26,6 +32,69 @@ def test_nameless_connections_shut_nobody_out(gateway):
             same(Mqtt("ann", way=way).code, 0, way)
         # After ten seconds the crowd would have timed out anyway.
         assert time.monotonic() - began < 9 and silent(crowd) > count // 2, way
+
+
+class SlowHandshake:
+    """A TLS client that has sent its hello, and goes on when it is told to."""
+
+    def __init__(self, context):
+        self.link, self.incoming, self.outgoing = dial("mqtts", OTHER, plain=True), ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.tls = context.wrap_bio(self.incoming, self.outgoing, server_hostname=HOST)
+        with contextlib.suppress(ssl.SSLWantReadError):
+            self.tls.do_handshake()
+        self.link.sendall(self.outgoing.read())
+
+    def receive(self):
+        if not (records := self.link.recv(65536)):
+            raise EOFError
+        self.incoming.write(records)
+
+    def complete(self, step):
+        while True:
+            with contextlib.suppress(ssl.SSLWantReadError):
+                return step()
+            self.link.sendall(self.outgoing.read())
+            self.receive()
+
+    def log_in(self):
+        self.complete(self.tls.do_handshake)
+        self.tls.write(b"\x10\x0c\0\4MQTT\4\2\0\0\0\0")
+        same(self.complete(self.tls.read), b"\x20\2\0\0")
+
+
+def test_a_thousand_slow_tls_devices_behind_one_address_all_get_in(gateway):
+    gateway.secure()
+    gateway.start()
+    context, count = tls(), 1000
+    together = threading.Barrier(count)
+
+    def device(_):
+        """Computes for 2 s on the server's answer, and retries after 1.5 s. Returns its failed tries."""
+        together.wait()
+        for failures in range(4):
+            with contextlib.suppress(*CLOSED), (client := SlowHandshake(context)).link:
+                client.receive()
+                time.sleep(2)
+                client.log_in()
+                return failures
+            time.sleep(1.5)
+        return None
+
+    with ThreadPoolExecutor(count) as devices:
+        failures = list(devices.map(device, range(count)))
+    same(failures.count(None), 0, "devices that stayed out")
+    assert sum(failures) < count // 2
+
+
+def test_connections_that_stall_after_their_hello_shut_nobody_out(gateway):
+    gateway.secure()
+    gateway.start()
+    context, began = tls(), time.monotonic()
+    crowd = [SlowHandshake(context) for _ in range(300)]
+    same(Mqtt(way="mqtts").code, 0)
+    # After thirty seconds the crowd would have timed out anyway.
+    assert time.monotonic() - began < 20
+    crowd[-1].log_in()
 
 
 def test_one_user_does_not_take_all_follower_places(gateway):

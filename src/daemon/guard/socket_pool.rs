@@ -22,6 +22,9 @@ const FAIR_SHARE_DIVISOR: usize = 8;
 /// How far a connection has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Phase {
+    /// The client has not sent a whole TLS hello yet.
+    BeforeHello,
+    /// The client has sent its hello. A small device now computes for seconds.
     Handshake,
     /// The client has shown no valid login.
     Unauthenticated,
@@ -42,9 +45,10 @@ impl Phase {
             (Self::Answered, _) => 0,
             (Self::Unauthenticated, true) => 100,
             (Self::Checking, true) => 250,
-            (Self::Handshake, true) | (Self::Unauthenticated, false) => 1000,
+            (Self::BeforeHello, true) | (Self::Unauthenticated, false) => 1000,
             (Self::Idle, _) | (Self::Checking, false) => 2000,
-            (Self::Handshake, false) => 10_000,
+            (Self::Handshake, true) => 5000,
+            (Self::BeforeHello | Self::Handshake, false) => 10_000,
             (Self::Busy, true) => 30_000,
             (Self::Busy, false) => 3_600_000,
         })

@@ -53,6 +53,8 @@ struct Job {
     socket: Detached,
     tls: ActiveTls,
     terms: Terms,
+    /// Tells that the client's hello is whole.
+    greeted: oneshot::Sender<()>,
     reply: oneshot::Sender<io::Result<(Detached, ServerConnection)>>,
 }
 
@@ -75,10 +77,10 @@ impl Handshakes {
             lower_priority();
             let local = LocalSet::new();
             local.block_on(&runtime, async {
-                while let Some(Job { socket, tls, terms, mut reply }) = incoming.recv().await {
+                while let Some(Job { socket, tls, terms, greeted, mut reply }) = incoming.recv().await {
                     spawn_local(async move {
                         let done = tokio::select! {
-                            done = timeout(terms.timeout, handshake(socket, &tls, &terms)) => done,
+                            done = timeout(terms.timeout, handshake(socket, &tls, &terms, greeted)) => done,
                             // The socket was evicted from its pool.
                             () = reply.closed() => return,
                         };
@@ -91,7 +93,7 @@ impl Handshakes {
         Ok(Self { jobs })
     }
 
-    /// Does the handshake of a connection on the handshake thread.
+    /// Does the handshake of a connection on the handshake thread. Calls `on_hello` when the client's hello is whole.
     ///
     /// # Errors
     /// The socket fails, the peer breaks the protocol or shows no certificate that is wanted, or takes too
@@ -101,6 +103,7 @@ impl Handshakes {
         stream: Stream,
         tls: &ActiveTls,
         listener: &Listener,
+        on_hello: impl FnOnce(),
     ) -> io::Result<(Stream, Tls)> {
         let terms = Terms {
             table: listener.tls.clone().unwrap_or_default(),
@@ -108,8 +111,12 @@ impl Handshakes {
             record_bytes_max: usize::try_from(listener.tls_record_bytes_max).unwrap_or(RECORD_BYTES_MAX),
         };
         let (reply, answer) = oneshot::channel();
-        let job = Job { socket: stream.detach()?, tls: tls.clone(), terms, reply };
+        let (greeted, greeting) = oneshot::channel();
+        let job = Job { socket: stream.detach()?, tls: tls.clone(), terms, greeted, reply };
         self.jobs.send(job).map_err(|_| io::Error::other("the gateway is stopping"))?;
+        if greeting.await.is_ok() {
+            on_hello();
+        }
         let (socket, connection) =
             answer.await.map_err(|_| io::Error::other("the gateway is stopping"))??;
         Ok((socket.attach()?, Tls::new(connection)))
@@ -141,9 +148,14 @@ async fn handshake(
     socket: Detached,
     tls: &ActiveTls,
     terms: &Terms,
+    greeted: oneshot::Sender<()>,
 ) -> io::Result<(Detached, ServerConnection)> {
     let mut stream = socket.attach()?;
     let (first_bytes, hello) = read_hello(&mut stream).await?;
+    if hello.is_some() {
+        // This fails when the socket was evicted.
+        let _evicted = greeted.send(());
+    }
     let announced = hello.as_ref().and_then(|hello| hello.record_bytes_max);
     let record_bytes_max =
         announced.map_or(terms.record_bytes_max, |bytes| bytes.min(terms.record_bytes_max));
