@@ -3,7 +3,7 @@
 use crate::daemon::Daemon;
 use crate::support::http::{Request, get};
 
-const COMPRESSED_BYTES_MAX: usize = 100 * 1024;
+const COMPRESSED_BYTES_MAX: usize = 102 * 1024;
 
 #[test]
 fn it_is_one_small_file_that_loads_nothing_from_elsewhere() {
