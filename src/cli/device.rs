@@ -162,7 +162,7 @@ pub(crate) fn details_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json
     }
     lines.extend(details.points.iter().map(|tile| ("point", point_text(tile, *now_ms))));
     lines.extend((!details.uplinks.is_empty()).then(|| ("uplinks", details.uplinks.join(", "))));
-    lines.extend(details.deliveries.iter().map(|one| ("forwarded", format!("{} {}", one.uplink, one.text))));
+    lines.extend(details.deliveries.iter().map(|one| ("delivery", format!("{} {}", one.uplink, one.text))));
     lines.extend(details.not_forwarded.iter().map(|why| ("uplinks", format!("not forwarded: {why}"))));
     lines.extend(details.forwarding_fix.clone().map(|fix| ("  fix", fix)));
     lines.extend(details.refusals_hidden.then(|| ("note", REFUSALS_HIDDEN.to_owned())));

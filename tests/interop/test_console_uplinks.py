@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from helpers.actions import run_table, with_roles
-from helpers.gateway import HOST, unused_ports, until
+from helpers.gateway import HOST, until, unused_ports
 from helpers.sql_consumer import RabbitMq
 
 # Only *Send now* ends an outage.

@@ -31,6 +31,10 @@ fn payload_trial(group: Group<'_>, topic: &str) -> String {
     };
     let test = shell_command(&["gatewayd", "ingest", "test", "--topic", topic, "--payload"]);
     match last.filter(is_plain) {
+        // Single quotes are a common mistake in JSON, and are easier to correct without their escapes.
+        Some(payload) if payload.contains('\'') && !payload.contains(['"', '$', '\\', '!']) => {
+            format!("to try its last payload, run {test} \"{payload}\"")
+        }
         Some(payload) => format!("to try its last payload, run {test} {}", shell_command(&[payload])),
         None => format!("to try a payload, save it as payload.bin, and run {test} payload.bin --file"),
     }

@@ -82,7 +82,7 @@ const UPLINK_ROWS = [
       await frozen("cloud", async () => {
         await publish("sensors/frozen");
         await seeForwarded(vera, "sensors/frozen", "unknown", /cloud has not confirmed it yet/);
-        assert.match(await cli("device", "show", "sensors/frozen"), /forwarded +cloud has not confirmed it yet/);
+        assert.match(await cli("device", "show", "sensors/frozen"), /delivery +cloud has not confirmed it yet/);
         await visit(otto, AT);
         await press(otto, "Send now cloud");
         await says(otto, "warn", "has confirmed nothing yet");
@@ -154,10 +154,14 @@ const DEVICE_ROWS = [
     name: "the fix for a malformed payload",
     run: async ({ otto }) => {
       const tank = await plant.device(mqttAddress, "tank", "boiler", "secret");
-      for (const [topic, payload, ending] of [["sensors/tank", "{'level':41,'note':'$(exit 3)'}", /level/], ["sensors/long", `{'a':"${"x".repeat(300)}"}`, /payload\.bin --file$/]]) {
+      for (const [topic, payload, ending] of [
+        ["sensors/tank", "{'level':41}", /"\{'level':41\}"$/],
+        ["sensors/note", "{'level':41,'note':'$HOME'}", /level/],
+        ["sensors/long", `{'a':"${"x".repeat(300)}"}`, /payload\.bin --file$/],
+      ]) {
         for (const _ of range(3)) tank.publish(topic, payload);
-        const { name } = await until(async () => (await api("devices?verdict=unreadable")).devices.find(one => one.cause.includes(topic)));
-        await visit(otto, `view=device&name=${name}`);
+        await until(async () => (await api("devices?verdict=unreadable")).devices.some(({ name }) => name === topic));
+        await visit(otto, `view=device&name=${topic}`);
         const command = await copyable(otto);
         assert.match(command, ending);
         if (command.endsWith("--file")) continue;
