@@ -37,7 +37,7 @@ async function resolve(page) {
   await inspect(page, "limits-resolve");
   await press(page, "Watch this value");
   // The sensor has sent nothing since.
-  await seeTile(page, "Ice", /max −156Alarm/);
+  await seeTile(page, "Ice", /max −15, ends at −176Alarm/);
 
   const problem = page.locator(".problem", { hasText: "Door" });
   await problem.locator("button.link").click();

@@ -69,15 +69,18 @@ async function names(page) {
   await keys(page, "Enter");
   await see(page, "#caption-list tbody", /sensors\/\+.*Cold store.*temperature in °C/);
   await go(page, "Home");
-  for (const topic of ["sensors/old", FREEZER]) {
-    await tile(page, topic).locator("a").focus();
-    await keys(page, "Tab", "Enter");
-    await see(page, "#caption h2", topic);
-    await page.keyboard.insertText(NAME);
-    if (topic === FREEZER) await inspectBoth(page, "caption");
-    await keys(page, "Enter");
-    await tile(page, topic).waitFor({ state: "detached" });
-  }
+  await tile(page, "sensors/old").locator("a").focus();
+  await keys(page, "Tab", "Enter");
+  await see(page, "#caption h2", "sensors/old");
+  await page.keyboard.insertText(NAME);
+  await inspectBoth(page, "caption");
+  await press(page, "Replace sensor");
+  await press(page, "Save and go on");
+  // That lies between the last reading of the old sensor and the first of the new one.
+  await page.fill("#replaced-at", new Date(Date.now() - 175 * MINUTE).toISOString().slice(0, 16));
+  await press(page, `Use ${FREEZER}`);
+  await press(page, "Replace");
+  await tile(page, FREEZER).waitFor({ state: "detached" });
   await see(page, ".group h2", "Cold store");
   await seeTile(page, NAME, "−20.0 °C");
   assert.equal(await tile(page, NAME).count(), 1, "the replaced sensor has no tile");
