@@ -793,8 +793,15 @@ def test_a_package_is_rolled_out_once_and_no_further_than_a_site_that_it_breaks(
     def versions():
         return [site.run("dpkg-query --show gatewayd").split()[1] for site in two_sites]
 
+    def backups():
+        return [site.run("ls /var/backups/gatewayd 2>/dev/null || true").split() for site in two_sites]
+
     build_package("2-1", "echo unknown key >&2; exit 78")
     assert "unknown key" in Play(network, UPDATE, status=2).output
+    assert versions() == ["1-1", "1-1"]
+
+    build_package("2-1", working)
+    assert Play(network, UPDATE, "-e update_backups=/var/lib/dpkg/status/no-folder", status=2).hosts == {"north": "failed"}
     assert versions() == ["1-1", "1-1"]
 
     # This version is healthy, but its uplink is down. Trying again must not carry it to the next site.
@@ -802,7 +809,7 @@ def test_a_package_is_rolled_out_once_and_no_further_than_a_site_that_it_breaks(
     build_package("3-1", f"{working} --config {network.folder}/down.toml")
     for _ in range(2):
         assert Play(network, UPDATE, "-e update_wait_s=2", status=2).hosts == {"north": "failed"}
-    assert versions() == ["3-1", "1-1"]
+    assert versions() == ["3-1", "1-1"] and backups() == [["1-1.backup"], []]
 
     # This version is healthy too, but it lacks a listener. The roll-out stops until the owner accepts that.
     build_package("3-2", working)
@@ -820,3 +827,5 @@ def test_a_package_is_rolled_out_once_and_no_further_than_a_site_that_it_breaks(
     assert Play(network, UPDATE).hosts == {"north": "changed", "south": "changed"}
     assert Play(network, UPDATE).hosts == {"north": "ok", "south": "ok"}
     assert versions() == ["2-2", "2-2"]
+    assert backups() == [["3-1.backup", "3-2.backup"], ["1-1.backup"]], "the two newest stay, and going back takes none"
+    two_sites[1].run("systemctl stop gatewayd && gatewayd restore --force /var/backups/gatewayd/1-1.backup && systemctl start gatewayd")

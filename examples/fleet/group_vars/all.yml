@@ -25,6 +25,8 @@ saved_settings: "{{ lookup('file', saved_file) | from_json if saved_file is exis
 
 # Where update.yml finds bundles and packages.
 updates: "{{ playbook_dir }}/updates"
+# Where a site with the package keeps its backups from before an update. With "", it takes none.
+update_backups: /var/backups/gatewayd
 # After an update these uplinks must work, and so must all that worked before it.
 required_uplinks: [central]
 update_wait_s: 120
