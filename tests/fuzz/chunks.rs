@@ -8,10 +8,21 @@ use crate::readings::{NOW_MS, ask, flush, open, reading};
 use crate::records::{entries_of, restored};
 
 pub const CENSUS_KEY: &[u8] = b"\0\x0c";
-pub const SKELETON_KEY: &[u8] = b"\x0a\xff\xff\xff\xff\x02\xff\0\0\0\0\0";
+pub const NAMES_KEY: &[u8] = b"\x0a\xff\xff\xff\xff\x02\xff\0\0\0\0\0";
 pub const ENTRY_KEY: &[u8] = b"\x0a\xff\xff\xff\xff\x02\xff\x01\0\0\0\x01";
 const CHUNK_KIND: u8 = 4;
-const CHUNK_VERSION: u8 = 2;
+pub const CHUNK_VERSION: u8 = 4;
+/// That of formats 2 and 3.
+pub const OLD_CHUNK_VERSION: u8 = 2;
+/// The content of such a chunk with three skeletons, as release 0.12.0 has written it.
+pub const OLD_EXAMPLE: &[u8] = b"\
+    \x80\xb0\x92\x9f\xfa\xf3\xa2\x03\x80\xa8\x01\x13\0\x01\xcc\xe4\xc7\xfe\xdch\x03\x02e\x0c\x04\0\
+    \0\0\x04\x02\0\0\x06\x88'\x01\0\0\xd0\x0f\x03\x13{\"t\":\x01,\"v\"\
+    :\x01,\"s\":\x02}\x13{\"t\":\x01,\"v\":\x01,\"w\"\
+    :\x01}\x0f{\"t\":\x01,\"o\":[\x03]}\0\x02\0$\x09\0\0\
+    \0\x02\x80\x84\xa4\x92\x0d\x06\0\0\0\0\x04\x06\0\0\x02\x01\x02on\x04\0\0\0\0\
+    \0\x02\x82\x84\xa4\x92\x0d\x06\0\0\0\x01\x042\0\0\0\0\0\x04\x02\0\0\0\0\0\
+    \x02\x84\x84\xa4\x92\x0d\x06\0\x02\x01\x04null\x04\0\0";
 /// The version and the checksum of a chunk.
 const CHUNK_HEAD_BYTES: usize = 5;
 const READINGS: i64 = 24;
@@ -29,6 +40,28 @@ fn mixed(at: i64) -> Reading {
     let payloads: [&[u8]; 4] = [br#"{"v":3,"s":"on"}"#, b"21.5", br#"{"v":1e3,"o":[true,null]}"#, b"\xff"];
     let payload = payloads[usize::try_from(at).expect("it counts from 0") % payloads.len()];
     reading(NOW_MS + at * 1000, "a", payload)
+}
+
+/// Fields that come and go, and a `null` among numbers.
+fn changes(at: i64) -> Reading {
+    let payload = match at % 3 {
+        0 => format!(r#"{{"v":{at}}}"#),
+        1 => format!(r#"{{"v":{at},"w":{at}.5}}"#),
+        _ => r#"{"w":null}"#.to_owned(),
+    };
+    reading(NOW_MS + at * 1000, "a", payload.as_bytes())
+}
+
+/// Arrays of several lengths, members in two orders, and enough text to be deflated.
+fn nested(at: i64) -> Reading {
+    let element = format!(r#"{{"id":"the gateway on the roof of hall {at}","rssi":-{at}}}"#);
+    let elements = vec![element; usize::try_from(at % 3).expect("it counts from 0")].join(",");
+    let payload = if at % 2 == 0 {
+        format!(r#"{{"v":{at},"rx":[{elements}]}}"#)
+    } else {
+        format!(r#"{{"rx":[{elements}],"v":{at}}}"#)
+    };
+    reading(NOW_MS + at * 1000, "a", payload.as_bytes())
 }
 
 fn with_fraction(at: i64) -> Reading {
@@ -77,10 +110,10 @@ pub fn catalogue(key: &[u8], content: &[u8]) -> bool {
 }
 
 /// `content` follows the checksum of the last chunk. Without the catalogue, a flush rebuilds it from the chunks.
-pub fn chunk(content: &[u8], has_catalogue: bool) -> bool {
+pub fn chunk(version: u8, content: &[u8], has_catalogue: bool) -> bool {
     let mut entries = ENTRIES.with(Vec::clone);
     let (key, _) = last_chunk(&entries);
-    entries.push((key, Some([&[CHUNK_VERSION][..], &crc32(content).to_le_bytes(), content].concat())));
+    entries.push((key, Some([&[version][..], &crc32(content).to_le_bytes(), content].concat())));
     entries.extend((!has_catalogue).then(|| (CENSUS_KEY.to_vec(), None)));
     use_store(&restored(&entries)).iter().all(|count| *count > 0)
 }
@@ -96,5 +129,5 @@ pub fn examples() -> Vec<Vec<u8>> {
         let (_, value) = last_chunk(&entries_with(reading_at));
         value.expect("the chunk is there").split_off(CHUNK_HEAD_BYTES)
     };
-    [numbers, mixed, with_fraction].map(content).to_vec()
+    [numbers, mixed, changes, nested, with_fraction].map(content).to_vec()
 }

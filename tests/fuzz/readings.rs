@@ -127,5 +127,17 @@ pub fn examples() -> Vec<Vec<u8>> {
     let alike = b"{\"w\":1.5,\"v\":1}\n{\"w\":-70.25,\"v\":900}\n{\"w\":3e9,\"v\":2}\n{\"w\":0,\"v\":7}";
     let mixed = b"{\"v\":1,\"s\":\"on\"}\n21.5\n{\"o\":[true,null]}\n\xff\0";
     let stand_in = b"{\"value\":1}\nonline\n{\"v\":1}\n{\"v\":2}\n{\"v\":3}";
-    chosen(&[(0, alike), (0, stand_in), (1, mixed), (254, mixed), (255, alike)])
+    let changes = b"{\"v\":1,\"w\":2}\n{\"w\":null}\n{\"w\":3,\"v\":4}\n{\"v\": 5, \"v\": \"6\"}\n{}";
+    let nested =
+        b"{\"v\":1,\"o\":[{\"a\":1},{\"b\":[]}]}\n{\"o\":[{\"b\":2}]}\n{\"o\":{\"a\":3}}\n{\"o\":[]}";
+    chosen(&[
+        (0, alike),
+        (0, stand_in),
+        (0, changes),
+        (41, changes),
+        (0, nested),
+        (1, mixed),
+        (254, mixed),
+        (255, alike),
+    ])
 }

@@ -47,10 +47,11 @@ pub fn record(input: &[u8]) -> bool {
             false
         }
         Some((6, content)) => chunks::catalogue(chunks::ENTRY_KEY, content),
-        Some((7, content)) => chunks::catalogue(chunks::SKELETON_KEY, content),
+        Some((7, content)) => chunks::catalogue(chunks::NAMES_KEY, content),
         Some((8, content)) => chunks::catalogue(chunks::CENSUS_KEY, content),
-        Some((9, content)) => chunks::chunk(content, true),
-        Some((10, content)) => chunks::chunk(content, false),
+        Some((9, content)) => chunks::chunk(chunks::CHUNK_VERSION, content, true),
+        Some((10, content)) => chunks::chunk(chunks::CHUNK_VERSION, content, false),
+        Some((11, content)) => chunks::chunk(chunks::OLD_CHUNK_VERSION, content, false),
         _ => false,
     }
 }
@@ -164,11 +165,12 @@ pub fn examples() -> Vec<Vec<u8>> {
         (3, b"\0\0\x01\x01\x02\0\0\x10\x05\x03\x07\0\x02\x01\x30\x05\x02\0\x01\x01r\x32"),
         (4, b"\x07\0\0\0\0\0\0\0\0\0\0\0\0\x01\x05\x02\0\0\0\0\0\0\0\0\0\0\0"),
     ]);
-    for (choice, key) in [(6, chunks::ENTRY_KEY), (7, chunks::SKELETON_KEY), (8, chunks::CENSUS_KEY)] {
+    for (choice, key) in [(6, chunks::ENTRY_KEY), (7, chunks::NAMES_KEY), (8, chunks::CENSUS_KEY)] {
         all.extend(chosen(&[(choice, &chunks::stored(key))]));
     }
     for content in chunks::examples() {
         all.extend(chosen(&[(9, &content), (10, &content)]));
     }
+    all.extend(chosen(&[(11, chunks::OLD_EXAMPLE)]));
     all
 }
