@@ -28,12 +28,14 @@ struct Site {
     /// The points by time and topic, each with its payloads in the order of writing.
     points: BTreeMap<(ExactTime, u64), Vec<String>>,
     written: Vec<(ExactTime, u64)>,
-    /// Makes the payload of the next point, whose number it is given.
-    payload: fn(&mut Random, usize) -> String,
+    payload: Payload,
 }
 
+/// Makes the payload of a point, given its number and whether it revises another.
+type Payload = fn(&mut Random, usize, bool) -> String;
+
 impl Site {
-    fn new(disk: &SimDisk, seed: u64, topics: u64, payload: fn(&mut Random, usize) -> String) -> Self {
+    fn new(disk: &SimDisk, seed: u64, topics: u64, payload: Payload) -> Self {
         Self {
             store: open(disk, None),
             random: Random::new(seed),
@@ -61,7 +63,7 @@ impl Site {
             let time = if random.one_in(8) { self.pick_time() } else { time };
             let known = self.points.range((time, 0)..=(time, u64::MAX)).next();
             let topic = known.map_or_else(|| self.random.below(self.topics), |((_, topic), _)| *topic);
-            let payload = (self.payload)(&mut self.random, self.written.len());
+            let payload = (self.payload)(&mut self.random, self.written.len(), known.is_some());
             let point =
                 Reading { timestamp: Timestamp::Device(time), ..reading(self.now_ms, topic, &payload) };
             self.store.add_message([point].into_iter(), Twins::Merged);
@@ -142,7 +144,8 @@ fn a_revision_beyond_the_retention_leaves_the_stored_point_as_it_is() {
 
 #[expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 fn query_a_busy_store(seed: u64) {
-    let numbered = |random: &mut Random, number| format!(r#"{{"value":{number},"x":"{:x}"}}"#, random.next());
+    let numbered =
+        |random: &mut Random, number, _| format!(r#"{{"value":{number},"x":"{:x}"}}"#, random.next());
     let mut site =
         Site::new(&SimDisk::new(seed), seed, [1, 3, 40][usize::try_from(seed % 3).unwrap()], numbered);
     let retention_ms = (seed / 12 % 2 == 1).then_some(400);
@@ -210,11 +213,14 @@ fn a_query_that_a_correction_of_times_overtakes_says_so() {
     assert_eq!(ask(&store, &everything()).0.len(), 10);
 }
 
-/// Payloads of the kinds that take different paths. Objects have the same members, so a revision replaces them all.
-fn mixed(random: &mut Random, number: usize) -> String {
+/// Payloads of the kinds that take different paths. An object that revises a point has both members, so it replaces them all.
+fn mixed(random: &mut Random, number: usize, is_revision: bool) -> String {
     let value = random.below(50);
-    match (number / 200 % 3, random.below(6)) {
-        (0, _) | (2, 0) => format!(r#"{{"value":{value},"pos":{{"x":{}}}}}"#, number % 7),
+    match (number / 150 % 4, random.below(6)) {
+        (3, 0 | 1) if !is_revision => format!(r#"{{"value":{value}}}"#),
+        (3, 2 | 3) if !is_revision => format!(r#"{{"pos":{{"x":{}}}}}"#, number % 7),
+        (3, 4) => r#"{"value":null,"pos":{}}"#.to_owned(),
+        (0 | 3, _) | (2, 0) => format!(r#"{{"value":{value},"pos":{{"x":{}}}}}"#, number % 7),
         (1, _) | (2, 1) => value.to_string(),
         (_, 2) => format!(r#"{{"value":"{value}","pos":null}}"#),
         (_, 3) => r#"{"value":null,"pos":{"x":true}}"#.to_owned(),

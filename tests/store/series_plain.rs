@@ -163,6 +163,18 @@ fn draw_payload(random: &mut Random, device: u64, is_odd: bool) -> String {
         pick(random, &odd).to_owned()
     } else if device % 4 == 3 {
         format!(r#"{{"state":"s{level}","noise":{noise:?},"level":{level}}}"#)
+    } else if device == 2 || device == 4 {
+        // Both send a null at times, and the first only some of its fields.
+        let mut members = vec![format!(r#""noise":{noise:?}"#)];
+        for (name, value) in
+            [("temp", &temp as &dyn ToString), ("level", &level), ("ratio", &ratio), ("wild", &wild)]
+        {
+            if device == 4 || random.one_in(3) {
+                let value = if random.one_in(30) { "null".to_owned() } else { value.to_string() };
+                members.push(format!(r#""{name}":{value}"#));
+            }
+        }
+        format!("{{{}}}", members.join(","))
     } else {
         format!(r#"{{"temp":{temp},"noise":{noise:?},"level":{level},"ratio":{ratio},"wild":{wild},"n":1}}"#)
     }
