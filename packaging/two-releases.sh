@@ -18,5 +18,19 @@ change_to() { # previous|this
     holds [ -z "$(inside systemctl --failed --no-legend --plain)" ]
 }
 
+# The previous release cannot read this version's state, so going back restores the backup that it made before the upgrade.
+take_backup() { inside sh -c 'rm -f /root/before.backup && gatewayd backup /root/before.backup' >/dev/null; }
+install_previous_stopped() {
+    dpkg_inside -i /root/previous.deb
+    inside systemctl stop gatewayd
+    inside systemctl reset-failed
+}
+go_back() {
+    install_previous_stopped
+    inside gatewayd restore --force /root/before.backup >/dev/null
+    inside systemctl start gatewayd
+    holds inside cmp "/proc/$(property MainPID)/exe" /root/previous/usr/bin/gatewayd
+}
+
 counts_to() { cmp - <(seq "$1"); }
 sorted_values() { grep -o '"value": *[0-9]*' | tr -dc '0-9\n' | sort -n; }

@@ -1,55 +1,32 @@
-"""A site goes back to the previous release in the middle of an outage, by the changelog's section "Rolling back to VERSION".
-No waiting message or alarm may be lost or repeated. The upgrade before it must wake nobody at a sound site.
+"""The previous release refuses this version's state and leaves it untouched. A site goes back with its backup, by the changelog's
+section "Rolling back to VERSION". An upgrade must wake nobody at a sound site."""
 
-packaging/test-upgrade-in-outage rolls back a site that has only been upgraded."""
-
+import itertools
 import json
 import queue
+import random
 import re
 import shlex
+import subprocess
+import time
 from os import EX_CONFIG
+from pathlib import Path
 
 import pytest
-from helpers import amqp091
+from helpers import amqp091, shapes
 from helpers.clients import Mqtt, string
 from helpers.gateway import HOST, PROGRAM, PROGRAMS, ROOT, run, until, unused_ports
+from helpers.state import checksums, copy_state, folder_format
 from pika import PlainCredentials
 from test_alarms import webhook
-from test_mixed_versions import previous_program  # noqa: F401
+from test_mixed_versions import TRANSFER_PASSWORD, previous_program, publish  # noqa: F401
 from test_setup_commands import set_up
-from test_topology import drop_in
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(4000)]
 
 WORKERS = ["billing", "archive"]
-# The service, the options and the secrets of each recipient.
-RECIPIENTS = {
-    "ntfy": ("ntfy", "", "a-topic"),
-    "anna": ("ntfy", "--user anna", "a-topic\ntk_" + "a" * 29),
-    "manager": ("ntfy", "--escalate-after 1s", "a-topic"),
-    "pager": ("pagerduty", "", "a-key"),
-}
-# In an outage, only the first of these alarms enters the spool of an uplink with `audience`.
 ROOMS = [f"room{number}" for number in range(8)]
-
-# A file as a user writes it. Each line with a comment is new, and the changelog must name what the comment says.
-BY_HAND = """
-health.publish = "alarms/gateway/{problem}"
-health.off_after = "16h" # health.off_after
-queue.default.keep_transient = true # [queue.default]
-queue.dead.bind = [{ key = "sensors.#" }]
-queue.dead.keep_transient = true # keep_transient
-uplink.central.url = "amqp://CENTRE"
-uplink.central.report = "5m"
-uplink.central.report_devices = true # report_devices
-uplink.phone.url = "http://PHONE"
-uplink.phone.source = ["alarms/#"]
-uplink.phone.audience = "person" # audience
-rule.warm = { raise = "value > 8" }
-rule.hot = { raise = "value > 80", where = "weekday('Europe/Berlin') <= 7" } # weekday()
-rule.by_day = { every = "1s", where = "hour() < 24", keep = "1d" } # hour()
-rule.warm_time = { every = "1s", fields = { warm_s = "time_in(value > 8)" }, keep = "1d" } # time_in(temp > 8)
-"""
+PAGE_BYTES = 4096
 
 
 @pytest.fixture
@@ -67,16 +44,8 @@ def ask(gateway, verb):
     return json.loads(gateway.verb(f"{verb} --json"))
 
 
-def follow_commands(gateway, section):
-    """Runs each command of the section, once for each thing that its comment names."""
-    things = {
-        "worker": [{"NAME": name} for name in WORKERS],
-        "recipient": [{"NAME": name, "SERVICE": service} for name, (service, _, _) in RECIPIENTS.items()],
-        "": [{}],
-    }
-    for command, kind in re.findall(r"^sudo gatewayd ([^#\n]*)(?:# for each (\w+))?", section, re.M):
-        for values in things[kind]:
-            gateway.verb(" ".join(values.get(word, word) for word in command.split()))
+def commands_of(section):
+    return re.findall(r"^sudo gatewayd (.*)", section, re.M)
 
 
 class Service:
@@ -132,72 +101,121 @@ def until_all_hear(services, expected):
     until(lambda: all(service.bodies.qsize() >= count for service in services.values()), expected)
 
 
-def test_the_commands_of_the_changelog_lose_no_waiting_message_or_alarm(gateway, previous_program, section):  # noqa: F811
-    set_up(use(gateway, PROGRAM))
+def test_the_commands_of_the_changelog_bring_back_the_state_before_the_upgrade(gateway, previous_program, section):  # noqa: F811
+    set_up(use(gateway, previous_program))
     gateway.set("rule.warm", **{"raise": "value > 8"}).start()
     gateway.verb("device add radio --topic sensors --password-stdin", input="radio")
     for name in WORKERS:
         gateway.verb(f"worker add {name} --password-stdin", input=name)
-    services = {name: Service() for name in RECIPIENTS}
-    for name, (service, options, secrets) in RECIPIENTS.items():
-        server = f"--server http://{services[name].address} --insecure"
-        gateway.verb(f"notify add {service} --name {name} {server} {options} --no-test --password-stdin", input=secrets)
-    gateway.verb("notify add heartbeat --insecure --no-test --password-stdin", input=f"http://{Service().address}")
-    deliver(gateway, services)
+    services = {"ntfy": Service()}
+    server = f"--server http://{services['ntfy'].address} --insecure"
+    gateway.verb(f"notify add ntfy {server} --no-test --password-stdin", input="a-topic")
+    sensors = Sensors(user="radio")
+    sensors.publish("cellar", 9)
+    until(lambda: ask(gateway, "alarm ls"), "the alarm")
+    backup, restore = commands_of(section)
+    gateway.stop().verb(backup)
 
-    # The door's alarm flaps, so its second end is held back.
-    sensors, expected = Sensors(user="radio"), {}
-    for room, value in [("cellar", 9), ("door", 9), ("door", 1), ("door", 9)]:
-        sensors.publish(room, value)
-        expected.setdefault(room, []).append("raised" if value > 8 else "ok")
-        until_all_hear(services, expected)
-    for service in services.values():
-        service.disconnect()
-    for room, value in [("door", 1), *((room, 9) for room in ROOMS)]:
-        sensors.publish(room, value)
-        expected.setdefault(room, []).append("raised" if value > 8 else "ok")
-    until(lambda: len(ask(gateway, "alarm ls")) == 1 + len(ROOMS), "the alarms")
-
-    use(gateway, previous_program).verb("check-config", status=EX_CONFIG)
-    follow_commands(use(gateway, PROGRAM), section)
-    use(gateway.stop(), previous_program).start()
-    deliver(gateway, services)
-    until_all_hear(services, expected)
+    use(gateway, PROGRAM).start()
+    Sensors(user="radio").publish("door", 1)
+    assert "format 4" in use(gateway.stop(), previous_program).verb("run", status=EX_CONFIG)
+    gateway.verb(restore)
+    deliver(gateway.start(), services)
+    until_all_hear(services, {"cellar": ["raised"]})
     sensors.publish("cellar", 1)
-    expected["cellar"].append("ok")
-    until_all_hear(services, expected)
-
-    assert {name: service.heard() for name, service in services.items()} == dict.fromkeys(services, expected)
+    until_all_hear(services, {"cellar": ["raised", "ok"]})
+    assert services["ntfy"].heard() == {"cellar": ["raised", "ok"]}
     for name in WORKERS:
         assert amqp091.drain(amqp091.channel(credentials=PlainCredentials(name, name)), name) == sensors.sent
-    assert ask(gateway, "status")["problems"] == []
+
+    # What arrived after the upgrade is set aside, where the new version can read it.
+    [aside] = gateway.folder.glob("state.before-restore-*")
+    assert "sensors/door" in use(gateway.stop(), PROGRAM).set("storage", path=str(aside)).start().verb("query readings")
 
 
-def test_the_changelog_names_what_to_delete_from_a_file_of_your_own(gateway, previous_program, section):  # noqa: F811
-    centre, phone, sensors = gateway.sibling("centre"), Service(), Sensors()
-    lines = BY_HAND.replace("CENTRE", centre.address("amqp")).replace("PHONE", phone.address).splitlines()
-    old = [line for line in lines if " # " not in line]
-    use(gateway, previous_program).write()
-    for line in sorted(set(lines) - set(old)):
-        drop_in(gateway, "\n".join([*old, line])).verb("check-config", status=EX_CONFIG)
-        assert f"`{line.split(' # ')[1]}`" in section
+def add_readings(gateway, program):
+    """Starts the gateway, and gives it readings of many shapes."""
+    gateway.set("storage", gateway_bytes_max="17MiB").set("limits", retained_bytes_max="1MiB")
+    use(gateway.set("ingest.shapes", topics=["shapes/#"]), program).start()
+    publish(gateway, shapes.readings(random.Random(1), [int(time.time() * 1000)] * 40))
+    return gateway
 
-    drop_in(use(gateway, PROGRAM), "\n".join(lines)).start()
-    for room in ROOMS:
-        sensors.publish(room, 9)
-    stored = lambda collection: gateway.verb(f"query {collection} --format jsonl").splitlines()
-    until(lambda: len(stored("by_day")) == len(ROOMS) <= len(stored("warm_time")), "the summaries")
-    drop_in(gateway, "\n".join(old)).reload()
-    summaries = stored("by_day"), stored("warm_time")
 
-    use(gateway.stop(), previous_program).start()
-    assert (stored("by_day"), stored("warm_time")) == summaries
-    assert amqp091.drain(amqp091.channel(), "dead") == sensors.sent
-    deliver(gateway, {"phone": phone})
-    assert phone.heard() == dict.fromkeys(ROOMS, ["raised"])
-    centre.start()
-    gateway.verb("uplink flush central")
-    until(lambda: len(centre.verb("query readings --format jsonl").splitlines()) == len(ROOMS), "the spooled readings")
+def stored(gateway):
+    return gateway.verb("query shapes --format jsonl --limit 10000")
+
+
+def assert_refused(gateway, program, lines=("run",)):
+    before = checksums(gateway.folder / "state")
+    for line in lines:
+        done = subprocess.run(use(gateway, program).command(line), input=TRANSFER_PASSWORD, capture_output=True, text=True, timeout=60)
+        assert done.returncode == EX_CONFIG if line == "run" else done.returncode != 0, line
+        assert "format 4" in done.stdout + done.stderr, (line, done.stderr)
+        assert checksums(gateway.folder / "state") == before, line
+
+
+def tear_slots_of_format_4():
+    with open("state/gateway.journal", "r+b") as journal:
+        for offset in (0, PAGE_BYTES):
+            journal.seek(offset + 4)
+            if journal.read(1) == b"\4":
+                journal.write(b"\xff" * 32)
+
+
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_the_previous_release_refuses_the_folder_the_backup_and_the_transfer(gateway, previous_program, end):  # noqa: F811
+    add_readings(gateway, previous_program).stop()
+    add_readings(gateway, PROGRAM).verb("backup new.backup")
+    gateway.verb("transfer pack new.transfer --password-stdin", input=TRANSFER_PASSWORD)
+    getattr(gateway, end)()
+    on_the_folder = ["run", "storage verify", "storage repair", "storage compact", "backup old.backup"]
+    on_the_files = ["restore --force new.backup", "transfer unpack new.transfer --force --password-stdin"]
+    assert_refused(gateway, previous_program, on_the_folder + on_the_files)
+
+    # Without a journal that says so, it would take the new chunks for damage.
+    use(gateway, PROGRAM).start().stop()
+    tear_slots_of_format_4()
+    assert_refused(gateway, previous_program)
+
+
+def test_wherever_the_first_start_is_cut_off_the_previous_release_refuses_the_folder_or_finds_all(gateway, previous_program):  # noqa: F811
+    add_readings(gateway, previous_program).stop()
+    expected = stored(add_readings(gateway, previous_program))
+    gateway.kill()
+    state, old_state = gateway.folder / "state", gateway.folder / "old"
+    copy_state(state, old_state)
+
+    def assert_whole(program):
+        assert stored(use(gateway, program).start()) == expected
+        assert not ask(gateway, "losses ls")
+        gateway.kill()
+
+    formats = set()
+    for write_number in itertools.count(1):
+        copy_state(old_state, state)
+        strace = ["strace", "-Dyo", "calls", "-e", "trace=pwrite64,fdatasync,fsync", "-e", f"inject=pwrite64:signal=KILL:when={write_number}"]
+        with open("log", "w") as log:
+            gateway.process = subprocess.Popen([*strace, *use(gateway, PROGRAM).command("run")], stderr=log)
+        until(lambda: "listening" in gateway.log() or gateway.process.poll() is not None, "the start")
+        has_started = gateway.process.poll() is None
+        gateway.kill()
+        formats.add(folder_format(state))
+        copy_state(state, gateway.folder / "cut")
+        if folder_format(state) == 4:
+            assert_refused(gateway, previous_program)
+        # A power cut can also tear the slot, as long as no later file was written.
+        if checksums(state)["series.redb"] == checksums(old_state)["series.redb"]:
+            tear_slots_of_format_4()
+            assert_whole(previous_program)
+        copy_state(gateway.folder / "cut", state)
+        assert_whole(PROGRAM)
+        if has_started:
+            break
+    assert formats == {3, 4}
+
+    # So no power cut keeps a write to series.redb and loses the slot.
+    before_series = re.split(r"pwrite64\(\d+<\S*series\.redb", Path("calls").read_text())[0]
+    assert re.search(r'gateway\.journal>, "GWJH\\4.*\nfdatasync\(\d+<\S*gateway\.journal>\) += 0', before_series)
 
 
 @pytest.mark.parametrize("days_off", [0, 2])
