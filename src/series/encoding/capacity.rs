@@ -14,6 +14,8 @@ const FIXED_SHARE: usize = 3;
 const VARIED_FIXED_SHARE: usize = 6;
 /// About the bytes that a fragment's column and set take beside their values.
 const FRAGMENT_BYTES: usize = COLUMN_BYTES + 6;
+/// For deflated payloads, whose names are in no directory.
+const DEFLATED_PAGES: usize = 8;
 const PAGES_MAX: usize = 32;
 /// A chunk of one page with fewer bytes than this is still open for more readings.
 const OPEN_BYTES_MAX: usize = 3_650;
@@ -42,7 +44,8 @@ impl Capacity {
     pub fn of_fragments(count: usize, directory_bytes: usize) -> Self {
         let fixed_bytes =
             directory_bytes.saturating_add(count * FRAGMENT_BYTES).min(PAGES_MAX / 2 * PAGE_BYTES);
-        Self { pages: pages_for(VARIED_FIXED_SHARE * fixed_bytes), fixed_bytes }
+        let pages = if count == 1 { DEFLATED_PAGES } else { pages_for(VARIED_FIXED_SHARE * fixed_bytes) };
+        Self { pages, fixed_bytes }
     }
 
     pub const fn is_wide(self) -> bool {

@@ -58,8 +58,7 @@ impl Fragments {
         for ((skeleton, first_value), payload) in split.payloads.iter().zip(payloads) {
             draft.add(&split.skeletons[skeleton.clone()], &split.values[*first_value..], payload);
         }
-        // Names that are data, such as times or identifiers, hardly repeat. Deflating the payloads takes less room.
-        if payloads.len() >= READINGS_TO_JUDGE && 3 * draft.nodes.len() > 2 * draft.parts.len() {
+        if are_names_data(&draft) {
             draft = Draft::new();
             payloads.iter().for_each(|payload| draft.add(&[WHOLE], &[payload], payload));
         }
@@ -132,6 +131,14 @@ impl Fragments {
         }
         fragments
     }
+}
+
+/// Names that are data, such as times or identifiers, never repeat, so deflated payloads take less room than columns.
+/// Even among thousands of tags that seldom change, some come twice.
+fn are_names_data(draft: &Draft<'_>) -> bool {
+    let [once, twice] =
+        [1, 2].map(|count| draft.nodes.iter().filter(|node| node.rows.len() == count).count());
+    draft.ends.len() >= READINGS_TO_JUDGE && once > draft.parts.len() / 4 && twice < once / 64
 }
 
 /// Lets each container end behind the fragments within it.

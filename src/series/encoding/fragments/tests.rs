@@ -101,8 +101,7 @@ fn comparable(field: Option<Field<'_>>) -> Option<Field<'_>> {
 
 #[test]
 fn each_payload_and_field_is_what_its_own_text_has() {
-    let seeds = std::env::var("SEEDS").map_or(300, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in 0..300 {
         let mut random = Random::new(seed);
         let payload = |random: &mut Random| match random.below(30) {
             0 => "no {json".to_owned(),
@@ -192,10 +191,24 @@ fn a_reading_costs_its_values_and_which_fields_it_has() {
 
 #[test]
 fn names_that_never_repeat_take_less_room_than_their_text() {
-    let payload =
-        |at: u64| format!("{{\"{}\":{},\"{}\":1}}", 1_764_000_000 + at * 10, at % 7, 1_764_000_005 + at * 10);
+    let payload = |at: u64| {
+        let [one, other] = [0, 5].map(|seconds| 1_764_000_000 + at * 10 + seconds);
+        format!("{{\"volt\":3.6,\"samples\":{{\"{one}\":{},\"{other}\":1}}}}", at % 7)
+    };
     let payloads: Vec<String> = (0..1000).map(payload).collect();
-    assert!(bytes_each(&payloads) < payloads[0].len() as f64 / 3.0);
+    assert!(bytes_each(&payloads) < payloads[0].len() as f64 / 4.0);
+}
+
+#[test]
+fn thousands_of_tags_that_seldom_change_are_columns() {
+    let mut random = Random::new(4);
+    let payload = |_| {
+        let members: Vec<String> =
+            (0..10).map(|at| format!("\"tag{}\":1", at * 300 + random.below(300))).collect();
+        format!("{{{}}}", members.join(","))
+    };
+    let payloads: Vec<String> = (0..64).map(payload).collect();
+    assert!(read(&stored(&payloads), payloads.len(), Needed::NONE).unwrap().all.len() > 500);
 }
 
 #[test]
