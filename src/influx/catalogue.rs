@@ -7,7 +7,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_ingest::DATABASE_TOPICS;
 use gatewayd_series::{
     Aggregate, FieldRef, FieldType, Function, MEASUREMENT_TAG, Member, Origin, Query, Scan, Snapshot,
-    each_shape, field_types, relevant_members, samples_lack,
+    each_number_field, field_types, relevant_members, samples_lack,
 };
 
 use super::syntax::Names;
@@ -199,9 +199,9 @@ pub(super) fn add_earlier_numbers(
     fields: &mut BTreeMap<String, FieldType>,
 ) -> Result<(), Error> {
     let (mut members, query) = narrowed(series, query);
-    // A skeleton does not show a number within a text, as devices send them.
+    // The catalogue does not show a number within a text, as devices send them.
     members.retain(|member| {
-        let is_known = each_shape(member, &query, &mut |payload| add_fields(fields, payload));
+        let is_known = each_number_field(member, &query, &mut |payload| add_fields(fields, payload));
         !is_known || !member.origin().is_some_and(Origin::is_written)
     });
     let mut texts: Vec<_> = fields.iter_mut().filter(|(_, found)| **found == FieldType::Text).collect();

@@ -166,6 +166,15 @@ class Site:
         yield "/query", {"db": "shapes", "q": "SELECT increase(t1), last(t23) FROM shapes GROUP BY device"}
 
 
+def cells(answer):
+    """The values in an answer of InfluxQL. The previous release knows fewer fields, so it has fewer empty columns."""
+    return [
+        (series.get("tags"), {name: value for name, value in zip(series["columns"], row, strict=True) if value is not None})
+        for series in json.loads(answer)["results"][0].get("series", [])
+        for row in series["values"]
+    ]
+
+
 def restore_a_backup(gateway):
     gateway.verb("backup state.backup")
     gateway.stop().verb("restore --force state.backup")
@@ -201,7 +210,10 @@ def test_an_upgraded_store_answers_like_one_that_stayed(gateway, previous_progra
             status, answer = ask(upgraded, path, **parameters)
             # The previous release has its notices only in a header.
             answer = re.sub(rb',"messages":\[.*?\}\]', b"", answer)
-            assert (status, answer) == ask(oracle, path, **parameters) and status == 200, parameters
+            expected_status, expected = ask(oracle, path, **parameters)
+            if "*" in parameters.get("q", ""):
+                answer, expected = cells(answer), cells(expected)
+            assert (status, answer) == (expected_status, expected) and status == 200, parameters
     upgraded.stop().verb("storage verify")
 
 

@@ -20,14 +20,14 @@ use crate::series_support::{DAY, HOUR, aggregates, ask, everything, flush, open,
 use crate::series_sweeps::{Reader, START, assert_same, draw_query, pick};
 
 /// The present of the statements.
-const END: i64 = START + DAY / 2;
+pub const END: i64 = START + DAY / 2;
 const BEGIN: i64 = END - 60 * DAY;
 /// The millisecond of a measured reading is the number of its device. That of an estimated reading is at least this.
 const ESTIMATED_MS: i64 = 100;
 const CENSUS_AND_COPY: [&[u8]; 2] = [&[0, 12], &[10, 0, 0, 0, 0, 0, 12]];
 const CATALOGUE: &[u8] = &[10, 255, 255, 255, 255, 2, 255];
 
-fn measured(topic: &str, time_ms: i64, payload: &str) -> Reading {
+pub fn measured(topic: &str, time_ms: i64, payload: &str) -> Reading {
     Reading { timestamp: Timestamp::of_ms(time_ms), ..reading(END, topic, payload) }
 }
 
@@ -41,19 +41,19 @@ fn entries(disk: &SimDisk) -> Vec<SeriesEntry> {
     all
 }
 
-fn records(disk: &SimDisk) -> Vec<SeriesEntry> {
+pub fn records(disk: &SimDisk) -> Vec<SeriesEntry> {
     entries(disk).into_iter().filter(|(key, _)| key.starts_with(CATALOGUE)).collect()
 }
 
-/// The same readings with another catalogue. An earlier version leaves a census that does not vouch for it.
-fn with_records(disk: &SimDisk, records: &[SeriesEntry], is_vouched_for: bool) -> SimDisk {
+/// The same readings with another catalogue. Version 0.12.0 leaves a census that vouches only for its own kind.
+pub fn with_records(disk: &SimDisk, records: &[SeriesEntry], is_vouched_for: bool) -> SimDisk {
     let mut all = entries(disk);
     all.retain(|(key, _)| !key.starts_with(CATALOGUE));
     all.extend_from_slice(records);
     for (_, census) in
         all.iter_mut().filter(|(key, _)| CENSUS_AND_COPY.contains(&&key[..]) && !is_vouched_for)
     {
-        census.as_mut().unwrap().pop();
+        *census.as_mut().unwrap().last_mut().unwrap() = 1;
     }
     let changed = SimDisk::new(3);
     let mut file = Restoring::new(&changed.disk(), 256 << 20, 0).unwrap();
@@ -62,7 +62,7 @@ fn with_records(disk: &SimDisk, records: &[SeriesEntry], is_vouched_for: bool) -
     changed
 }
 
-fn rebuild(store: &mut SeriesStore) {
+pub fn rebuild(store: &mut SeriesStore) {
     while store.is_rebuilding() {
         store.rebuild_some();
     }
@@ -118,7 +118,14 @@ impl Site {
             0 => format!(r#"{{"temp":{number},"noise":{noise}}}"#),
             1 => format!(r#"{{"kwh":{},"noise":{noise}}}"#, self.random.below(400)),
             2 => format!(r#"{{"running":{},"flow":{number},"noise":{noise}}}"#, self.random.one_in(2)),
-            3 => format!(r#"{{"temp":{number},"fault":3,"room":"1"}}"#),
+            3 => {
+                let temp = if self.random.one_in(8) { "null".to_owned() } else { number.to_string() };
+                let more = pick(
+                    &mut self.random,
+                    &["", r#","fault":3"#, r#","room":"1""#, r#","fault":3,"room":"1""#],
+                );
+                format!(r#"{{"temp":{temp}{more}}}"#)
+            }
             4 => number.to_string(),
             _ => pick(&mut self.random, &["offline", r#"{"temp":null}"#, r#"{"flow":9}"#]).to_owned(),
         }
@@ -342,7 +349,7 @@ fn mixed_disk(devices: i64, days: i64) -> SimDisk {
 }
 
 /// The reads of the disk that a statement takes as the first after a start.
-fn reads_after_start(disk: &SimDisk, statement: &str) -> u64 {
+pub fn reads_after_start(disk: &SimDisk, statement: &str) -> u64 {
     let disk = disk.copy(0);
     let store = open(&disk, None);
     let before = disk.reads();
@@ -444,43 +451,20 @@ fn a_device_that_alternates_between_skeletons_seldom_changes_its_record() {
 }
 
 #[test]
-fn retention_drops_a_skeleton_that_has_ended() {
+fn retention_drops_a_path_that_has_ended() {
     let disk = SimDisk::new(1);
     let mut store = open(&disk, Some(4 * DAY));
-    let mut counts = Vec::new();
-    for hour in 0..10 * 24 {
+    let mut names = Vec::new();
+    for hour in 0..12 * 24 {
         let time_ms = BEGIN + hour * HOUR;
         store.add(measured("d0", time_ms, if hour < 24 { r#"{"old":1}"# } else { r#"{"new":1}"# }));
         flush(&mut store, Some(time_ms));
-        counts.extend((hour % 12 == 0).then(|| records(&disk).len()));
-        counts.dedup();
+        names.extend((hour % 12 == 0).then(|| records(&disk)[0].1.clone().unwrap()));
+        names.dedup();
     }
-    assert_eq!(counts, [2, 3, 2], "an entry and its skeletons");
+    assert_eq!(names, [&b"\x01\x03old"[..], b"\x01\x03old\x01\x03new", b"\0\0\x01\x03new"]);
     store.delete("readings", &|_| true, i64::MIN..i64::MAX).unwrap();
     assert_eq!(records(&disk), []);
-}
-
-#[test]
-fn ever_new_skeletons_take_bounded_room_and_hide_no_field() {
-    let disk = SimDisk::new(1);
-    let mut store = open(&disk, None);
-    for device in 0..16 {
-        for n in 0..60 {
-            let payload = format!(
-                r#"{{"f{device}_{n}":1,"{}":2}}"#,
-                "long".repeat(if device == 0 { 300 } else { 900 })
-            );
-            store.add(measured(&format!("d{}", device * 4 + n % 4), BEGIN + n, &payload));
-        }
-        flush(&mut store, None);
-    }
-    store.close().unwrap();
-    let bytes: usize = records(&disk).iter().map(|(_, record)| record.as_ref().unwrap().len()).sum();
-    assert!((1 << 19..1 << 20).contains(&bytes), "{bytes}");
-    let store = open(&disk, None);
-    for field in ["f0_0", "f1_59", "f15_0", "f15_59"] {
-        assert_eq!(ask(&store, &aggregates(&format!("count({field})"))).0, ["1"], "{field}");
-    }
 }
 
 #[test]

@@ -22,7 +22,7 @@ use crate::encoding::column::{Draft, Value, decimal};
 use crate::encoding::needed::Needed;
 use crate::encoding::stamps::first_offset;
 use crate::encoding::table::Table;
-use crate::terms::document::{NUMBER, Slot, join, split, split_as};
+use crate::terms::document::{NUMBER, Slot, WHOLE, join, split, split_as};
 use crate::terms::time::ExactTime;
 
 const MEASURED: u8 = 1;
@@ -195,10 +195,39 @@ impl Staged {
         (!self.is_empty()).then(|| &self.bytes[start as usize..end as usize])
     }
 
-    /// The template, if all records have the same.
-    pub fn only_template(&self) -> Option<&[u8]> {
-        self.template()
-            .filter(|last| self.records().next().is_some_and(|first| std::ptr::eq(first.template, *last)))
+    /// Payloads that together have all paths of the readings, each with the first and the last time that it stands for.
+    /// Those are the templates, and the payloads that are kept whole.
+    pub fn examples(&self) -> Vec<(&[u8], (i64, i64))> {
+        let is_whole = |template: &[u8]| {
+            let mut parts = Parts::default();
+            parts.split(template);
+            parts.skeleton == [WHOLE]
+        };
+        let first = self.records().next().map(|first| first.template);
+        if let Some(only) =
+            self.template().filter(|last| first.is_some_and(|first| std::ptr::eq(first, *last)))
+            && !is_whole(only)
+        {
+            return vec![(only, self.times)];
+        }
+
+        let mut all = Vec::new();
+        let mut are_whole = None;
+        for record in self.records() {
+            let time = record.time;
+            if record.flags & TEMPLATE != 0 {
+                are_whole = None;
+                all.push((record.template, (time, time)));
+            } else if *are_whole.get_or_insert_with(|| is_whole(record.template))
+                && let Value::Text(payload) =
+                    read_value(&mut record.values(), &Slot { kind: WHOLE, text: record.template })
+            {
+                all.push((payload, (time, time)));
+            } else if let Some((_, times)) = all.last_mut() {
+                *times = (times.0.min(time), times.1.max(time));
+            }
+        }
+        all
     }
 
     /// The reading with the latest time.

@@ -1,7 +1,8 @@
 //! Finds a field that the columns of a wildcard leave out, and gives notice of it.
 //!
 //! The columns come from samples, and are limited in number. A notice travels in a header, so the search precedes the
-//! answer. It decodes the values of a skeleton only until it has seen one payload of it.
+//! answer. It passes over the series and the chunks whose paths are all columns, and decodes the values of a skeleton only
+//! until it has seen one payload of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -12,9 +13,12 @@ use crate::encoding::needed::Needed;
 use crate::query::condition::FieldRef;
 use crate::query::notices::Notice;
 use crate::query::order::Order;
+use crate::query::relevance::SeriesFields;
 use crate::query::snapshot::Member;
 use crate::query::walk::{Context, Walk};
 use crate::query::{Query, QueryError, Scan};
+use crate::storage::records::outline::{Content, each_path_of_skeleton};
+use crate::terms::captions::DEFAULT_FIELD;
 use crate::terms::digests;
 use crate::terms::document::WHOLE;
 use crate::terms::fields::{FieldType, LongArrays, each_listed_field};
@@ -30,6 +34,9 @@ const SKELETON_OVERHEAD_BYTES: usize = 64;
 const NAME_CHARS_MAX: usize = 40;
 /// The readings and the parsed bytes of one search together. A long export must begin well within its time limit.
 const WORK_MAX: usize = 4 << 20;
+/// A look at the paths of a chunk repays from so many readings on, and with up to so many fields that may be `null`.
+const OUTLINED_READINGS_MIN: usize = 16;
+const NULL_FIELDS_MAX: usize = 64;
 
 /// Gives notice of the first field that is no column, among the first `readings_max` readings of each series within
 /// `span`, in the query's order.
@@ -73,6 +80,13 @@ impl Search<'_> {
         context: &mut Context<'_>,
         member: &Member,
     ) -> Result<Option<(String, i64)>, QueryError> {
+        let mut are_columns = true;
+        let known = SeriesFields::proving(member, self.query, self.span.clone(), &|_| true);
+        let note = &mut |content: Content, name: &str| are_columns &= self.is_shown(content, name);
+        if known.is_some_and(|known| known.each_path(note)) && are_columns {
+            return Ok(None);
+        }
+
         let order = if self.query.newest_first { Order::Newest } else { Order::Oldest };
         let mut walk = Walk::new(member, order, order.keys(self.span.clone()));
         let mut readings_left = self.readings_max;
@@ -99,8 +113,15 @@ impl Search<'_> {
             };
             // Many devices send a field that is always null. Its column tells so, without building each payload.
             let mut nulls_by_shape = BTreeMap::<u16, Vec<(Path, Located)>>::new();
+            let words = (rows.len() >= OUTLINED_READINGS_MIN).then(|| self.omitted_words(chunk)).flatten();
             for row in rows.iter().copied().filter(is_asked).take(readings_left) {
                 readings_left -= 1;
+                let lacks_value = |(path, located): &(Path, Located)| {
+                    matches!(chunk.payloads.field(row, located, path), None | Some(Field::Null))
+                };
+                if words.as_ref().is_some_and(|words| words.iter().all(lacks_value)) {
+                    continue;
+                }
                 let skeleton = chunk.payloads.skeleton(row);
                 if self.covered.contains(&*skeleton) {
                     continue;
@@ -128,6 +149,35 @@ impl Search<'_> {
             walk.advance(count);
         }
         Ok(None)
+    }
+
+    /// Whether the columns leave out no value of a path.
+    fn is_shown(&self, content: Content, name: &str) -> bool {
+        match content {
+            Content::Number | Content::Text | Content::Word => (self.is_column)(name),
+            Content::BareNumber | Content::BareOther => (self.is_column)(DEFAULT_FIELD),
+            Content::Empty => true,
+            Content::Unlisted | Content::Anything => false,
+        }
+    }
+
+    /// The paths of a chunk of several skeletons that are no columns, if those have only booleans and `null`.
+    fn omitted_words(&self, chunk: &Chunk) -> Option<Vec<(Path, Located)>> {
+        if chunk.payloads.only_skeleton().is_some() {
+            return None;
+        }
+        let mut names = BTreeSet::new();
+        let mut are_words = true;
+        chunk.payloads.each_outline(&mut |skeleton, _| {
+            each_path_of_skeleton(skeleton, &mut |content, name| {
+                if are_words && !self.is_shown(content, name) {
+                    names.insert(name.to_owned());
+                    are_words = content == Content::Word && names.len() <= NULL_FIELDS_MAX;
+                }
+            });
+        });
+        let paths = names.iter().flat_map(|name| FieldRef::of_listed(name).paths().to_vec());
+        are_words.then(|| paths.map(|path| (path.clone(), chunk.payloads.locate(&path))).collect())
     }
 
     /// Returns a field of the payload that has a value and is no column. Adds those without a value to `null_names`.

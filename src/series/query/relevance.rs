@@ -1,25 +1,27 @@
 //! Finds the fields that a series lacks, so that a query neither reads nor waits for them. The catalogue has the
-//! skeletons of the chunks, and memory has all other readings.
+//! paths of the chunks, and memory has all other readings.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use gatewayd_base::sort::CollectTree;
 
-use crate::encoding::staged;
+use crate::encoding::fragments::within;
 use crate::query::condition::{Condition, Field, FieldRef};
 use crate::query::point::PointReader;
-use crate::query::samples::is_only_sample;
+use crate::query::samples::{is_only_sample, show_stand_in};
 use crate::query::snapshot::Member;
 use crate::query::walk::Context;
 use crate::query::{Query, QueryError, Scan};
-use crate::storage::records::entry::SkeletonSpan;
-use crate::terms::document::{NUMBER, STRING, WHOLE, WORD, split, split_for_chunk};
+use crate::storage::records::entry::PathSpan;
+use crate::storage::records::outline::{
+    Content, EachPath, PAYLOAD, Times, each_path_of_payload, each_path_of_skeleton, widened,
+};
+use crate::storage::records::path_table::{PathTable, certain_name};
+use crate::terms::document::{WHOLE, split_as, split_for_chunk};
 use crate::terms::origin::Origin;
+use crate::terms::path::Path;
 use crate::terms::time::ExactTime;
-
-/// A series with more skeletons in memory than this counts as having every field.
-const SKELETONS_IN_MEMORY_MAX: usize = 64;
 
 /// The fields that the readings of one series may have within a span.
 pub(super) struct SeriesFields<'m> {
@@ -27,11 +29,14 @@ pub(super) struct SeriesFields<'m> {
     /// The sensors of a point may have other names for its fields.
     point: Option<&'m PointReader>,
     span: Range<ExactTime>,
-    skeletons: Vec<SkeletonSpan>,
+    table: &'m PathTable,
+    stored: &'m [PathSpan],
+    /// Payloads that have all paths of the readings in memory.
+    examples: Vec<(&'m [u8], Times)>,
 }
 
 impl<'m> SeriesFields<'m> {
-    /// The fields of a series within `span`, if `claim` holds for them. Once the claim is false, no further skeleton
+    /// The fields of a series within `span`, if `claim` holds for them. Once the claim is false, no further path
     /// may make it true.
     pub fn proving(
         member: &'m Member,
@@ -41,39 +46,27 @@ impl<'m> SeriesFields<'m> {
     ) -> Option<Self> {
         // Lost readings may have had any field, and the query has to report them.
         let origin = member.origin().filter(|_| member.gaps.is_empty())?;
-        let entry = member.series.entry.as_deref().filter(|entry| entry.is_complete)?;
-        let mut fields = Self { origin, point: query.point.as_deref(), span, skeletons: Vec::new() };
-        fields.skeletons =
-            entry.skeletons.iter().filter(|of| fields.meets(of.first_ms, of.last_ms)).cloned().collect();
+        let stored = match member.series.entry.as_deref() {
+            None if member.series.extent.chunks == 0 && !member.series.staged.is_empty() => &[][..],
+            entry => &entry.filter(|entry| entry.is_complete)?.spans[..],
+        };
+        let (point, table) = (query.point.as_deref(), member.paths.as_deref()?);
+        let mut fields = Self { origin, point, span, table, stored, examples: Vec::new() };
         if !claim(&fields) {
             return None;
         }
 
-        let stored = fields.skeletons.len();
-        let mut skeleton = Vec::new();
-        let mut add = |payload: &[u8], (first_ms, last_ms): (i64, i64)| {
-            if !fields.meets(first_ms, last_ms) {
-                return Some(());
-            }
-            split_for_chunk(payload, &mut skeleton, &mut Vec::new());
-            if let Some(known) = fields.skeletons.iter_mut().find(|known| *known.skeleton == *skeleton) {
-                (known.first_ms, known.last_ms) = (known.first_ms.min(first_ms), known.last_ms.max(last_ms));
-                return Some(());
-            }
-            fields.skeletons.push(SkeletonSpan { skeleton: skeleton[..].into(), first_ms, last_ms });
-            (fields.skeletons.len() <= stored + SKELETONS_IN_MEMORY_MAX && claim(&fields)).then_some(())
-        };
-
         let staged = &member.series.staged;
-        if let Some(template) = staged.only_template().filter(|template| has_skeleton(template)) {
-            add(template, staged.times)?;
-        } else {
-            staged::rows(staged.records())
-                .iter()
-                .try_for_each(|(row, _)| add(&row.payload, (row.time, row.time)))?;
-        }
-        member.tail().iter().try_for_each(|of| add(&of.row.payload, (of.row.time, of.row.time)))?;
-        Some(fields)
+        let mut examples =
+            if fields.meets(staged.times.0, staged.times.1) { staged.examples() } else { Vec::new() };
+        examples.extend(member.tail().iter().map(|of| (&*of.row.payload, (of.row.time, of.row.time))));
+        examples.retain(|(_, times)| fields.meets(times.0, times.1));
+        fields.examples = examples;
+        (fields.examples.is_empty() || claim(&fields)).then_some(fields)
+    }
+
+    fn stored(&self) -> impl Iterator<Item = &'m PathSpan> {
+        self.stored.iter().filter(|of| self.meets(of.first_ms, of.last_ms))
     }
 
     const fn meets(&self, first_ms: i64, last_ms: i64) -> bool {
@@ -83,20 +76,72 @@ impl<'m> SeriesFields<'m> {
     /// The part of the span in which a reading may have a value for one of these fields, or a tag of that name.
     /// `None` if there is no such part.
     pub fn span_with<'f>(&self, fields: impl IntoIterator<Item = &'f FieldRef>) -> Option<Range<ExactTime>> {
-        let (mut first_ms, mut last_ms) = (i64::MAX, i64::MIN);
+        let mut times = (i64::MAX, i64::MIN);
         for named in fields {
             let field = self.point.map_or(named, |point| point.stored(named, self.origin));
             if field.outside_payload(0, self.origin).is_some() {
                 return Some(self.span.clone());
             }
-            for known in
-                self.skeletons.iter().filter(|known| field.paths().iter().any(|path| known.may_have(path)))
-            {
-                (first_ms, last_ms) = (first_ms.min(known.first_ms), last_ms.max(known.last_ms));
-            }
+            times = field.paths().iter().fold(times, |times, path| self.widened_for(path, times));
         }
+        let (first_ms, last_ms) = times;
         let end = last_ms.checked_add(1).map_or(ExactTime::MAX, ExactTime::of_ms);
         (first_ms <= last_ms).then(|| ExactTime::of_ms(first_ms).max(self.span.start)..end.min(self.span.end))
+    }
+
+    /// Widens `times` by those of the readings that may have a path.
+    fn widened_for(&self, path: &Path, mut times: Times) -> Times {
+        let numbers = self.table.numbers_for(path);
+        for known in self.stored() {
+            let wider = widened(times, (known.first_ms, known.last_ms));
+            if wider != times && numbers.as_ref().is_none_or(|numbers| known.numbers.has_any(numbers)) {
+                times = wider;
+            }
+        }
+
+        // Searching a payload for the start of the name is much cheaper than parsing it.
+        let start = certain_name(path).and_then(|name| name.split(['.', '[']).next());
+        let start = start.filter(|start| *start != PAYLOAD).unwrap_or_default();
+        let may_have = |payload: &[u8]| {
+            str::from_utf8(payload).ok().is_none_or(|text| text.contains(start) || payload.contains(&b'\\'))
+                && (path.selects() || within(payload, path).is_some())
+        };
+        // Once the last and the first have the path, the others need no look.
+        for (payload, own) in self.examples.last().into_iter().chain(&self.examples) {
+            if widened(times, *own) != times && may_have(payload) {
+                times = widened(times, *own);
+            }
+        }
+        times
+    }
+
+    /// Calls `each` with every path that is known by name, and with some of them again. False if there may be others.
+    pub fn each_path(&self, each: &mut EachPath<'_>) -> bool {
+        let mut is_complete = self.each_stored_path(each);
+        let (mut skeleton, mut slots) = (Vec::new(), Vec::new());
+        for (payload, _) in &self.examples {
+            if skeleton.is_empty() || skeleton == [WHOLE] || !split_as(payload, &skeleton, &mut slots) {
+                split_for_chunk(payload, &mut skeleton, &mut slots);
+                each_path_of_payload(payload, &mut |content, name| {
+                    is_complete &= content.is_named();
+                    if content.is_named() {
+                        each(content, name);
+                    }
+                });
+            }
+        }
+        is_complete
+    }
+
+    fn each_stored_path(&self, each: &mut EachPath<'_>) -> bool {
+        let mut is_complete = true;
+        for number in self.stored().flat_map(|known| known.numbers.iter()) {
+            match self.table.get(number) {
+                Some((content, name)) => each(content, name),
+                None => is_complete = false,
+            }
+        }
+        is_complete
     }
 
     pub fn lacks(&self, field: &FieldRef) -> bool {
@@ -107,8 +152,13 @@ impl<'m> SeriesFields<'m> {
         !fields.is_empty() && self.span_with(fields).is_none()
     }
 
+    /// Whether no reading has a path that this skeleton lacks.
     pub fn has_only(&self, skeleton: &[u8]) -> bool {
-        self.skeletons.iter().all(|known| *known.skeleton == *skeleton)
+        let mut own = BTreeSet::new();
+        each_path_of_skeleton(skeleton, &mut |content, name| own.extend(self.table.find(content, name)));
+        let mut slots = Vec::new();
+        self.stored().flat_map(|known| known.numbers.iter()).all(|number| own.contains(&number))
+            && self.examples.iter().all(|(payload, _)| split_as(payload, skeleton, &mut slots))
     }
 
     /// True if none of the readings can meet the condition.
@@ -117,13 +167,6 @@ impl<'m> SeriesFields<'m> {
         let tag = |at: usize| fields[at].of_origin(self.origin).map(|text| Field::Text(text.into()));
         condition.fails_without(&|at| tag(at).is_none() && !self.lacks(&fields[at]), &tag)
     }
-}
-
-/// False for a staged payload that is kept whole. Those share one template, whatever their fields.
-fn has_skeleton(template: &[u8]) -> bool {
-    let mut skeleton = Vec::new();
-    split(template, &mut skeleton, &mut Vec::new());
-    skeleton != [WHOLE]
 }
 
 /// Whether no series can end or continue the values of another. The shared series and other collections may have
@@ -219,28 +262,15 @@ pub(super) fn check_types_of_skipped(
     Ok(())
 }
 
-/// Calls `each` with a stand-in for the payloads of each skeleton within the query's span, which has 0 for each number and
-/// `null` for any other value. It reads no chunk. False if the series may have further fields.
-pub fn each_shape(member: &Member, query: &Query, each: &mut dyn FnMut(&[u8])) -> bool {
+/// Calls `each` with a stand-in payload for each field that has numbers within the query's span. It reads no chunk.
+/// False if the series may have further fields.
+pub fn each_number_field(member: &Member, query: &Query, each: &mut dyn FnMut(&[u8])) -> bool {
     let Some(known) = SeriesFields::proving(member, query, query.span(), &|_| true) else { return false };
-    let mut is_complete = true;
-    for SkeletonSpan { skeleton, .. } in &known.skeletons {
-        // The elements of an array may be named by their values.
-        if skeleton.contains(&WHOLE) || skeleton.contains(&b'[') {
-            is_complete = false;
-            continue;
+    known.each_path(&mut |content, name| {
+        if matches!(content, Content::Number | Content::BareNumber) {
+            show_stand_in(content, name, each);
         }
-        let mut payload = Vec::new();
-        for byte in skeleton.iter().copied() {
-            match byte {
-                NUMBER => payload.push(b'0'),
-                STRING | WORD => payload.extend(b"null"),
-                other => payload.push(other),
-            }
-        }
-        each(&payload);
-    }
-    is_complete
+    })
 }
 
 /// True if [`Scan::samples`] would show none of these fields.

@@ -1,15 +1,20 @@
 //! Samples: a few payloads that show which fields the readings of a series have.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_documents::json::quoted;
+
+use crate::encoding::chunk::Chunk;
 use crate::encoding::needed::Needed;
 use crate::query::order::Order;
 use crate::query::relevance::SeriesFields;
 use crate::query::snapshot::Member;
 use crate::query::walk::Walk;
 use crate::query::{Query, QueryError, Scan};
+use crate::storage::records::outline::Content;
 use crate::terms::digests;
 use crate::terms::document::{NUMBER, WHOLE, WORD, split, split_for_chunk};
+use crate::terms::fields::{FieldType, LongArrays, each_listed_field};
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 use crate::terms::value::number_in;
@@ -19,6 +24,52 @@ const SAMPLED_RUNS_MAX: usize = 16;
 const SAMPLED_READINGS: usize = 1024;
 /// Skeletons that are remembered, so that their payloads are shown once.
 const SKELETONS_MAX: usize = 16;
+/// A device with so many skeletons in one run sends only some of its fields at a time.
+const VARIED_SKELETONS_MIN: usize = 3;
+
+/// Calls `each` with a payload that has only this field, and a value of its kind.
+pub(super) fn show_stand_in(content: Content, name: &str, each: &mut dyn FnMut(&[u8])) {
+    let value = match content {
+        _ if digests::has_path(name) => return,
+        Content::BareNumber => return each(b"0"),
+        Content::Number => "0",
+        Content::Text => r#""""#,
+        Content::Word => "true",
+        Content::Empty | Content::BareOther | Content::Unlisted | Content::Anything => return,
+    };
+    each(format!("{{{}:{value}}}", quoted(name)).as_bytes());
+}
+
+/// The fields of a device whose newest readings do not tell them all.
+struct VariedFields {
+    /// Those that no sample has shown. Of several kinds of value, each has the one that decides its type.
+    unseen: BTreeMap<String, Content>,
+    /// All values are numbers, so no sample can tell more.
+    are_numbers: bool,
+}
+
+impl VariedFields {
+    fn of(member: &Member, query: &Query) -> Option<Self> {
+        let known = SeriesFields::proving(member, query, ExactTime::MIN..query.span().end, &|_| true)?;
+        let mut unseen = BTreeMap::<String, Content>::new();
+        let mut has_others = false;
+        let is_complete = known.each_path(&mut |content, name| {
+            has_others |= content != Content::Number;
+            let known = unseen.entry(name.to_owned()).or_insert(content);
+            *known = content.min(*known);
+        });
+        Some(Self { unseen, are_numbers: is_complete && !has_others })
+    }
+
+    fn note(&mut self, sample: &[u8]) {
+        each_listed_field(sample, LongArrays::Cut, &mut |name, kind, text| {
+            // A `null` shows nothing of a field that has numbers or texts.
+            if FieldType::of(kind, text).is_some() || self.unseen.get(name) == Some(&Content::Word) {
+                self.unseen.remove(name);
+            }
+        });
+    }
+}
 
 /// Whether one payload shows all that further samples from before the query's end would. It does if all readings have
 /// its skeleton, and their values cannot change what that shows: another text may hold a number, a `null` may become
@@ -36,8 +87,14 @@ pub(super) fn is_only_sample(member: &Member, query: &Query, payload: &[u8]) -> 
         && SeriesFields::proving(member, query, ExactTime::MIN..query.span().end, &has_no_other).is_some()
 }
 
+fn is_varied(chunk: &Chunk, rows: &[usize]) -> bool {
+    let mut shapes = BTreeSet::new();
+    rows.iter().any(|row| shapes.insert(chunk.payloads.shape(*row)) && shapes.len() >= VARIED_SKELETONS_MIN)
+}
+
 impl Scan<'_> {
-    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end.
+    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end. If
+    /// their fields vary, stand-ins follow for the other fields that the series has had.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -51,6 +108,7 @@ impl Scan<'_> {
         let mut payload = Vec::new();
         let mut runs = 0;
         let mut readings = 0;
+        let mut varied: Option<VariedFields> = None;
         while runs < SAMPLED_RUNS_MAX && readings < SAMPLED_READINGS {
             let Some((chunk, rows)) = walk.peek(&mut self.0, Needed::All)? else {
                 // A sample is no part of the answer.
@@ -62,6 +120,12 @@ impl Scan<'_> {
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
             };
+            if varied.is_none() && is_varied(chunk, rows) {
+                varied = VariedFields::of(member, query);
+            }
+            if varied.as_ref().is_some_and(|varied| varied.are_numbers) {
+                break;
+            }
             let mut shapes = BTreeSet::new();
             for row in rows.iter().copied().filter(is_asked) {
                 readings += 1;
@@ -70,6 +134,9 @@ impl Scan<'_> {
                     chunk.payload(row, &mut payload);
                     digests::remove(&mut payload, 0);
                     each(&payload);
+                    if let Some(varied) = &mut varied {
+                        varied.note(&payload);
+                    }
                     if readings == 1 && is_only_sample(member, query, &payload) {
                         return Ok(());
                     }
@@ -78,6 +145,9 @@ impl Scan<'_> {
             runs += usize::from(!shapes.is_empty());
             let count = rows.len();
             walk.advance(count);
+        }
+        for (name, content) in varied.iter().flat_map(|varied| &varied.unseen) {
+            show_stand_in(*content, name, each);
         }
         Ok(())
     }

@@ -22,6 +22,7 @@ use crate::query::{Query, QueryError, Scan, Source};
 use crate::storage::contents::kept::KeptTable;
 use crate::storage::file::database::{ReadView, SeriesFile};
 use crate::storage::records::arrivals::Arrivals;
+use crate::storage::records::path_table::PathTable;
 use crate::storage::records::registry::{Registered, Series, SeriesId};
 use crate::storage::records::retention::Expiry;
 use crate::storage::records::schemas::Examples;
@@ -106,6 +107,8 @@ pub struct Member {
     pub(crate) tail: Option<Arc<Vec<Pending>>>,
     /// The gaps that were known when the snapshot was taken.
     pub(crate) gaps: Box<[GapBounds]>,
+    /// The names for its entry in the catalogue.
+    pub(crate) paths: Option<Arc<PathTable>>,
 }
 
 impl Snapshot {
@@ -160,7 +163,7 @@ impl Member {
     #[must_use]
     pub fn derived(origin: Origin) -> Self {
         let series = Arc::new(Series::new(Box::default(), Some(origin)));
-        Self { id: SeriesId(0), series, tail: None, gaps: Box::default() }
+        Self { id: SeriesId(0), series, tail: None, gaps: Box::default(), paths: None }
     }
 
     /// Adds a reading whose offset no other has. Returns the memory that it takes.
@@ -245,7 +248,7 @@ impl<'s> SnapshotSource<'s> {
 impl Source for SnapshotSource<'_> {
     fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
         let mut members = Vec::new();
-        for Member { id, series, tail, gaps } in &self.snapshot.members {
+        for Member { id, series, tail, gaps, paths } in &self.snapshot.members {
             if series.collection == query.collection
                 && series.origin.as_ref().is_some_and(|origin| query.takes(origin))
             {
@@ -254,6 +257,7 @@ impl Source for SnapshotSource<'_> {
                     series: Arc::clone(series),
                     tail: tail.clone(),
                     gaps: gaps.clone(),
+                    paths: paths.clone(),
                 });
             }
         }
@@ -287,7 +291,13 @@ impl SeriesStore {
     pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
         let tail = self.tail(id).iter().max_by_key(|pending| pending.row.moment());
         let tail = tail.map(|newest| Arc::new(vec![newest.clone()]));
-        let member = Member { id, series: self.registry().shared(id)?, tail, gaps: Box::default() };
+        let member = Member {
+            id,
+            series: self.registry().shared(id)?,
+            tail,
+            gaps: Box::default(),
+            paths: self.path_table(),
+        };
         let snapshot =
             Snapshot { file: self.file_state()?, members: Vec::new(), collections: BTreeSet::new() };
         let query = Query { newest_first: true, ..Query::default() };
@@ -363,7 +373,7 @@ impl SeriesStore {
                 continue;
             }
             let origin = series.origin.as_ref();
-            let member = Member { id, series: Arc::clone(series), tail, gaps };
+            let member = Member { id, series: Arc::clone(series), tail, gaps, paths: self.path_table() };
             let is_allowed =
                 || query.allowed.as_ref().zip(origin).is_none_or(|(allowed, of)| allowed.takes(&of.topic));
             let is_example = may_be_example

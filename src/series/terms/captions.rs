@@ -34,7 +34,9 @@ pub use limits::{
     is_beyond, is_valid, normal_range,
 };
 pub use meters::{Meter, RateMax};
-pub use points::{Sensor, fill_field, offset_at, origin_of, parse_time_ms, quantity_of, with_offset};
+pub use points::{
+    Sensor, fill_field, offset_at, origin_of, parse_time_ms, quantity_of, truth_word, twin_state, with_offset,
+};
 pub use ranking::{
     CONTROL_LEVELS, LISTED_FIELDS_MAX, Rivals, UNIT_FIELD, is_housekeeping, is_named_like_counter,
     rank_of_name, ranked_keys, rivals,

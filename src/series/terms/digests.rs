@@ -20,6 +20,11 @@ pub fn with_digests(summary: &[u8], digests: &[u8]) -> Bytes {
     }
 }
 
+/// Whether a listed name may be that of a field within the member.
+pub(crate) fn has_path(name: &str) -> bool {
+    name.strip_prefix(DIGESTS).is_some_and(|rest| rest.starts_with('.'))
+}
+
 /// The position of the comma before the member.
 #[inline]
 fn position(payload: &[u8]) -> Option<usize> {

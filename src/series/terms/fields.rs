@@ -9,8 +9,8 @@ use crate::terms::path::{JsonSpan, Kind, Path, elements, find, leaves};
 use crate::terms::value::{Value, number_in};
 
 /// Elements of an array that are listed, and arrays within each other.
-const ELEMENTS_MAX: usize = 16;
-const DEPTH_MAX: usize = 3;
+pub(crate) const ELEMENTS_MAX: usize = 16;
+pub(crate) const ARRAY_DEPTH_MAX: usize = 3;
 /// Elements of an array that become fields of a line.
 const LINE_ELEMENTS_MAX: usize = 256;
 
@@ -150,7 +150,7 @@ fn below(
         };
         let all = || elements(text).into_iter().flatten();
         let listed = match long {
-            _ if kind != Kind::Array || depth >= DEPTH_MAX => None,
+            _ if kind != Kind::Array || depth >= ARRAY_DEPTH_MAX => None,
             LongArrays::Cut => Some(ELEMENTS_MAX),
             LongArrays::WithFirstOmitted => Some(ELEMENTS_MAX + 1),
             LongArrays::AsText => all().nth(LINE_ELEMENTS_MAX).is_none().then_some(LINE_ELEMENTS_MAX),

@@ -16,7 +16,7 @@ use std::fmt;
 use crate::terms::document::{NUMBER, STRING, WORD, unescape};
 
 /// The most segments that a path has.
-const SEGMENTS_MAX: usize = 32;
+pub(crate) const SEGMENTS_MAX: usize = 32;
 
 /// The path to a field: names of members and positions in arrays.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -16,13 +16,13 @@ use gatewayd_base::invariant::Sure as _;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, Packed, Row, Summary};
-use crate::storage::change::catalogue::Skeletons;
 use crate::storage::change::hold::Hold;
 use crate::storage::contents::kept::{Kept, KeptChanges};
 use crate::storage::contents::limits::Limits;
 use crate::storage::contents::staging::{LogChange, StagingLog};
 use crate::storage::file::database::{Rows, first_entry, get, last_entry, put, remove};
 use crate::storage::file::names::{Deletion, NameRecords};
+use crate::storage::records::entry::Paths;
 use crate::storage::records::gaps::{self, Gap, GapTable};
 use crate::storage::records::keys;
 use crate::storage::records::keys::start_of;
@@ -54,8 +54,8 @@ pub(crate) struct Outcome {
     /// All gaps of each series whose gaps have changed.
     pub gaps: GapTable,
     pub kept: KeptChanges,
-    /// The catalogue's skeletons, if an entry has changed.
-    pub skeletons: Option<Skeletons>,
+    /// The catalogue's paths, if an entry may have changed.
+    pub paths: Option<Paths>,
     pub names: NameRecords,
     pub log: LogChange,
     pub counters: SeriesCounters,
@@ -82,8 +82,8 @@ pub(crate) struct Change<'s> {
     pub log: &'s StagingLog,
     pub gaps: &'s GapTable,
     pub kept: &'s Kept,
-    /// The skeletons of the catalogue. `None` while no catalogue is kept.
-    pub skeletons: Option<&'s Skeletons>,
+    /// The paths of the catalogue. `None` while no catalogue is kept.
+    pub paths: Option<&'s Paths>,
     /// Index entries of removed chunks. A chunk that has only grown finds its entry unchanged, which spares a
     /// page.
     pub unindexed: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -235,7 +235,7 @@ impl Change<'_> {
                 let before = self.registry.get(*id).map_or(0, |series| series.extent.readings);
                 sum.saturating_sub(before).saturating_add(state.extent.readings)
             });
-        let has_catalogue = self.skeletons.is_some_and(|skeletons| skeletons.table.is_some());
+        let has_catalogue = self.paths.is_some_and(|paths| paths.stored.is_some());
         put(
             rows,
             keys::CENSUS,

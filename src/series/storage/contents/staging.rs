@@ -79,6 +79,9 @@ pub(crate) struct Census {
     pub has_catalogue: bool,
 }
 
+/// The catalogue of version 1 had skeletons in place of paths, and is rebuilt.
+const CATALOGUE_VERSION: u64 = 2;
+
 impl Census {
     pub fn read(record: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(record);
@@ -88,7 +91,7 @@ impl Census {
             readings: next()?,
             times: (next()?.cast_signed(), next()?.cast_signed()),
             packed_readings: next()?,
-            has_catalogue: next() == Some(1),
+            has_catalogue: next() == Some(CATALOGUE_VERSION),
         })
     }
 }
@@ -148,7 +151,7 @@ impl StagingLog {
         for integer in [number, readings, first.cast_unsigned(), last.cast_unsigned(), packed_readings] {
             put_integer(&mut record, integer);
         }
-        put_integer(&mut record, has_catalogue.into());
+        put_integer(&mut record, if has_catalogue { CATALOGUE_VERSION } else { 0 });
         record
     }
 

@@ -1,68 +1,33 @@
 //! The catalogue's entry for one series, and how a new chunk widens it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::encoding::chunk::{self, Chunk};
-use crate::encoding::needed::Needed;
-use crate::terms::document::WHOLE;
-use crate::terms::path::Path;
+use gatewayd_base::sort::CollectTree;
 
-/// An end in an entry is put this far ahead. So a device that alternates between skeletons, or whose chunks keep
+use crate::storage::records::number_set::NumberSet;
+use crate::storage::records::outline::{Content, Outline, Times, widened};
+use crate::storage::records::path_table::{ANY, INITIALS, Page, PathTable, STEMS, keys_of};
+
+/// The ends in an entry are put a day or more ahead. So a device that alternates between fields, or whose chunks keep
 /// overlapping, changes its record about once a day, and not with every flush.
-const SLACK_MS: i64 = 24 * 3_600_000;
-/// The end of a skeleton that the series' last chunk has.
+const DAY_MS: i64 = 24 * 3_600_000;
+/// The end of a path that the series has had today.
 const IN_USE: i64 = i64::MAX;
 
-/// A skeleton, and a span that holds the times of all readings with that skeleton.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct SkeletonSpan {
-    pub skeleton: Arc<[u8]>,
-    pub first_ms: i64,
-    pub last_ms: i64,
-}
-
-impl SkeletonSpan {
-    /// False if no document with this skeleton has the path.
-    pub fn may_have(&self, path: &Path) -> bool {
-        path.selects() || *self.skeleton == [WHOLE] || path.find_in(&self.skeleton).is_some()
-    }
-}
-
-/// The times and the skeletons of one chunk.
-#[derive(Debug)]
-pub(crate) struct Outline {
-    pub first_ms: i64,
-    pub last_ms: i64,
-    pub skeletons: Vec<SkeletonSpan>,
-}
-
-impl Outline {
-    /// Readings that may have any field.
-    pub fn unknown(first_ms: i64, last_ms: i64) -> Self {
-        Self {
-            first_ms,
-            last_ms,
-            skeletons: vec![SkeletonSpan { skeleton: [WHOLE].into(), first_ms, last_ms }],
-        }
-    }
-
-    /// Decodes no values, and for a chunk with one skeleton no times either.
-    pub fn of_chunk(first_ms: i64, bytes: &[u8]) -> Self {
-        let last_ms = first_ms.saturating_add(chunk::peek(bytes).map_or(0, |summary| summary.span));
-        let mut skeletons = Vec::new();
-        if let Some(skeleton) = chunk::summary(bytes).and_then(|_| chunk::only_skeleton(bytes)) {
-            skeletons.push(SkeletonSpan { skeleton: skeleton.into(), first_ms, last_ms });
-        } else if let Some(chunk) = Chunk::read_needed(first_ms, bytes, Needed::NONE) {
-            chunk.payloads.each_outline(&mut |skeleton, rows| {
-                let (first_ms, last_ms) = (chunk.times[*rows.start()], chunk.times[*rows.end()]);
-                skeletons.push(SkeletonSpan { skeleton: skeleton.into(), first_ms, last_ms });
-            });
-        } else {
-            return Self::unknown(first_ms, last_ms);
-        }
-        Self { first_ms, last_ms, skeletons }
-    }
-}
+/// The paths that one entry has by name, and by their stems.
+const NAMES_MAX: usize = 8192;
+const STEMS_MAX: usize = 4096;
+/// No entry has more numbers.
+pub(crate) const NUMBERS_MAX: usize = NAMES_MAX + STEMS_MAX + (INITIALS.end - ANY) as usize;
+const NARROW_PATHS_MAX: usize = 64;
+/// The spans of one entry, and of one that changes while half of the room is taken.
+const SPANS_MAX: usize = 32;
+const CROWDED_SPANS_MAX: usize = 2;
+const SPAN_BYTES: usize = size_of::<PathSpan>() + 16;
+/// The memory of all names, and of all entries.
+const TABLE_BYTES_MAX: usize = 2 << 20;
+const ENTRY_BYTES_MAX: usize = 4 << 20;
 
 /// How far chunks reach beyond the start of a later chunk of their series. Nearly always they do not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,16 +58,26 @@ impl Overlap {
             self.length_ms = length_ms.saturating_mul(2);
         }
         if end_ms > self.until_ms {
-            self.until_ms = end_ms.saturating_add(SLACK_MS);
+            self.until_ms = end_ms.saturating_add(DAY_MS);
         }
     }
+}
+
+/// Some paths by their numbers in the [`PathTable`], and a span that holds the times of all readings with one of them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct PathSpan {
+    pub numbers: NumberSet,
+    pub first_ms: i64,
+    pub last_ms: i64,
 }
 
 /// What the chunks of one series may hold.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Entry {
     pub overlap: Overlap,
-    pub skeletons: Vec<SkeletonSpan>,
+    pub spans: Vec<PathSpan>,
+    /// The paths that have an end, and have come again today. Only memory has them.
+    pub seen: NumberSet,
     /// False while a rebuild has chunks of the series left to read. Such an entry is neither written nor believed.
     pub is_complete: bool,
     /// The file has a record of the entry, which transactions keep up to date. Otherwise only memory has the entry.
@@ -110,61 +85,190 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub const fn empty(is_complete: bool) -> Self {
-        Self { overlap: Overlap::NONE, skeletons: Vec::new(), is_complete, is_stored: false }
+    pub fn empty(is_complete: bool) -> Self {
+        let seen = NumberSet::default();
+        Self { overlap: Overlap::NONE, spans: Vec::new(), seen, is_complete, is_stored: false }
     }
 
-    pub fn span_of(&self, skeleton: &[u8]) -> Option<&SkeletonSpan> {
-        self.skeletons.iter().find(|known| *known.skeleton == *skeleton)
+    /// All that the file has of it.
+    pub fn recorded(&self) -> (Overlap, &[PathSpan], bool) {
+        (self.overlap, &self.spans, self.is_stored)
     }
 
-    /// Whether the entry allows for these readings.
-    pub fn covers(&self, readings: &SkeletonSpan) -> bool {
-        [&*readings.skeleton, &[WHOLE]]
-            .into_iter()
-            .filter_map(|skeleton| self.span_of(skeleton))
-            .any(|known| known.first_ms <= readings.first_ms && readings.last_ms <= known.last_ms)
+    /// About the memory that it takes beyond the smallest entry.
+    fn bytes(&self) -> usize {
+        let set_bytes: usize = self.spans.iter().map(|span| span.numbers.bytes().len()).sum();
+        set_bytes + self.seen.bytes().len() + self.spans.len().saturating_sub(1) * SPAN_BYTES
     }
 
-    /// Allows for a chunk's skeletons. No other chunk of the series ends after `series_last_ms`. `admit` gives the
-    /// shared copy of a skeleton that is new to the series, or `None` if there is no room for it.
-    pub fn include(
-        &mut self,
-        chunk: &Outline,
-        series_last_ms: i64,
-        mut admit: impl FnMut(&Self, &Arc<[u8]>) -> Option<Arc<[u8]>>,
-    ) {
+    fn times_by_number(&self) -> BTreeMap<u32, Times> {
+        let mut all = BTreeMap::new();
+        for span in &self.spans {
+            span.numbers.iter().for_each(|number| widen(&mut all, number, (span.first_ms, span.last_ms)));
+        }
+        all
+    }
+
+    /// Whether the entry allows for the readings of a chunk.
+    pub fn covers(&self, chunk: &Outline, table: &PathTable) -> bool {
+        let known = self.times_by_number();
+        chunk.paths.iter().all(|((name, content), times)| {
+            let has = |number| known.get(&number).is_some_and(|span| widened(*span, *times) == *span);
+            has(ANY)
+                || table.find(*content, name).is_some_and(has)
+                || *content != Content::Anything && keys_of(name).all(|key| has(key.stem) || has(key.initial))
+        })
+    }
+
+    /// Allows for a chunk's paths. No other chunk of the series ends after `series_last_ms`.
+    pub fn include(&mut self, chunk: &Outline, series_last_ms: i64, paths: &mut Paths) {
+        let bytes_before = self.bytes();
+        let before = self.times_by_number();
+        let used = paths.numbers_of(chunk, &before);
+        let day = |time_ms: i64| time_ms.div_euclid(DAY_MS);
+        let days_after = |time_ms: i64, days: i64| (day(time_ms) + days).saturating_mul(DAY_MS);
         let is_last_chunk = chunk.last_ms >= series_last_ms;
-        let mut used = Vec::new();
-        for readings in &chunk.skeletons {
-            let known = self.span_of(&readings.skeleton).map(|known| Arc::clone(&known.skeleton));
-            let skeleton =
-                known.or_else(|| admit(self, &readings.skeleton)).unwrap_or_else(|| [WHOLE].into());
-            let last_ms = if is_last_chunk { IN_USE } else { readings.last_ms.saturating_add(SLACK_MS) };
-            if let Some(known) = self.skeletons.iter_mut().find(|known| known.skeleton == skeleton) {
-                known.first_ms = known.first_ms.min(readings.first_ms);
-                if known.last_ms < readings.last_ms {
-                    known.last_ms = last_ms;
-                }
-            } else {
-                self.skeletons.reserve_exact(1);
-                self.skeletons.push(SkeletonSpan { skeleton: Arc::clone(&skeleton), last_ms, ..*readings });
-            }
-            used.push(skeleton);
+
+        let mut known = before.clone();
+        for (number, (first_ms, last_ms)) in &used {
+            let is_within = known.get(number).is_some_and(|span| *last_ms <= span.1);
+            let end_ms = match is_last_chunk {
+                _ if is_within => *last_ms,
+                true => IN_USE,
+                false => days_after(*last_ms, 2),
+            };
+            widen(&mut known, *number, (*first_ms, end_ms));
         }
 
-        for known in &mut self.skeletons {
-            if is_last_chunk && known.last_ms == IN_USE && !used.contains(&known.skeleton) {
-                known.last_ms = series_last_ms.saturating_add(SLACK_MS);
+        if is_last_chunk {
+            let mut seen: BTreeSet<u32> = self.seen.iter().collect_tree();
+            seen.extend(used.keys().filter(|number| known[*number].1 != IN_USE));
+            // Ends move once a day and all together, so paths that come and go seldom change the record.
+            if day(chunk.last_ms) > day(series_last_ms) {
+                for (number, (_, last_ms)) in &mut known {
+                    if used.contains_key(number) {
+                        *last_ms = IN_USE;
+                    } else if *last_ms == IN_USE || seen.contains(number) {
+                        *last_ms = days_after(series_last_ms, 3);
+                    }
+                }
+                seen.clear();
             }
+            self.seen = NumberSet::of(&Vec::from_iter(seen));
         }
+
+        if known != before {
+            let is_crowded = paths.entry_bytes > ENTRY_BYTES_MAX / 2;
+            self.spans = spans_of(&known, if is_crowded { CROWDED_SPANS_MAX } else { SPANS_MAX });
+        }
+        paths.entry_bytes = (paths.entry_bytes + self.bytes()).saturating_sub(bytes_before);
     }
 
     /// Drops what has ended before the series' first chunk.
     pub fn forget_before(&mut self, first_ms: i64) {
-        self.skeletons.retain(|known| known.last_ms >= first_ms);
+        self.spans.retain(|known| known.last_ms >= first_ms);
         if self.overlap.until_ms < first_ms {
             self.overlap = Overlap::NONE;
         }
+    }
+}
+
+fn widen(all: &mut BTreeMap<u32, Times>, number: u32, times: Times) {
+    all.entry(number).and_modify(|known| *known = widened(*known, times)).or_insert(times);
+}
+
+/// Joins the paths whose times are alike. Ends keep more of their precision, because the search for a last value
+/// begins there.
+fn spans_of(known: &BTreeMap<u32, Times>, spans_max: usize) -> Vec<PathSpan> {
+    let distinct: BTreeSet<Times> = known.values().copied().collect_tree();
+    let coarse = |times: Times, bits: u32| (times.0 >> bits.min(63), times.1 >> bits.saturating_sub(6));
+    let fits = |bits: &u32| {
+        let joined: BTreeSet<Times> = distinct.iter().map(|times| coarse(*times, *bits)).collect_tree();
+        joined.len() <= spans_max
+    };
+    let bits = std::iter::once(0).chain((16..68).step_by(2)).find(fits).unwrap_or(68);
+
+    let mut groups = BTreeMap::<Times, (Times, Vec<u32>)>::new();
+    for (number, times) in known {
+        let (span, numbers) = groups.entry(coarse(*times, bits)).or_insert((*times, Vec::new()));
+        *span = widened(*span, *times);
+        numbers.push(*number);
+    }
+    let mut spans = Vec::with_capacity(groups.len());
+    for ((first_ms, last_ms), numbers) in groups.into_values() {
+        spans.push(PathSpan { numbers: NumberSet::of(&numbers), first_ms, last_ms });
+    }
+    spans
+}
+
+/// What all entries share, and how much of their room is taken.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Paths {
+    pub table: Arc<PathTable>,
+    /// The pages that the file has. `None` while it has records that cannot be believed.
+    pub stored: Option<Arc<[Page]>>,
+    entry_bytes: usize,
+}
+
+impl Paths {
+    /// Frees the names that none of the entries has.
+    pub fn keep_for<'e>(&mut self, entries: impl Iterator<Item = &'e Entry>) {
+        let mut is_used = vec![false; self.table.numbers().len()];
+        self.entry_bytes = 0;
+        for entry in entries {
+            self.entry_bytes += entry.bytes();
+            for run in entry.spans.iter().flat_map(|span| span.numbers.runs()) {
+                let end = is_used.len().min(run.end as usize);
+                is_used[end.min(run.start as usize)..end].fill(true);
+            }
+        }
+        if let Some(table) = self.table.only_used(&is_used) {
+            self.table = Arc::new(table);
+        }
+    }
+
+    /// The numbers that stand for a chunk's paths in an entry that has the `known` ones. Each is as exact as the room allows.
+    fn numbers_of(&mut self, chunk: &Outline, known: &BTreeMap<u32, Times>) -> BTreeMap<u32, Times> {
+        let mut used = BTreeMap::new();
+        let (mut names, mut stems) = (known.range(..ANY).count(), known.range(STEMS).count());
+        for ((name, content), times) in &chunk.paths {
+            // Wide devices leave room for the narrow ones.
+            let is_narrow = names + stems < NARROW_PATHS_MAX;
+            let has_room = is_narrow || self.entry_bytes < ENTRY_BYTES_MAX;
+            let mut number = self.table.find(*content, name);
+            if number.is_none_or(|number| !known.contains_key(&number)) {
+                let may_name = content.is_named() && has_room && names < NAMES_MAX;
+                let bytes_max = if is_narrow { TABLE_BYTES_MAX } else { TABLE_BYTES_MAX / 4 * 3 };
+                if number.is_none() && may_name && self.table.bytes() < bytes_max {
+                    number = Arc::make_mut(&mut self.table).add(*content, name);
+                }
+                number = number.filter(|_| may_name);
+                names += usize::from(number.is_some());
+            }
+            if let Some(number) = number.or_else(|| (*content == Content::Anything).then_some(ANY)) {
+                widen(&mut used, number, *times);
+                continue;
+            }
+
+            // A name without a key still shows that there are unlisted fields.
+            let mut keys = keys_of(name).peekable();
+            if keys.peek().is_none() {
+                widen(&mut used, INITIALS.start, *times);
+            }
+            for key in keys {
+                let number = if known.contains_key(&key.stem) || used.contains_key(&key.stem) {
+                    key.stem
+                } else if has_room && stems < STEMS_MAX {
+                    stems += 1;
+                    key.stem
+                } else if has_room || known.contains_key(&key.initial) {
+                    key.initial
+                } else {
+                    ANY
+                };
+                widen(&mut used, number, *times);
+            }
+        }
+        used
     }
 }

@@ -24,7 +24,7 @@
 //! | `10`, series, `255` | its gaps: `gaps` |
 //! | `10`, series 2^32 - 1, name | a note of the store's owner: `notes` |
 //! | `10`, series 2^32 - 1, `1`, `255`, name of a series | the values that outlive its readings: `kept` |
-//! | `10`, series 2^32 - 1, `2`, `255`, `0` and a number or `1` and a series (4 bytes BE) | a skeleton or an entry: `catalogue` |
+//! | `10`, series 2^32 - 1, `2`, `255`, `0` and a number or `1` and a series (4 bytes BE) | a page of names or an entry: `catalogue` |
 //! | `11` | while chunks of format 1 are left, the offset for the next (8 bytes LE): `migration` |
 //! | `12`, number of a transaction (8 bytes BE), number of the piece (4 bytes BE) | a piece of the staging log: `staging` |
 //! | `13`, collection, or nothing for the file | the limits that are in force: `limits` |
@@ -58,7 +58,7 @@ pub(crate) const KEPT: &[u8] = &[EVICTED, u8::MAX, u8::MAX, u8::MAX, u8::MAX, 1,
 /// The same holds for these, up to version 0.10.0.
 pub(crate) const CATALOGUE: &[u8] = &[EVICTED, u8::MAX, u8::MAX, u8::MAX, u8::MAX, 2, u8::MAX];
 pub(crate) const CATALOGUE_END: &[u8] = &[EVICTED, u8::MAX, u8::MAX, u8::MAX, u8::MAX, 3];
-pub(crate) const CATALOGUE_SKELETON: u8 = 0;
+pub(crate) const CATALOGUE_NAMES: u8 = 0;
 pub(crate) const CATALOGUE_ENTRY: u8 = 1;
 /// Earlier versions take these two for entries that were set aside, and never read them.
 pub(crate) const KEPT_MIRRORS: &[u8] = &[DAMAGED, CHUNK, u8::MAX, u8::MAX, u8::MAX, u8::MAX];

@@ -8,17 +8,20 @@ use std::sync::Arc;
 use gatewayd_store::StoreError;
 use gatewayd_store::disk::PAGE_BYTES;
 
-use crate::storage::change::catalogue::Skeletons;
-use crate::storage::contents::catalogue::records::{SkeletonTable, Stored};
+use crate::storage::contents::catalogue::records::Stored;
 use crate::storage::file::database::{ReadView, first_entry, remove};
-use crate::storage::records::entry::{Entry, Outline};
+use crate::storage::records::entry::{Entry, Paths};
 use crate::storage::records::keys;
 use crate::storage::records::keys::start_of;
+use crate::storage::records::outline::Outline;
+use crate::storage::records::path_table::PathTable;
 use crate::storage::records::registry::{Series, SeriesId};
 use crate::storage::store::SeriesStore;
 
 /// The pages that one step reads. Alarms and `status` wait for a step, and a slow card needs 5 ms for a page.
 const STEP_PAGES: usize = 64;
+/// So many paths of a chunk count as a further page.
+const PATHS_PER_PAGE: usize = 512;
 /// The entries that one step writes.
 const STEP_ENTRIES: usize = 256;
 /// The finished entries are written whenever so many pages have been read.
@@ -28,7 +31,7 @@ const PAGES_PER_WRITE: usize = 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Catalogue {
     /// `None` until the catalogue is loaded or its rebuild begins. No entry is kept then.
-    pub skeletons: Option<Skeletons>,
+    pub paths: Option<Paths>,
     /// How far the rebuild has read the series that is under way.
     progress: Option<Progress>,
     pages_since_write: usize,
@@ -85,17 +88,25 @@ impl SeriesStore {
         };
     }
 
+    /// The names for the numbers in the entries.
+    pub(crate) fn path_table(&self) -> Option<Arc<PathTable>> {
+        self.catalogue.paths.as_ref().map(|paths| Arc::clone(&paths.table))
+    }
+
     /// Loads the catalogue, unless memory has one. A repair may bring back chunks and records of any age, so the
     /// records do not outlive it.
     pub(super) fn load_catalogue(&mut self, view: &ReadView<'_>) -> Result<(), StoreError> {
-        if self.catalogue.skeletons.is_some() || self.integrity.repair.is_some() {
+        if self.catalogue.paths.is_some() || self.integrity.repair.is_some() {
             return Ok(());
         }
-        let Some(Stored { skeletons, entries }) = Stored::read(view)? else { return Ok(()) };
+        let Some(Stored { table, entries }) = Stored::read(view)? else { return Ok(()) };
         if entries.keys().any(|id| self.registry.get(*id).is_none_or(|series| series.extent.chunks == 0)) {
             return Ok(());
         }
-        self.catalogue.skeletons = Some(Skeletons::new(Some(skeletons), entries.values().map(Arc::as_ref)));
+        let paths = self.catalogue.paths.insert(Paths::default());
+        paths.stored = Some(table.pages().into());
+        paths.table = Arc::new(table);
+        paths.keep_for(entries.values().map(Arc::as_ref));
         for (id, entry) in entries {
             self.registry.get_mut(id).expect("it was just found").entry = Some(entry);
         }
@@ -121,16 +132,16 @@ impl SeriesStore {
     /// Reads further chunks into the entries in memory.
     fn read_step(&mut self) -> Result<(), StoreError> {
         let parts = self.read_parts()?;
-        let skeletons = self.catalogue.skeletons.get_or_insert_default();
+        let paths = self.catalogue.paths.get_or_insert_default();
         for Part { progress, outlines, overlap_ends, is_last } in parts {
             let series = self.registry.get_mut(progress.id).expect("it was just read");
-            let mut entry = series.entry.take().map_or(Entry::empty(false), Arc::unwrap_or_clone);
+            let mut entry = series.entry.take().map_or_else(|| Entry::empty(false), Arc::unwrap_or_clone);
             entry.is_complete = is_last;
             for (end_ms, start_ms) in overlap_ends {
                 entry.overlap.include(end_ms, start_ms);
             }
             for outline in &outlines {
-                entry.include(outline, series.extent.last, |entry, new| skeletons.admit(series, entry, new));
+                entry.include(outline, series.extent.last, paths);
             }
             series.entry = Some(Arc::new(entry));
             self.catalogue.progress = (!is_last).then_some(progress);
@@ -142,7 +153,7 @@ impl SeriesStore {
 
     /// Writes some of the finished entries that only memory has.
     fn write_step(&mut self) -> Result<(), StoreError> {
-        if self.catalogue.skeletons.as_ref().is_none_or(|skeletons| skeletons.table.is_none()) {
+        if self.catalogue.paths.as_ref().is_none_or(|paths| paths.stored.is_none()) {
             // Only once the old records are gone may a transaction vouch for the catalogue.
             self.transact(|_, rows| {
                 while let Some((key, _)) = first_entry(rows, keys::CATALOGUE, keys::CATALOGUE_END)? {
@@ -150,7 +161,7 @@ impl SeriesStore {
                 }
                 Ok(())
             })?;
-            self.catalogue.skeletons.get_or_insert_default().table = Some(SkeletonTable::new());
+            self.catalogue.paths.get_or_insert_default().stored = Some(Arc::default());
         }
 
         let is_due = |entry: &Entry| entry.is_complete && !entry.is_stored;
@@ -200,11 +211,11 @@ impl Part {
     fn read(&mut self, view: &ReadView<'_>, series: &Series, pages: &mut usize) -> Result<(), StoreError> {
         let Progress { id, next_key, end_ms } = &mut self.progress;
         view.range(&next_key.clone(), &keys::chunk(*id, i64::MAX, u16::MAX), |key, chunk| {
-            let outline = Outline::of_chunk(start_of(key), chunk);
+            let outline = Outline::of_chunk(start_of(key), chunk, series.origin.is_none());
             self.overlap_ends.push((*end_ms, outline.first_ms));
             *end_ms = outline.last_ms.max(*end_ms);
             *next_key = keys::successor(key);
-            *pages += chunk.len().div_ceil(PAGE_BYTES);
+            *pages += chunk.len().div_ceil(PAGE_BYTES) + outline.paths.len() / PATHS_PER_PAGE;
             self.outlines.push(outline);
             self.is_last = *pages < STEP_PAGES;
             Ok(self.is_last)

@@ -45,7 +45,7 @@ impl SeriesStore {
             log: &self.log,
             gaps: &gaps,
             kept: &self.kept,
-            skeletons: self.catalogue.skeletons.as_ref(),
+            paths: self.catalogue.paths.as_ref(),
             unindexed: BTreeMap::new(),
             repacked: 0,
             eager_chunks: 0,
@@ -171,15 +171,15 @@ impl SeriesStore {
             removed,
             gaps,
             kept,
-            skeletons,
+            paths,
             names,
             log,
             counters,
         } = outcome;
         self.counters = SeriesCounters { flushes: counters.flushes + 1, ..counters };
         self.warnings.extend(self.kept.adopt(kept));
-        if skeletons.is_some() {
-            self.catalogue.skeletons = skeletons;
+        if paths.is_some() {
+            self.catalogue.paths = paths;
         }
         for (id, state) in extents {
             self.unwritten.remove(&id);

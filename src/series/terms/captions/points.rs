@@ -80,6 +80,29 @@ pub fn fill_field(field: &mut FieldCaption, from: &FieldCaption, unless: &FieldC
     }
 }
 
+/// The same state as a value of the other type, since devices send a switch as a boolean or as a number.
+#[must_use]
+pub fn twin_state(value: &str) -> Option<&'static str> {
+    match value {
+        "true" => Some("1"),
+        "false" => Some("0"),
+        "1" => Some("true"),
+        "0" => Some("false"),
+        _ => None,
+    }
+}
+
+/// The word for a boolean that has no declared one. A door sensor reports whether its contact is closed.
+#[must_use]
+pub fn truth_word(field: &str, truth: bool) -> &'static str {
+    match (field, truth) {
+        ("contact", true) => "closed",
+        ("contact", false) => "open",
+        (_, true) => "yes",
+        (_, false) => "no",
+    }
+}
+
 /// The name under which a group's limits know a point: `temperature` for `DS18B20-1.Temperature`.
 #[must_use]
 pub fn quantity_of(key: &str) -> String {
@@ -206,12 +229,14 @@ impl SeriesCaption {
         with_offset(raw, self.offset_at(field, time_ms))
     }
 
-    /// The word for a state, such as `open` for `false`.
+    /// The word for a state, such as `open` for `false`. As in queries, `true` is 1 and `false` is 0.
     #[must_use]
     pub fn state_word(&self, field: &str, value: &Value) -> Option<&str> {
         let key = field_key(field);
         let mut all = self.settings_of(&key).into_iter();
-        all.find(|field| !field.states.is_empty())?.states.get(&value.to_string()).map(String::as_str)
+        let words = &all.find(|field| !field.states.is_empty())?.states;
+        let text = value.to_string();
+        words.get(&text).or_else(|| words.get(twin_state(&text)?)).map(String::as_str)
     }
 
     /// The sensors that this one has replaced, the oldest first.

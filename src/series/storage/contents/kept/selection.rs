@@ -39,6 +39,8 @@ pub(crate) struct Selection<'c> {
     declared: Vec<FieldKey<'c>>,
     /// By [`field_key`].
     searches: BTreeMap<String, Search>,
+    /// So many of them have found no usable value.
+    open_searches: usize,
     bytes: usize,
     pub readings: Vec<KeptReading>,
 }
@@ -46,14 +48,28 @@ pub(crate) struct Selection<'c> {
 impl<'c> Selection<'c> {
     pub fn new(caption: &'c SeriesCaption) -> Self {
         let declared = caption.declared_keys().into_iter().map(FieldKey::new).collect();
-        Self { caption, declared, searches: BTreeMap::new(), bytes: 0, readings: Vec::new() }
+        Self {
+            caption,
+            declared,
+            searches: BTreeMap::new(),
+            open_searches: 0,
+            bytes: 0,
+            readings: Vec::new(),
+        }
     }
 
-    /// Readings of one shape have the same fields, so mostly the last of each shape is enough.
+    /// Readings of one shape have the same fields, so mostly the last of each shape is enough. While no search is open,
+    /// even the last reading of each path is.
     pub fn take_chunk(&mut self, chunk: &Chunk) {
+        let has_selector = self.declared.iter().any(|key| key.path.selects());
+        let mut is_last_of_path = vec![false; chunk.len()];
+        chunk.payloads.each_outline(&mut |_, rows| is_last_of_path[*rows.end()] = true);
         let mut depths = Vec::new();
         let mut payload = Vec::new();
         for (depth, at) in (0..chunk.times.len()).rev().enumerate() {
+            if !is_last_of_path[at] && !has_selector && self.open_searches == 0 {
+                continue;
+            }
             let shape = usize::from(chunk.payloads.shape(at));
             depths.resize(depths.len().max(shape + 1), usize::MAX);
             if depth < depths[shape] {
@@ -107,6 +123,7 @@ impl<'c> Selection<'c> {
                 return 0;
             }
             self.searches.insert(key.clone(), search);
+            self.open_searches += 1;
         }
         let Some(search) = self.searches.get_mut(&key) else { return 0 };
         if search.has_usable || bytes > search.bytes_max(&key) {
@@ -116,6 +133,7 @@ impl<'c> Selection<'c> {
         let value = parse_value(kind, text);
         let value = value.number().map_or(value, |raw| Value::Number(caption.calibrated(&key, raw, time_ms)));
         search.has_usable = search.is_usable(&value);
+        self.open_searches -= usize::from(search.has_usable);
         if search.has_usable || !search.has_last {
             search.has_last = true;
             object.raw(name, &json);
