@@ -18,7 +18,7 @@ use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{self, DAY, NOW, everything, flush, reading, stream};
 
-const FILE: &str = "series.redb";
+pub const FILE: &str = "series.redb";
 const SERIES: u64 = 20;
 
 /// Payloads by topic and time.
@@ -62,8 +62,8 @@ fn scrub(store: &mut SeriesStore) -> Result<Vec<String>, StoreError> {
 
 /// The disk of a store that has lost its power, with three levels of pages, staged readings, and freed pages that
 /// hold deleted and revised ones.
-struct History {
-    disk: SimDisk,
+pub struct History {
+    pub disk: SimDisk,
     content: Content,
     transaction: u64,
     /// The file at some moments of its past.
@@ -71,6 +71,10 @@ struct History {
 }
 
 impl History {
+    pub fn of(disk: &SimDisk, store: &SeriesStore, earlier: Vec<Vec<u8>>) -> Self {
+        Self { disk: disk.fork(1), content: content(store), transaction: store.last_transaction(), earlier }
+    }
+
     fn new() -> Self {
         let disk = SimDisk::new(1);
         disk.keep_stale_pages();
@@ -98,7 +102,7 @@ impl History {
         store.delete("readings", &|origin| &*origin.topic == "room20", i64::MIN..i64::MAX).unwrap();
         store.delete("readings", &|origin| &*origin.topic < "room05", NOW + 30_000..NOW + 60_000).unwrap();
         write(&mut store, SERIES, 91..92);
-        Self { disk: disk.fork(1), content: content(&store), transaction: store.last_transaction(), earlier }
+        Self::of(&disk, &store, earlier)
     }
 
     /// Late readings and deletions cut its chunks anew, so that those of different moments overlap.
@@ -122,10 +126,10 @@ impl History {
             earlier.extend(disk.content(FILE));
             flush(&mut store, Some(NOW));
         }
-        Self { disk: disk.fork(1), content: content(&store), transaction: store.last_transaction(), earlier }
+        Self::of(&disk, &store, earlier)
     }
 
-    fn open(&self, disk: &SimDisk) -> Result<SeriesStore, StoreError> {
+    pub fn open(&self, disk: &SimDisk) -> Result<SeriesStore, StoreError> {
         let facts = StartFacts {
             transaction: self.transaction,
             now_ms: Some(NOW + 100_000),
@@ -159,7 +163,7 @@ impl History {
     }
 
     /// Goes through a repair and some more work. Returns how many readings are lost.
-    fn survive(&self, disk: &SimDisk, mut store: SeriesStore) -> usize {
+    pub fn survive(&self, disk: &SimDisk, mut store: SeriesStore) -> usize {
         if !matches!(
             run(&everything(), &mut &store, &mut Content::default()),
             Err(gatewayd_series::QueryError::Store(_))
