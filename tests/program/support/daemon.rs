@@ -93,13 +93,24 @@ impl Daemon {
         command.arg(verb).arg("--config").arg(self.config()).args(rest);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("gatewayd can be run");
+        // A command with more output than a pipe holds would wait for its reader.
+        let read_all = |mut pipe: Box<dyn Read + Send>| {
+            std::thread::spawn(move || {
+                let mut bytes = Vec::new();
+                pipe.read_to_end(&mut bytes).map(|_| bytes).expect("a child's output can be read")
+            })
+        };
+        let stdout = read_all(Box::new(child.stdout.take().expect("the output is piped")));
+        let stderr = read_all(Box::new(child.stderr.take().expect("the errors are piped")));
         let start = Instant::now();
         while child.try_wait().expect("a child can be waited for").is_none() && start.elapsed() < PATIENCE {
             std::thread::sleep(Duration::from_millis(2));
         }
         // Already gone, or it would never end by itself; the status tells which.
         child.kill().ok();
-        child.wait_with_output().expect("a child's output can be read")
+        let status = child.wait().expect("a child can be waited for");
+        let [stdout, stderr] = [stdout, stderr].map(|reader| reader.join().expect("a pipe was read"));
+        Output { status, stdout, stderr }
     }
 
     /// Everything that the daemon has written so far.
