@@ -200,6 +200,24 @@ fn all_tags_of_a_device_that_reports_changes_are_listed() {
 }
 
 #[test]
+fn the_fields_of_payloads_that_are_stored_whole_are_listed() {
+    let tags: Vec<String> = (0..80).map(|tag| format!(r#""tag{tag}":{tag}"#)).collect();
+    // After one full report, most names have come only once. The other device has a name twice.
+    for (full, change) in
+        [(tags.join(","), r#""kw":1"#), (r#""t":1,"t":2,"tag79":79"#.into(), r#""t":1,"t":2"#)]
+    {
+        let mut store = open(&SimDisk::new(1), None);
+        for at in 0..70 {
+            let members = if at == 0 { &full } else { change };
+            store.add(measured("plc", END - HOUR + at, &format!("{{{members}}}")));
+        }
+        flush(&mut store, None);
+        assert!(influx(&store, "SHOW FIELD KEYS").contains(r#"["tag79","float"]"#), "{change}");
+        assert!(influx(&store, "SELECT last(*) FROM readings").contains(",79"), "{change}");
+    }
+}
+
+#[test]
 fn the_last_values_of_such_a_device_cost_the_same_whatever_its_history() {
     let [short, long] = [4000, 12_000].map(|readings| plc_disk(readings, false));
     for statement in ["SELECT last(*) FROM readings", "SELECT last(tag177) FROM readings", "SHOW FIELD KEYS"]

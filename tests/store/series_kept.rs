@@ -157,6 +157,21 @@ fn each_form_of_payload_keeps_its_names() {
 }
 
 #[test]
+fn a_field_of_one_full_report_is_kept_among_many_changes() {
+    let mut store = open(&SimDisk::new(1), Some(HOUR));
+    keep(&mut store, &["a"]);
+    let tags: Vec<String> = (0..80).map(|tag| format!(r#""t{tag}":7"#)).collect();
+    store.add(reading(NOW, "a", &format!("{{{}}}", tags.join(","))));
+    for at in 1..70 {
+        store.add(reading(NOW + at, "a", r#"{"kw":1}"#));
+    }
+    flush(&mut store, Some(NOW));
+    store.trim(NOW + 2 * HOUR).unwrap();
+    assert!(stored(&store, "a").is_empty());
+    assert_eq!(kept(&store, "a", "t0").as_deref(), Some("7"));
+}
+
+#[test]
 fn a_deletion_removes_the_kept_value_only_if_it_covers_it() {
     let disk = SimDisk::new(1);
     let mut store = expired(&disk, "7");

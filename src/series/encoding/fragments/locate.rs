@@ -66,7 +66,7 @@ impl Fragments {
                 Some(name) => names.may_have_member(name),
                 None => names.may_have_position(fragment.position),
             }) {
-                let start = self.outline(id, &mut outline);
+                let start = self.outline(id, usize::MAX, &mut outline);
                 path.find_in(&outline).filter(|found| found.start >= start)
             } else {
                 id = fragment.end;

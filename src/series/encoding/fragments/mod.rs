@@ -16,6 +16,7 @@ use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 
 use crate::encoding::column::{Column, Texts};
+use crate::terms::fields::ELEMENTS_MAX;
 pub(crate) use locate::{Located, SparseNumbers, within};
 use payloads::Parts;
 use row_set::{RowSet, RowSets};
@@ -23,6 +24,9 @@ pub(super) use stored::{capacity, only_skeleton};
 
 /// The fragments of one chunk. A payload that needs more is stored whole.
 const FRAGMENTS_MAX: usize = 8192;
+/// The skeletons and labels of all readings together. It bounds a damaged chunk's memory, so payloads that would exceed
+/// it are stored whole.
+const PART_BYTES_MAX: usize = 16 << 20;
 
 /// The payloads of a chunk.
 #[derive(Clone, Debug)]
@@ -84,12 +88,13 @@ impl Fragments {
 
     /// Calls `each` with skeletons that together have every path of the payloads, and with the first and the last
     /// reading of each. That is the only skeleton, or else the smallest document that has the path of one value.
+    /// The elements of an array that no list has all share one position, so a long array costs only its length.
     pub fn each_outline(&self, each: &mut dyn FnMut(&[u8], RangeInclusive<usize>)) {
         let mut outline = Vec::new();
         for id in (0..self.all.len()).filter(|id| self.all[*id].opening_bytes == 0) {
             let mut rows = self.rows(id).iter();
             if let Some(first) = rows.next() {
-                self.outline(id, &mut outline);
+                self.outline(id, ELEMENTS_MAX, &mut outline);
                 each(&outline, first..=rows.last().unwrap_or(first));
             }
         }

@@ -7,7 +7,7 @@ use gatewayd_base::hash_map;
 use gatewayd_base::message::record::Reader;
 
 use super::Fragments;
-use crate::terms::document::join;
+use crate::terms::document::{WHOLE, join, split_for_chunk};
 
 /// The fragments of each reading, in the order of its payload.
 #[derive(Clone, Debug)]
@@ -96,17 +96,24 @@ impl Fragments {
         )
     }
 
-    /// Readings with the same number here have the same fields, unless they are stored whole.
+    /// Readings with the same number here have the same fields, unless [`split_for_chunk`] leaves them in one piece.
     pub fn shape(&self, at: usize) -> u16 {
         if self.is_uniform {
             return 0;
         }
         let parts = self.parts();
         let number_all = || {
-            let mut known = hash_map::map::<Vec<u16>, u16>(0);
+            let mut known = hash_map::map::<(Vec<u16>, Vec<u8>), u16>(0);
             let number = |row: usize| {
+                let ids: Vec<u16> = parts.of_row(row).iter().map(|part| part.fragment).collect();
+                let (mut payload, mut skeleton) = (Vec::new(), Vec::new());
+                // Payloads that are stored whole share a fragment, whatever their fields.
+                if matches!(ids[..], [id] if self.skeletons.at(id.into()) == [WHOLE]) {
+                    self.payload(row, &mut payload);
+                    split_for_chunk(&payload, &mut skeleton, &mut Vec::new());
+                }
                 let next = u16::try_from(known.len()).unwrap_or(u16::MAX);
-                *known.entry(parts.of_row(row).iter().map(|part| part.fragment).collect()).or_insert(next)
+                *known.entry((ids, skeleton)).or_insert(next)
             };
             (0..self.readings).map(number).collect()
         };
@@ -114,7 +121,8 @@ impl Fragments {
     }
 
     /// Makes `out` the skeleton of the smallest document that has a fragment. Returns where the fragment begins.
-    pub(super) fn outline(&self, id: usize, out: &mut Vec<u8>) -> usize {
+    /// A later element of an array stands at `position_max`.
+    pub(super) fn outline(&self, id: usize, position_max: usize, out: &mut Vec<u8>) -> usize {
         let outwards: Vec<usize> = std::iter::successors(Some(id), |id| self.all[*id].container).collect();
         let is_object = |id: usize| self.opening(id).contains(&b'{');
         out.clear();
@@ -124,7 +132,7 @@ impl Fragments {
                 out.extend_from_slice(self.name(pair[0]));
             } else {
                 out.push(b'[');
-                out.extend(b"0,".repeat(self.all[pair[0]].position));
+                out.extend(b"0,".repeat(self.all[pair[0]].position.min(position_max)));
             }
         }
         let start = out.len();

@@ -23,7 +23,7 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use super::row_set::RowSets;
 use super::split::extend_containers;
-use super::{FRAGMENTS_MAX, Fragment, Fragments};
+use super::{FRAGMENTS_MAX, Fragment, Fragments, PART_BYTES_MAX};
 use crate::encoding::capacity::Capacity;
 use crate::encoding::column::{Column, TEXT_BYTES_MAX, Texts};
 use crate::encoding::integers;
@@ -34,8 +34,6 @@ const VARIED: u64 = 0;
 const UNIFORM: u64 = 1;
 /// The skeletons of a chunk of formats 1 to 3.
 const OLD_SKELETONS_MAX: u64 = 65;
-/// The skeletons and labels of all readings together. No sound chunk comes near it, so it bounds a damaged one's memory.
-const PART_BYTES_MAX: usize = 16 << 20;
 /// Shorter texts do not repay setting up the compressor.
 const DEFLATED_BYTES_MIN: usize = 512;
 

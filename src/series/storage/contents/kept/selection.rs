@@ -9,7 +9,7 @@ use gatewayd_documents::json::{Object, quoted};
 use super::KeptReading;
 use crate::encoding::chunk::Chunk;
 use crate::terms::captions::{PointKind, PointLimits, SeriesCaption, field_key, is_valid};
-use crate::terms::document::Payload;
+use crate::terms::document::{Payload, WHOLE};
 use crate::terms::fields::{FieldKey, each_value, parse_value};
 use crate::terms::path::Kind;
 use crate::terms::time::ExactTime;
@@ -63,7 +63,10 @@ impl<'c> Selection<'c> {
     pub fn take_chunk(&mut self, chunk: &Chunk) {
         let has_selector = self.declared.iter().any(|key| key.path.selects());
         let mut is_last_of_path = vec![false; chunk.len()];
-        chunk.payloads.each_outline(&mut |_, rows| is_last_of_path[*rows.end()] = true);
+        chunk.payloads.each_outline(&mut |outline, rows| match outline {
+            [WHOLE] => is_last_of_path[rows].fill(true),
+            _ => is_last_of_path[*rows.end()] = true,
+        });
         let mut depths = Vec::new();
         let mut payload = Vec::new();
         for (depth, at) in (0..chunk.times.len()).rev().enumerate() {
