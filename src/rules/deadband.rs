@@ -1,8 +1,12 @@
 //! Report by exception: a reading passes when it differs enough from the last one that was sent. Comparing
 //! with that one, and not with the previous reading, lets a slow drift through.
 
+use std::time::Duration;
+
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::message::record::{Reader, put_integer};
+use gatewayd_config::Config;
+use gatewayd_config::rules::{Rule, RuleKind};
 use gatewayd_series::condition::{Arithmetic, Expression};
 use gatewayd_series::{FieldRef, Item, Path, Value};
 
@@ -188,8 +192,9 @@ impl Deadband {
         }
         if step.pass_on(item, delivery, Freshness::Live) {
             // A set-point may refuse this command, so the next reading must pass even if it is equal.
+            let is_in_doubt = delivery.doubt.is_some() || delivery.has_timestamp && !step.moment.is_trusted;
             let may_be_refused =
-                delivery.doubt.is_some_and(|doubt| doubt == Doubt::Waited || step.plan.sends_commands);
+                delivery.doubt == Some(Doubt::Waited) || is_in_doubt && step.plan.sends_commands;
             let checksum = if may_be_refused { !step.plan.checksum } else { step.plan.checksum };
             self.remember(step, index, item, newest, checksum);
         }
@@ -241,6 +246,12 @@ impl Deadband {
             }
         }
     }
+}
+
+/// For a rule with `deadband`, the shortest `expire` of the set-points that take its commands.
+pub(crate) fn deadband_expire(config: &Config, name: &str, rule: &Rule) -> Option<Duration> {
+    let user = (rule.kind() == RuleKind::Deadband).then(|| format!("rule.{name}"))?;
+    config.setpoints.values().filter(|one| one.users.contains(&user)).map(|one| one.expire).min()
 }
 
 /// Whether the next reading passes whatever its values are.

@@ -23,6 +23,7 @@ use gatewayd_series::{Aggregate, Condition, FieldRef, Item, Origin, Query, Value
 use jiff::tz::TimeZone;
 
 use crate::alarm::{SameDevice, Terms, alarm_expire, sensor_and_field};
+use crate::deadband::deadband_expire;
 use crate::samples::sampled_fields;
 use crate::tagging::{Tag, Tagging, database_of};
 
@@ -55,7 +56,7 @@ pub(crate) struct Plan {
     pub feeds_rule: bool,
     /// Its messages are commands for set-points.
     pub sends_commands: bool,
-    /// If another rule may make commands of its alarms, the shortest `expire` of those.
+    /// The shortest `expire` of the commands that another rule may make of its alarms, or that a deadband sends itself.
     pub command_expire: Option<Duration>,
     /// For a rule with `inputs`, each collection that stores its output, with a filter for the topics.
     pub output_stores: Vec<(String, String)>,
@@ -111,7 +112,8 @@ impl Plan {
             relayed_topics: relayed_topics(config, &settings.collection),
             feeds_rule: feeds_rule(config, name, settings),
             sends_commands: settings.output_topic().to_string().starts_with(COMMAND_PREFIX),
-            command_expire: alarm_expire(config, name, settings),
+            command_expire: alarm_expire(config, name, settings)
+                .or_else(|| deadband_expire(config, name, settings)),
             output_stores: output_stores(config, name),
             series_max: collection.series_max as usize,
             has_payload_tags: has_payload_tags(config, &settings.collection),

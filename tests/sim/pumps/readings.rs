@@ -186,6 +186,26 @@ fn an_invalid_value_commands_only_the_safe_value_and_a_valid_one_is_calibrated()
     }
 }
 
+#[test]
+fn a_deadband_holds_back_no_reading_for_one_whose_age_has_stopped_its_command() {
+    for (is_clock_trusted, age_ms) in [(true, 20_000), (false, 0)] {
+        let plan = Plan { is_clock_trusted, every_s: 3600, ..Plan::of(Protocol::Mqtt) };
+        let config = plan.config().replace("users = [", "users = ['rule.other', ");
+        let rule = "topics = ['sensors/well']\nfields.value = 'on'\ndeadband = { value = 0 }\npublish = 'cmd/set/pump/1'";
+        let mut site = Site::new(plan, &format!("{config}[rule.other]\n{rule}"));
+        site.publish("sensors/well", &json!({ "on": 1, "ts": site.world.now.wall.0 - age_ms }));
+        site.pass(1);
+        assert!(site.tanks[0].writes.is_empty(), "{:?}", site.results);
+
+        site.world.now.wall_trusted = true;
+        for _ in 0..3 {
+            site.publish("sensors/well", &json!({ "on": 1, "ts": site.world.now.wall.0 }));
+            site.pass(1);
+        }
+        assert_eq!((&site.tanks[0].writes[..], site.results.len()), (&[1][..], 2), "{:?}", site.results);
+    }
+}
+
 /// The rule `low`, on the well and on an alarm of the well.
 const LOW_ALARMS: [&str; 2] = [
     "[rule.low]\ntopics = ['sensors/well']\nraise = 'cm < 20'",
