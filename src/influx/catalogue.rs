@@ -180,15 +180,32 @@ pub(super) fn fields(
         Some(open.map(|name| FieldRef::of_listed(name)).collect::<Vec<_>>())
     };
     let mut wanted = unsettled(&fields);
-    for member in members {
+    for member in &members {
         match &wanted {
             Some(wanted) if wanted.is_empty() => break,
             Some(wanted) if samples_lack(member, &query, wanted) => continue,
-            _ => scan.samples(member, &query, &mut |payload| add_fields(&mut fields, payload))?,
+            _ => scan.samples(member, &query, &mut |payload| {
+                field_types(payload, &mut |name, found| {
+                    let is_named = names.is_some_and(|names| names.contains(&name));
+                    add_field(&mut fields, name, found, if is_named { usize::MAX } else { FIELDS_MAX });
+                });
+            })?,
         }
         wanted = unsettled(&fields);
     }
-    Ok(fields)
+    if names.is_some() || fields.len() < FIELDS_MAX {
+        return Ok(fields);
+    }
+
+    // The fields that one device has had long ago must not take the places of those that devices send now.
+    let mut newest = BTreeMap::new();
+    for member in members {
+        scan.newest_samples(member, &query, &mut |payload| add_fields(&mut newest, payload))?;
+    }
+    for (name, found) in fields {
+        add_field(&mut newest, &name, found, FIELDS_MAX);
+    }
+    Ok(newest)
 }
 
 /// Adds the fields that have numbers within the query's span, although the newest readings lack them or have texts.
@@ -234,11 +251,13 @@ pub(super) fn recent_fields(
 }
 
 fn add_fields(fields: &mut BTreeMap<String, FieldType>, payload: &[u8]) {
-    field_types(payload, &mut |name, found| {
-        if let Some(known) = fields.get_mut(name) {
-            *known = found.min(*known);
-        } else if fields.len() < FIELDS_MAX {
-            fields.insert(name.to_owned(), found);
-        }
-    });
+    field_types(payload, &mut |name, found| add_field(fields, name, found, FIELDS_MAX));
+}
+
+fn add_field(fields: &mut BTreeMap<String, FieldType>, name: &str, found: FieldType, count_max: usize) {
+    if let Some(known) = fields.get_mut(name) {
+        *known = found.min(*known);
+    } else if fields.len() < count_max {
+        fields.insert(name.to_owned(), found);
+    }
 }

@@ -218,6 +218,25 @@ fn the_fields_of_payloads_that_are_stored_whole_are_listed() {
 }
 
 #[test]
+fn tags_from_long_ago_leave_room_for_the_fields_that_devices_send_now() {
+    let mut store = open(&SimDisk::new(1), None);
+    let tags = (0..1200).map(|tag| (format!("tag{tag:04}"), tag));
+    store.add(measured("a", END - HOUR - 1, &object(&tags.collect())));
+    for at in 0..1100 {
+        store.add(measured("a", END - HOUR + at, &format!(r#"{{"tag{}":1}}"#, 1190 + at % 10)));
+    }
+    store.add(measured("meter", END - HOUR, r#"{"kw":42,"state":"on"}"#));
+    flush(&mut store, None);
+
+    let keys = influx(&store, "SHOW FIELD KEYS");
+    for field in ["kw", "tag1199", "tag0000"] {
+        assert!(keys.contains(&format!(r#"["{field}","float"]"#)), "{field}");
+    }
+    assert!(influx(&store, "SELECT last(*) FROM readings GROUP BY topic").contains(",42,"));
+    assert!(influx(&store, "SELECT mean(tag1199), mean(state) FROM readings").contains("needsnumbers"));
+}
+
+#[test]
 fn the_last_values_of_such_a_device_cost_the_same_whatever_its_history() {
     let [short, long] = [4000, 12_000].map(|readings| plc_disk(readings, false));
     for statement in ["SELECT last(*) FROM readings", "SELECT last(tag177) FROM readings", "SHOW FIELD KEYS"]

@@ -104,6 +104,29 @@ impl Scan<'_> {
         query: &Query,
         each: &mut dyn FnMut(&[u8]),
     ) -> Result<(), QueryError> {
+        self.sample(member, query, true, each)
+    }
+
+    /// As [`Scan::samples`], without the stand-ins, and without the older readings of the last chunk that it reads.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn newest_samples(
+        &mut self,
+        member: &Member,
+        query: &Query,
+        each: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), QueryError> {
+        self.sample(member, query, false, each)
+    }
+
+    fn sample(
+        &mut self,
+        member: &Member,
+        query: &Query,
+        takes_older: bool,
+        each: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), QueryError> {
         let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(ExactTime::MIN..query.span().end));
         let mut payload = Vec::new();
         let mut runs = 0;
@@ -120,14 +143,15 @@ impl Scan<'_> {
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
             };
-            if varied.is_none() && is_varied(chunk, rows) {
+            if takes_older && varied.is_none() && is_varied(chunk, rows) {
                 varied = VariedFields::of(member, query);
             }
             if varied.as_ref().is_some_and(|varied| varied.are_numbers) {
                 break;
             }
             let mut shapes = BTreeSet::new();
-            for row in rows.iter().copied().filter(is_asked) {
+            let rows_max = if takes_older { rows.len() } else { SAMPLED_READINGS - readings };
+            for row in rows.iter().copied().filter(is_asked).take(rows_max) {
                 readings += 1;
                 if shapes.insert(chunk.payloads.shape(row)) {
                     payload.clear();
