@@ -263,6 +263,9 @@ documents! {
         /// For a state, its time and starts within the points of `line`. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub state_line: Option<StateLine>,
+        /// Its counter was silent before midnight, so today's points of `line` include what it has counted then. Left out if false.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub after_silence: bool,
         /// The sensors that it has replaced, the oldest first.
         pub earlier: Vec<EarlierSeries>,
         /// It is the tile of one field, and not of the whole series. Left out if false.
@@ -356,7 +359,7 @@ documents! {
         /// The field whose limits it takes. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub stands_for: Option<String>,
-        /// The words for all its states, with those that a door's `contact` has by default. Left out if unset.
+        /// The words for all its states, with those that a boolean has by default. Left out if unset.
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         pub states: BTreeMap<String, String>,
         /// The known values of a state, the active ones before those at rest. Left out if it is of another kind.
@@ -571,6 +574,9 @@ documents! {
         /// For a state, its time and starts within the points of `line`. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub state_line: Option<StateLine>,
+        /// Today's points of `line` include a silence before midnight, as on a tile. Left out if false.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub after_silence: bool,
         /// Readings are missing within its line, or after its value. Left out if false.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         pub incomplete: bool,

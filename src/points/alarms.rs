@@ -37,12 +37,13 @@ pub fn alarmed(gateway: &Gateway, index: &Index) -> Alarmed {
     alarmed
 }
 
-/// Returns the alarm of each series with its fields, and notes it in `wanted`. Values that are read afterwards are
-/// then no older than the alarm's beginning or end.
+/// Returns the alarm of each series with its fields, and notes it and the gateway's zone in `wanted`. Values that are
+/// read afterwards are then no older than the alarm's beginning or end.
 pub fn attach_alarms(gateway: &Gateway, wanted: &mut [Wanted]) -> Vec<ShownAlarm> {
     let alarms = gravest_with_fields(gateway, wanted);
     for (one, alarm) in wanted.iter_mut().zip(&alarms) {
         one.alarm_since_ms = alarm.as_ref().map(|(alarm, _)| alarm.since_ms);
+        one.zone = gateway.zone().rules.clone();
     }
     alarms
 }

@@ -76,6 +76,13 @@ impl SeriesFilter {
             && !alarms.table.rows_from(0).any(|(_, origin, _)| is_hidden(origin))
     }
 
+    /// Whether both are one filter. A request cannot have the blanks at the ends of a tag's value.
+    fn is_same(&self, other: &Self) -> bool {
+        let mut pairs = self.tags.iter().zip(&other.tags);
+        (&self.topics, self.is_exact, self.tags.len()) == (&other.topics, other.is_exact, other.tags.len())
+            && pairs.all(|(own, other)| own.0 == other.0 && own.1.trim() == other.1.trim())
+    }
+
     /// Whether it names another filter, or all that the other one may mean.
     fn includes(&self, other: &Self) -> bool {
         let is_one_topic = !other.topics.contains(['+', '#']);
@@ -200,9 +207,9 @@ impl Rules {
     ) -> Result<usize, ActionRefused> {
         self.act_on_alarms(now, broker, name, |alarms, step| {
             alarms.begin_review(step.plan);
-            alarms
-                .mutes
-                .remove(|mute| if is_alone { *series == mute.series } else { series.includes(&mute.series) })
+            alarms.mutes.remove(|mute| {
+                if is_alone { series.is_same(&mute.series) } else { series.includes(&mute.series) }
+            })
         })
         .map(|counts| counts.into_iter().max().unwrap_or(0))
     }

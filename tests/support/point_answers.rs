@@ -116,7 +116,7 @@ impl<'w> Reader<'w> {
 
         let tiles = self.tiles(page.into_iter().map(|entry| Wanted::new(entry, true, None)).collect());
         let now_ms = self.world.now.wall.0.cast_signed();
-        let line_start_ms = tiles::line_start_ms(now_ms);
+        let line_start_ms = tiles::line_start_ms(now_ms, &gateway.zone().rules);
         Ok(Tiles { now_ms, line_start_ms, line_step_ms: tiles::LINE_STEP_MS, tiles, ..counts }.to_json())
     }
 

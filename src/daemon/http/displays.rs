@@ -185,14 +185,14 @@ pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpR
     let tiles = entries.into_iter().map(|(chosen, entry)| {
         entry.and_then(|_| known.next()).unwrap_or_else(|| tiles::empty_wall_tile(chosen))
     });
-    let (line_start_ms, line_step_ms) = (tiles::line_start_ms(now_ms), tiles::LINE_STEP_MS);
+    let line_start_ms = tiles::line_start_ms(now_ms, &core.gateway().zone().rules);
     let time_zone = core.gateway().zone().actual_name.clone();
     Ok(whole(ok(&Wall {
         name: display.name,
         now_ms,
         time_zone,
         line_start_ms,
-        line_step_ms,
+        line_step_ms: tiles::LINE_STEP_MS,
         left_out,
         tiles: tiles.collect(),
     })))

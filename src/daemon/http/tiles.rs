@@ -66,7 +66,7 @@ async fn list(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpRes
     let wanted: Vec<Wanted> = page.into_iter().map(|entry| Wanted::new(entry, has_lines, allowed)).collect();
     let (now_ms, mut tiles) = documents(state, &wanted, allowed).await?;
     devices::add_to_tiles(state, caller, &index, &mut tiles).await;
-    let line_start_ms = tiles::line_start_ms(now_ms);
+    let line_start_ms = tiles::line_start_ms(now_ms, &core.gateway().zone().rules);
     let answer = Tiles { now_ms, line_start_ms, line_step_ms: tiles::LINE_STEP_MS, tiles, ..counts };
     let mut response = whole(Response { total: Some(answer.total), ..ok(&answer) });
     if allowed.is_some() {

@@ -1,13 +1,14 @@
 //! What the answer to an edit says beside its caption: where the result may not be what was meant.
 
 use gatewayd_base::sort::CompactSort;
-use gatewayd_base::text::shell_command;
+use gatewayd_base::text::{excerpt, shell_command};
 use gatewayd_base::time::calendar;
 use gatewayd_documents::{Caption, PointLimits};
 use gatewayd_series::captions::{
     SentField, SeriesCaption, UnwatchedCause, can_compare, check_limits, is_beyond, is_pattern, plain_filter,
+    truth_word,
 };
-use gatewayd_series::{Origin, Value};
+use gatewayd_series::{Origin, State, Value};
 use jiff::tz::TimeZone;
 
 use super::edit::Form;
@@ -64,6 +65,7 @@ pub(super) fn about_request(
             ));
         }
         still_declared(known, caption, key, given)
+            .or_else(|| unused_words(caption, key, given, &sent))
             .or_else(|| superseded_offset(caption, key, given))
             .or_else(|| displaced_field(caption, key, given, &sent))
     };
@@ -92,6 +94,24 @@ fn still_declared(known: &Known<'_>, caption: &Caption, key: &str, given: &Given
         limits.map(|setting| setting.label.name).chain(stands_for).find(|name| given.get(name) == Some(""))
     })?;
     Some(format!("the configuration still sets {name} for {key}: remove it there, and reload"))
+}
+
+/// A warning if new state words are for other values than the device sends, such as `on` for `ON`.
+fn unused_words(caption: &Caption, key: &str, given: &Given, sent: &[&SentField]) -> Option<String> {
+    let words = &caption.fields.get(key).filter(|_| given.sets_any(&["states"]))?.states;
+    let is_text = |value: &str| matches!(State::of_text(value), State::Text(_));
+    let last = sent.iter().find(|field| field.key == key)?.value.to_string();
+    // A measured number may have words for texts such as `error`, and a state may have words for only some values.
+    let is_other_type =
+        words.keys().all(|value| is_text(value) != is_text(&last)) && caption.fields.get(key)?.unit.is_none();
+    let has_other_case =
+        !words.contains_key(&last) && words.keys().any(|value| value.eq_ignore_ascii_case(&last));
+    (is_other_type || has_other_case).then(|| {
+        format!(
+            "the last value of {key} is `{}`, which has no word: write the values as the device sends them",
+            excerpt(&last)
+        )
+    })
 }
 
 /// A warning if a back-dated offset lies before another, which then still applies to new readings.
@@ -271,7 +291,12 @@ impl Findings {
                 let minute = calendar::show_minute(*time_ms, zone);
                 let counts = Some(*time_ms) >= after.since_ms();
                 let list = if counts { &mut self.beyond } else { &mut self.beyond_before_replacement };
-                list.push(format!("{name} ({key} was {value} at {minute})"));
+                let word = after.state_word(key, &value).or_else(|| match value {
+                    Value::Truth(truth) => Some(truth_word(key, truth)),
+                    _ => None,
+                });
+                let shown = word.map_or_else(|| value.to_string(), str::to_owned);
+                list.push(format!("{name} ({key} was {shown} at {minute})"));
             }
             // Each caption is checked by itself, but a point's limits are made of several.
             if let Err((_, why)) = check_limits(&limits) {

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{ReadingsNotice, RecordDay, RecordState};
-use gatewayd_series::captions::PointKind;
+use gatewayd_series::captions::{PointKind, twin_state};
 use gatewayd_series::condition::Arithmetic;
 use gatewayd_series::history::{HistoryOf, point_buckets};
 use gatewayd_series::{
@@ -134,7 +134,8 @@ fn states_of(words: &BTreeMap<String, String>, seen: &[State]) -> Vec<RecordStat
 
 /// Whether the state's word is one of the declared `words`. That may be the same as its value.
 pub(crate) fn has_word(state: &RecordState, words: &BTreeMap<String, String>) -> bool {
-    words.keys().any(|value| State::of_text(value).to_string() == state.value)
+    let mut values = words.keys().map(|value| State::of_text(value).to_string());
+    values.any(|value| value == state.value || twin_state(&value) == Some(&state.value))
 }
 
 /// The note for a month in which a state has readings, but none with a value that has a word.

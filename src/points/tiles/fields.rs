@@ -224,6 +224,7 @@ pub fn tile(
         alarm,
         line: line.and_then(|line| line.points(now_ms)),
         state_line: line.and_then(|line| line.state_line(now_ms)),
+        after_silence: recent.is_after_silence(wanted, now_ms),
         earlier: earlier.collect(),
         point: entry.point.is_some(),
         incomplete: recent.is_incomplete(wanted),
@@ -265,6 +266,7 @@ pub fn wall_tile(
         unwatched: unwatched.is_some(),
         line: line.and_then(|line| line.points(now_ms)),
         state_line: line.and_then(|line| line.state_line(now_ms)),
+        after_silence: recent.is_after_silence(wanted, now_ms),
         incomplete: recent.is_incomplete(wanted),
     }
 }

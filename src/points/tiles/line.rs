@@ -1,5 +1,6 @@
 //! The last day of a tile: a query of its point by half hours, of which only the open ones are repeated.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now};
@@ -7,9 +8,12 @@ use gatewayd_documents::{StateLine, TileValue};
 use gatewayd_series::captions::{Meter, PointKind, field_key};
 use gatewayd_series::history::{History, point_buckets};
 use gatewayd_series::{
-    Aggregate, Argument, Bucket, FieldRef, Function, Gaps, Query, QueryError, Source, State, Value,
+    Aggregate, Alignment, Argument, Bucket, FieldRef, Function, Gaps, Query, QueryError, Source, State, Value,
 };
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
+use super::index::DAY_MS;
 use super::recent::Wanted;
 use super::state_line::TimedState;
 use crate::history;
@@ -18,10 +22,12 @@ pub const LINE_STEP_MS: i64 = 1_800_000;
 const LINE_POINTS: usize = 48;
 const LINE_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// When the first point of the lines begins. The last point holds the present.
+/// When the first point of the lines begins. The last point holds the present, and one begins at the zone's midnight.
 #[must_use]
-pub const fn line_start_ms(now_ms: i64) -> i64 {
-    now_ms - now_ms.rem_euclid(LINE_STEP_MS) - (LINE_POINTS as i64 - 1) * LINE_STEP_MS
+pub fn line_start_ms(now_ms: i64, zone: &TimeZone) -> i64 {
+    let offset_s = Timestamp::from_millisecond(now_ms).map_or(0, |now| zone.to_offset(now).seconds());
+    let passed_ms = (now_ms + 1000 * i64::from(offset_s)).rem_euclid(LINE_STEP_MS);
+    now_ms - passed_ms - (LINE_POINTS as i64 - 1) * LINE_STEP_MS
 }
 
 /// Of what a line is made. When any of it changes, the line is read anew.
@@ -33,6 +39,7 @@ pub(super) struct LineSource {
     state: Option<TimedState>,
     /// Only compared, since a query gets it from its source.
     meter: Meter,
+    zone: TimeZone,
 }
 
 impl LineSource {
@@ -51,7 +58,13 @@ impl LineSource {
 
         let key = field_key(&value.field);
         let history = history_of(wanted, &FieldRef::of_key(&key));
-        Some(Self { history, function, state, meter: wanted.entry.caption.meter(&key) })
+        Some(Self {
+            history,
+            function,
+            state,
+            meter: wanted.entry.caption.meter(&key),
+            zone: wanted.zone.clone(),
+        })
     }
 }
 
@@ -67,6 +80,8 @@ pub(super) struct Line {
     points: Vec<Option<f64>>,
     /// The seconds and the starts of [`LineSource::state`]; empty without one.
     state_points: Vec<Option<[f64; 2]>>,
+    /// Of a counter that has no first point: when its last value before the line came, at the latest.
+    earlier_value_ms: Option<i64>,
     read_at: Mono,
     /// Later readings are expected from this time on.
     open_from_ms: i64,
@@ -75,13 +90,14 @@ pub(super) struct Line {
 
 impl Line {
     /// A line that is yet to be read.
-    pub const fn new(source: LineSource, now: Now) -> Self {
-        let start_ms = line_start_ms(now.wall.0.cast_signed());
+    pub fn new(source: LineSource, now: Now) -> Self {
+        let start_ms = line_start_ms(now.wall.0.cast_signed(), &source.zone);
         Self {
             source,
             start_ms,
             points: Vec::new(),
             state_points: Vec::new(),
+            earlier_value_ms: None,
             read_at: now.mono,
             open_from_ms: start_ms,
             has_gap: false,
@@ -89,8 +105,8 @@ impl Line {
     }
 
     /// Whether its last point holds the present.
-    pub const fn reaches(&self, now: Now) -> bool {
-        self.start_ms == line_start_ms(now.wall.0.cast_signed())
+    pub fn reaches(&self, now: Now) -> bool {
+        self.start_ms == line_start_ms(now.wall.0.cast_signed(), &self.source.zone)
     }
 
     pub fn is_current(&self, now: Now) -> bool {
@@ -107,9 +123,26 @@ impl Line {
         Some(self.source.state.as_ref()?.document(&self.moved(&self.state_points, now_ms)?))
     }
 
+    /// Whether a counter has today's first step from a value that was overdue at midnight. A silence counts from an
+    /// hour on, and a whole day always does, as in a chart's bars.
+    pub fn is_after_silence(&self, allowed_ms: i64, now_ms: i64) -> bool {
+        let calendar = Alignment { zone: Some(self.source.zone.clone()), ..Alignment::default() };
+        let midnight_ms = calendar.window(DAY_MS, now_ms).start;
+        let ends_ms = (1..).zip(&self.points).filter(|(_, point)| point.is_some());
+        let ends_ms = ends_ms.map(|(count, _)| self.start_ms + count * LINE_STEP_MS);
+        let last_ms =
+            ends_ms.clone().take_while(|end_ms| *end_ms <= midnight_ms).last().or(self.earlier_value_ms);
+        self.source.function == Some(Function::Increase)
+            && ends_ms.last() > Some(midnight_ms)
+            && last_ms
+                .is_some_and(|last_ms| midnight_ms - last_ms >= allowed_ms.clamp(2 * LINE_STEP_MS, DAY_MS))
+    }
+
     /// An older line stands in until it has its turn.
     fn moved<T: Copy>(&self, points: &[Option<T>], now_ms: i64) -> Option<Vec<Option<T>>> {
-        let passed = usize::try_from((line_start_ms(now_ms) - self.start_ms) / LINE_STEP_MS).ok()?;
+        let passed =
+            usize::try_from((line_start_ms(now_ms, &self.source.zone) - self.start_ms) / LINE_STEP_MS)
+                .ok()?;
         Some((0..LINE_POINTS).map(|at| *points.get(at.saturating_add(passed))?).collect())
     }
 
@@ -123,7 +156,7 @@ impl Line {
         now: Now,
     ) -> Result<u64, QueryError> {
         let (start_ms, now_ms) = (self.start_ms, now.wall.0.cast_signed());
-        let since_ms = self.open_from_ms - self.open_from_ms.rem_euclid(LINE_STEP_MS);
+        let since_ms = self.open_from_ms - (self.open_from_ms - start_ms).rem_euclid(LINE_STEP_MS);
         let position =
             |time_ms: i64| usize::try_from((time_ms - start_ms) / LINE_STEP_MS).unwrap_or(usize::MAX);
 
@@ -131,11 +164,16 @@ impl Line {
         let (history, of_times) = (&self.source.history, history_of(wanted, &FieldRef::ReceivedAt));
         let histories = |field: &FieldRef| if *field == history.field { history } else { &of_times }.clone();
         let gaps = Gaps::default();
-        let mut ask = |aggregates, until_ms, each: &mut dyn FnMut(usize, &[Value])| {
-            let (since, until, every_ms) = (Some(since_ms), Some(until_ms), Some(LINE_STEP_MS));
-            let query = Query { since, until, every_ms, aggregates, ..Query::default() };
+        let mut ask = |aggregates, span: Range<i64>, each: &mut dyn FnMut(usize, &[Value])| {
+            let (since, until, every_ms) = (Some(span.start), Some(span.end), Some(LINE_STEP_MS));
+            let alignment =
+                Alignment { offset_ms: start_ms.rem_euclid(LINE_STEP_MS), ..Alignment::default() };
+            let query = Query { since, until, every_ms, alignment, aggregates, ..Query::default() };
+            // The day before the line has the same positions.
+            let shift_ms = if span.start < start_ms { DAY_MS } else { 0 };
             point_buckets(&histories, &query, source, &gaps, &mut |bucket: &Bucket<'_>| {
-                if let Some(at) = bucket.start.map(position).filter(|at| *at < LINE_POINTS) {
+                let at = bucket.start.map(|time_ms| position(time_ms + shift_ms));
+                if let Some(at) = at.filter(|at| *at < LINE_POINTS) {
                     each(at, bucket.values);
                 }
                 true
@@ -146,7 +184,7 @@ impl Line {
         if let Some(state) = self.source.state.as_ref().filter(|_| since_ms < now_ms) {
             self.state_points.truncate(position(since_ms));
             self.state_points.resize(LINE_POINTS, None);
-            ask(state.aggregates(&history.field), now_ms, &mut |at, values| {
+            ask(state.aggregates(&history.field), since_ms..now_ms, &mut |at, values| {
                 let starts = values[1].number().unwrap_or_default();
                 self.state_points[at] = values[0].number().map(|seconds| [seconds, starts]);
             })?;
@@ -163,14 +201,29 @@ impl Line {
             aggregates.push(Aggregate { argument: Argument::State(State::Truth(true)), ..starts });
         }
         let mut readings = 0.0;
-        ask(aggregates, start_ms + LINE_POINTS as i64 * LINE_STEP_MS, &mut |at, values| {
+        ask(aggregates, since_ms..start_ms + LINE_POINTS as i64 * LINE_STEP_MS, &mut |at, values| {
             readings += values[0].number().unwrap_or_default();
             self.points[at] = height(&values[1..]);
         })?;
 
+        self.has_gap |= !gaps.is_empty();
+
+        if self.source.function == Some(Function::Increase)
+            && self.points[0].is_none()
+            && self.earlier_value_ms.is_none()
+            && wanted.entry.extent.first < start_ms
+        {
+            let mut last = 0;
+            let numbers = vec![Aggregate::of(Function::Max, Some(history.field.clone()))];
+            ask(numbers, start_ms - DAY_MS..start_ms, &mut |at, values| {
+                last = values[0].number().map_or(last, |_| at + 1);
+            })?;
+            let passed_ms = i64::try_from(last).unwrap_or_default() * LINE_STEP_MS;
+            self.earlier_value_ms = Some(start_ms - DAY_MS + passed_ms);
+        }
+
         self.open_from_ms = newest_ms.unwrap_or(start_ms).min(now_ms).max(start_ms);
         self.read_at = now.mono;
-        self.has_gap |= !gaps.is_empty();
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is a count")]
         Ok(readings as u64)
     }

@@ -17,6 +17,7 @@ use gatewayd_series::{
     Allowed, Gaps, KeptValues, LastFields, Member, Origin, Query, QueryError, Scan, SnapshotSource,
     SoughtFields, Source, sparkplug,
 };
+use jiff::tz::TimeZone;
 
 use super::counting::{Counting, suggests_counter};
 use super::fields::{caption_with_sent_units, chosen_value};
@@ -46,6 +47,8 @@ pub struct Wanted {
     pub alarm_since_ms: Option<i64>,
     /// The request does not show whether the value is stale, which spares reading the gaps.
     pub is_value_only: bool,
+    /// The zone whose days its line keeps apart.
+    pub zone: TimeZone,
 }
 
 impl Wanted {
@@ -54,7 +57,14 @@ impl Wanted {
     pub fn new(entry: Arc<Entry>, has_line: bool, allowed: Option<&Allowed>) -> Self {
         let line_origins =
             entry.succession(allowed).filter(|_| has_line).map(|one| one.origin.clone()).collect();
-        Self { entry, field: None, line_origins, alarm_since_ms: None, is_value_only: false }
+        Self {
+            entry,
+            field: None,
+            line_origins,
+            alarm_since_ms: None,
+            is_value_only: false,
+            zone: TimeZone::UTC,
+        }
     }
 
     fn needs_guess(&self) -> bool {
@@ -157,6 +167,10 @@ impl Recent {
     pub(super) fn line(&self, wanted: &Wanted) -> Option<&Line> {
         let source = self.line_source(wanted)?;
         self.lines.iter().find(|line| line.source == source)
+    }
+
+    pub(super) fn is_after_silence(&self, wanted: &Wanted, now_ms: i64) -> bool {
+        self.line(wanted).is_some_and(|line| line.is_after_silence(self.silence(&wanted.entry).ms, now_ms))
     }
 
     /// Whether readings are missing within its line, or after the value that it shows.

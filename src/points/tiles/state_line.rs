@@ -2,7 +2,7 @@
 
 use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{StateLine, TileValue};
-use gatewayd_series::captions::PointKind;
+use gatewayd_series::captions::{PointKind, truth_word, twin_state};
 use gatewayd_series::{Aggregate, Argument, FieldRef, Function, State};
 
 /// Values and words for the rest position of a state with two values. People ask about the other one.
@@ -44,19 +44,31 @@ fn active_state(shown: &TileValue) -> Option<State> {
 
     // Words come first, since a door's contact is `true` while the door is closed.
     active_by(&|state| word_of(shown, state).is_some_and(|word| means_rest(word)))
-        .or_else(|| is_contact(shown).then_some(State::Truth(false)))
+        .or_else(|| (shown.field == "contact" && shown.value.is_boolean()).then_some(State::Truth(false)))
         .or_else(|| active_by(&|state| means_rest(&state.to_string())))
 }
 
-fn is_contact(shown: &TileValue) -> bool {
-    shown.field == "contact" && shown.value.is_boolean()
-}
-
-/// Adds the default words of a door, and the order in which a chart offers the values of a state.
+/// Adds the default words of a boolean, and the order in which a chart offers the values of a state.
 pub(super) fn with_states(mut shown: TileValue) -> TileValue {
-    if is_contact(&shown) {
-        for (value, word) in [("false", "open"), ("true", "closed")] {
-            shown.states.entry(value.to_owned()).or_insert_with(|| word.to_owned());
+    // A state whose words are for the other type would be listed, and timed, twice.
+    let is_boolean = shown.value.is_boolean();
+    let of_other_type: &[&str] = match shown.value {
+        serde_json::Value::Bool(_) => &["0", "1"],
+        serde_json::Value::Number(_) => &["false", "true"],
+        _ => &[],
+    };
+    for value in of_other_type {
+        if let Some((twin, word)) = twin_state(value).zip(shown.states.remove(*value)) {
+            shown.states.entry(twin.to_owned()).or_insert(word);
+        }
+    }
+
+    if is_boolean {
+        for truth in [false, true] {
+            shown
+                .states
+                .entry(truth.to_string())
+                .or_insert_with(|| truth_word(&shown.field, truth).to_owned());
         }
         shown.word = word_of(&shown, &present_state(&shown)).cloned();
     }

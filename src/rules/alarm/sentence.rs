@@ -2,7 +2,9 @@
 
 use gatewayd_base::text::{is_invisible, shortened};
 use gatewayd_base::time::calendar::{show_length, show_minute};
-use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_key, normal_range, with_decimals};
+use gatewayd_series::captions::{
+    DEFAULT_FIELD, SeriesCaption, field_key, normal_range, truth_word, with_decimals,
+};
 use gatewayd_series::{FieldRef, Origin, Value};
 
 use super::implied::IMPLIED_MS;
@@ -235,11 +237,10 @@ impl<'w> Wording<'w> {
         })
     }
 
-    /// The word that a tile shows in place of this value, as `valueText` in `src/http/page/tile.js` chooses it.
+    /// The word that a tile shows in place of this value.
     fn word(&self, field: &str, value: &Value) -> Option<&str> {
         self.caption.state_word(field, value).or_else(|| match value {
-            Value::Truth(is_closed) if field == CONTACT => Some(if *is_closed { "closed" } else { "open" }),
-            Value::Truth(truth) => Some(if *truth { "yes" } else { "no" }),
+            Value::Truth(truth) => Some(truth_word(field, *truth)),
             _ => None,
         })
     }

@@ -213,7 +213,7 @@ fn a_new_limit_is_evaluated_against_the_last_value_and_says_when_that_was() {
 
     let warning = site.caption("topic=sensors/leak&field=water_leak&high=0&delay=10m");
     assert!(
-        warning.contains("beyond the limit already: sensors/leak (water_leak was true at 2026-03-01"),
+        warning.contains("beyond the limit already: sensors/leak (water_leak was yes at 2026-03-01"),
         "{warning}"
     );
     site.world.pass(10 * MINUTE - SECOND);
