@@ -2,6 +2,7 @@
 
 from helpers.actions import run_table, with_roles
 from helpers.smtp import MailServer
+from test_modbus import Device
 from test_setpoints import actuator
 
 
@@ -21,3 +22,24 @@ def test_a_form_does_what_it_shows_and_an_action_only_what_its_row_says(gateway)
             commands=lambda: [payload for payload, _, _ in boiler.commands],
             subjects=lambda: [mail["subject"] for mail in server.deliveries()],
         )
+
+
+def test_ordinary_jobs_on_points_and_polls(gateway):
+    with_roles(gateway, valve="valve").set("gateway", time_zone="Asia/Kathmandu")
+    gateway.set("ingest.readings", time="at", tag_fields=["place"])
+    gateway.set("rule.cellar", topics=["sensors/cellar/+"], **{"raise": "value > 8"})
+    gateway.set("caption.attic", topic="sensors/attic", name="Attic", **{"units.temperature": "°C"})
+    gateway.set("setpoint.flow", topic="sensors/valve", field="target", min=0, max=50, users=["otto"], verify="1s")
+    gateway.set("setpoint.flow.send", topic="valve/set", payload='{"target": {value:json}}')
+    meter = Device("tcp")
+    gateway.set("bus.cellar", url=meter.url, timeout="5s").set("poll.meter", bus="cellar", units=[1], every="1h")
+    gateway.set("poll.meter.fields.volts", holding=0, type="u16")
+    try:
+        meter.start([231])
+        gateway.start()
+        valve = actuator("valve/set", "sensors/valve", lambda payload: [payload], user="valve")
+        run_table(
+            gateway, "page_point_jobs.cjs", commands=lambda: [payload for payload, _, _ in valve.commands], stop_meter=meter.stop
+        )
+    finally:
+        meter.stop()

@@ -4,7 +4,7 @@ import { done, warned } from "./action.js";
 import { allRows, get, roleButton, send } from "./api.js";
 import { chartAddress, LIMITS_RULE, watchedFields } from "./charted.js";
 import { button, byId, dim, element, pill, prose, topicText } from "./dom.js";
-import { age, HOUR, localTime, MINUTE, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
+import { age, HOUR, isPlainField, localTime, MINUTE, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
 import { fieldKey } from "./limits.js";
 import { SERIES_MAX } from "./plot.js";
 import { ask, noteInput } from "./question.js";
@@ -25,8 +25,8 @@ const stateText = state => (state === "silent" ? "no data" : state);
 export const alarmPill = state =>
   (["forgotten", "acknowledged"].includes(state) ? dim(state) : pill(state === "raised" ? "bad" : state === "ok" ? "good" : "warn", stateText(state)));
 
-/** @param {string} rule */
-const ruleLabel = rule => (rule === LIMITS_RULE ? "the limits" : `the rule ${rule}`);
+/** Each field of a sensor has limits of its own. @param {Series} series */
+const ruleLabel = ({ rule, tags: { _field: field = "value" } }) => (rule === LIMITS_RULE ? `the ${isPlainField(field) ? "" : `${field} `}limits` : `the rule ${rule}`);
 
 /** @param {string} rule */
 const ruleName = rule => (rule === LIMITS_RULE ? "limits" : rule);
@@ -145,21 +145,38 @@ function acknowledge(alarm) {
   }, noteInput());
 }
 
+/** The present mute for just these series. @param {Series} series */
+async function muteOf(series) {
+  /** @type {Api.Mute[]} */
+  const all = await get(["alarms", "mutes"]);
+  return all.find(one => one.rule === series.rule && JSON.stringify(selecting(one)) === JSON.stringify(selecting(series)));
+}
+
 /** @param {Series} series */
-function mute(series) {
-  const subject = `${ruleLabel(series.rule)} for ${seriesLabel(series)}`;
-  ask(`Mute ${subject}? Nobody is notified during that time.`, [...MUTE_LENGTHS.keys()], async ({ note }, answer) => {
+async function mute(series) {
+  const subject = `${ruleLabel(series)} for ${seriesLabel(series)}`;
+  const old = await muteOf(series);
+  const replacing = old ? ` This replaces the mute that ${withoutOverrides(old.by)} has set, until ${localTime(old.until_ms)}.` : "";
+  ask(`Mute ${subject}? Nobody is notified during that time.${replacing}`, [...MUTE_LENGTHS.keys()], async ({ note }, answer) => {
     /** @type {Api.Mute} */
     const { until_ms: end } = await send("POST", ["rules", series.rule, "mute"], { ...selecting(series), for: MUTE_LENGTHS.get(answer) ?? "", ...(note ? { note } : null) });
     return done(`Muted ${subject}, until ${localTime(end)}.`);
   }, noteInput());
 }
 
-/** Ends one mute, and none of those that it includes. @param {Api.Mute} muted */
-async function unmute(muted) {
-  /** @type {Api.Unmuted} */
-  const { ended } = await send("POST", ["rules", muted.rule, "unmute"], { ...selecting(muted), alone: true });
-  return ended > 0 ? done(`The mute of ${seriesLabel(muted)} has ended.`) : warned("That mute had ended already.");
+/**
+ * Ends one mute, and none of those that it includes. Without the question, a double click would also end that of the next row.
+ * @param {Api.Mute} muted @param {Api.Alarm} [alarm] one that it covers
+ */
+function unmute(muted, alarm) {
+  ask(`End the mute of ${ruleLabel(muted)} for ${seriesLabel(muted)}, which ${withoutOverrides(muted.by)} has set?`, ["Unmute"], async () => {
+    const isSame = (await muteOf(muted))?.until_ms === muted.until_ms;
+    /** @type {Api.Unmuted} */
+    const { ended } = isSame ? await send("POST", ["rules", muted.rule, "unmute"], { ...selecting(muted), alone: true }) : { ended: 0 };
+    if (ended === 0) return warned("Nothing was unmuted. That mute has ended, or somebody has set another.");
+    const end = alarm && (await present(alarm))?.muted_until_ms;
+    return end ? warned(`Another mute still covers ${seriesLabel(alarm)}, until ${localTime(end)}.`) : done(`The mute of ${seriesLabel(muted)} has ended.`);
+  });
 }
 
 /** @param {Api.Alarm} alarm @returns {Promise<Api.Alarm | undefined>} the same alarm as it is now, unless its state has changed */
@@ -171,18 +188,13 @@ async function unmuteAlarm(alarm) {
   /** @type {Api.Mute[]} */
   const all = await get(["alarms", "mutes"]);
   const muted = all.find(({ rule, topic, tags, until_ms: end, by }) => rule === alarm.rule && end === alarm.muted_until_ms && by === alarm.muted_by
-    && (topic === alarm.topic || /[+#]/u.test(topic)) && Object.entries(tags).every(([name, value]) => alarm.tags[name] === value));
-  if (!muted) return warned("That mute has ended already, or it is for topics that you may not read.");
-  return ask(`End the mute of ${ruleLabel(muted.rule)} for ${seriesLabel(muted)}, which ${withoutOverrides(muted.by)} has set?`, ["Unmute"], async () => {
-    const outcome = await unmute(muted);
-    const end = (await present(alarm))?.muted_until_ms ?? null;
-    return end === null ? outcome : warned(`Another mute still covers ${seriesLabel(alarm)}, until ${localTime(end)}.`);
-  });
+    && (topic === alarm.topic || /[+#]/u.test(topic)) && Object.entries(tags).every(([name, value]) => alarm.tags[name]?.trim() === value.trim()));
+  return muted ? unmute(muted, alarm) : warned("That mute has ended already, or it is for topics that you may not read.");
 }
 
 /** @param {Api.Alarm} alarm */
 function forget(alarm) {
-  const [rule, name] = [ruleLabel(alarm.rule), seriesLabel(alarm)];
+  const [rule, name] = [ruleLabel(alarm), seriesLabel(alarm)];
   ask(`Make ${rule} forget ${name}? Its alarm ends, and it is watched again once it reports.`, ["Forget"], async () => {
     /** @type {Api.Forgotten} */
     const { forgotten } = (await present(alarm)) ? await send("POST", ["rules", alarm.rule, "forget"], selecting(alarm)) : { forgotten: 0 };

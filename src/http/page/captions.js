@@ -6,14 +6,14 @@ import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
 import { button, byId, dim, element, fieldsOf, labelledInput, onSubmit, save, topicText, typedById, update } from "./dom.js";
 import { count, isoTime, localTime, NONE, numberOf, sensorText, tagsParameter, tagsText } from "./format.js";
-import { LIMIT_KEYS, limitInputs, limitsText, openGroupLimits } from "./limits.js";
+import { fieldKey, LIMIT_KEYS, limitInputs, limitsText, numberInput, openGroupLimits } from "./limits.js";
 import { ask, closeQuestion } from "./question.js";
 import { openRecord } from "./record.js";
 import { meterChanges, openReplacement } from "./replacement.js";
 import { PagedTable, textColumn } from "./table.js";
 import { parseLocalTime } from "./zone.js";
 
-/** A field in the form. That of a pattern has no value. @typedef {{field: string, name?: string | null, counter?: boolean | null, amount?: boolean | null, point?: string | null, line?: Api.Tile["line"]} & Partial<Omit<Api.TileValue, "name" | "counter">>} FieldRow */
+/** A field in the form. That of a pattern has no value. `own` has what the form can remove. @typedef {{field: string, own?: Partial<Api.FieldCaption>, name?: string | null, counter?: boolean | null, amount?: boolean | null, point?: string | null, line?: Api.Tile["line"]} & Partial<Omit<Api.TileValue, "name" | "counter">>} FieldRow */
 
 /** The inputs of a field that are sent as they are, but for its limits. */
 const FIELD_KEYS = ["field_name", "unit", "decimals", "states", "calibration", "point", "stands_for"];
@@ -75,9 +75,18 @@ function remove({ topic, tags, in_group: group, replaces = [], meter_changes: ch
 /** @param {string} name */
 const control = name => /** @type {HTMLInputElement} */ (form.elements.namedItem(name));
 
+/**
+ * A setting from a pattern, the configuration or the device cannot be removed here, so it is only a placeholder.
+ * @param {unknown} value @param {boolean} isOwn @returns {Record<string, string>}
+ */
+function ownOrInherited(value, isOwn) {
+  const text = String(value ?? "");
+  return isOwn || !text ? { value: text } : { value: "", placeholder: `${text} (inherited)` };
+}
+
 /** The limits, calibration, state words and own tile of a field, as far as they suit its value. @param {FieldRow} row @param {number} at @param {boolean} offersTile */
 function pointInputs(row, at, offersTile) {
-  const { value, limits, own_limits: ownLimits, offset, states = {}, point, stands_for: standsFor } = row;
+  const { value, own = {}, limits, own_limits: ownLimits, offset, states = {}, point, stands_for: standsFor } = row;
   const isNumber = value === undefined || numberOf(value) !== null;
   /** @type {HTMLElement[]} */
   const inputs = limitInputs(ownLimits, limits, ` ${at}`, [row]);
@@ -85,15 +94,15 @@ function pointInputs(row, at, offersTile) {
   // An offset belongs to one sensor, so the form of a pattern has none.
   if (isNumber && tileId !== null) {
     inputs.push(
-      labelledInput("Calibration offset", { name: `calibration ${at}`, value: String(offset ?? ""), type: "number", step: "any", title: "Added to each reading" }),
+      numberInput("Calibration offset", { name: `calibration ${at}`, value: String(offset || ""), title: "Added to each reading" }),
       labelledInput("Offset since (default: now)", { name: `calibrated_at ${at}`, type: "datetime-local" }));
   }
 
   const words = Object.entries(states).map(pair => pair.join("=").replaceAll(",", "\\,")).join(", ");
-  const example = typeof value === "boolean" ? "true=closed, false=open" : isNumber ? "0=off, 1=on" : "ON=running, OFF=stopped";
-  inputs.push(labelledInput("State words", { name: `states ${at}`, value: words, placeholder: `e.g. ${example}` }));
-  if (offersTile) inputs.push(labelledInput("Own tile, named", { name: `point ${at}`, value: point ?? "", maxlength: "80", autocapitalize: "on" }));
-  if (standsFor || tileId === null) inputs.push(labelledInput("Stands for the field", { name: `stands_for ${at}`, value: standsFor ?? "", title: "It takes the limits of that field" }));
+  const example = isNumber ? "0=off, 1=on" : "ON=running, OFF=stopped";
+  inputs.push(labelledInput("State words", { name: `states ${at}`, placeholder: `e.g. ${example}`, ...ownOrInherited(words, Boolean(own.states)) }));
+  if (offersTile) inputs.push(labelledInput("Own tile, named", { name: `point ${at}`, ...ownOrInherited(point, Boolean(own.point)), maxlength: "80", autocapitalize: "on" }));
+  if (standsFor || tileId === null) inputs.push(labelledInput("Stands for the field", { name: `stands_for ${at}`, ...ownOrInherited(standsFor, Boolean(own.stands_for)), title: "It takes the limits of that field" }));
   return inputs;
 }
 
@@ -108,22 +117,24 @@ function chosenKind({ kind, counter, amount, guessed }) {
 /** @param {FieldRow} row @param {number} at */
 function kindChoice(row, at) {
   const title = "A gauge is a level, a counter is a meter's running total, and an amount is what was used since the reading before";
-  const options = Object.keys(KINDS).map(name => element("option", name === chosenKind(row) ? { selected: "" } : {}, name));
+  // A kind from a pattern or the configuration can be replaced here, but not removed.
+  const isInherited = ["Counter", "Amount"].includes(chosenKind(row)) && !row.own?.counter && !row.own?.amount;
+  const options = Object.keys(KINDS).slice(Number(isInherited)).map(name => element("option", name === chosenKind(row) ? { selected: "" } : {}, name));
   return element("label", {}, dim("Kind"), element("select", { name: `kind ${at}`, "aria-label": "Kind", title }, ...options));
 }
 
 /** @param {FieldRow} row @param {string | null} main @param {boolean} isPoint the form is about this field's own tile */
 function addFieldRow(row, main, isPoint = false) {
-  const { field, name, unit, decimals, limits } = row;
+  const { field, own = {}, name, unit, decimals, limits } = row;
   const at = byId("caption-fields").childElementCount;
   /** @param {string} label @param {string} key @param {Record<string, string>} attributes */
   const input = (label, key, attributes) => labelledInput(label, { name: `${key} ${at}`, ...attributes });
   const onTile = element("input", { type: "radio", name: "main", value: String(at), ...(field === main ? { checked: "" } : null) });
   byId("caption-fields").append(element("fieldset", { "aria-label": `Field ${field || at + 1}` },
     input("Field", "field", { value: field, ...(field ? { readonly: "", tabindex: "-1" } : { placeholder: "value" }) }),
-    input("Shown as", "field_name", { value: name === field ? "" : (name ?? ""), maxlength: "80" }),
-    input("Unit", "unit", { value: unit ?? "", maxlength: "16", list: "units" }),
-    input("Decimals", "decimals", { value: String(decimals ?? ""), type: "number", min: "0", max: "9" }),
+    input("Shown as", "field_name", { ...ownOrInherited(name === field ? "" : name, Boolean(own.name)), maxlength: "80" }),
+    input("Unit", "unit", { ...ownOrInherited(unit, Boolean(own.unit)), maxlength: "16", list: "units" }),
+    input("Decimals", "decimals", { ...ownOrInherited(decimals, typeof own.decimals === "number"), inputmode: "numeric", maxlength: "1" }),
     kindChoice(row, at),
     isPoint ? null : element("label", {}, dim("On the tile"), onTile),
     element("details", field === main ? { open: "" } : {},
@@ -132,30 +143,34 @@ function addFieldRow(row, main, isPoint = false) {
 
   // Words make a state of a value without a unit. Those of a gauge would only be for its error codes.
   control(`states ${at}`).oninput = () => {
-    if (control(`kind ${at}`).value === "Gauge" && !control(`unit ${at}`).value) control(`kind ${at}`).value = "Automatic";
+    if (control(`kind ${at}`).value === "Gauge" && !control(`unit ${at}`).value && !control(`unit ${at}`).placeholder) control(`kind ${at}`).value = "Automatic";
   };
 }
 
 const addEmptyRow = () => addFieldRow({ field: "" }, null);
 
-/** @param {string} title @param {Record<string, string>} texts @param {Record<string, boolean | null>} ticks null if it is not offered @param {HTMLButtonElement[]} offers */
+/** @param {string} title @param {Record<string, Record<string, string>>} texts @param {Record<string, boolean | null>} ticks null if it is not offered @param {HTMLButtonElement[]} offers */
 async function openForm(title, texts, ticks, ...offers) {
-  for (const [name, text] of Object.entries(texts)) control(name).value = text;
+  control("name").placeholder = control("group").placeholder = "";
+  for (const [name, text] of Object.entries(texts)) Object.assign(control(name), text);
   for (const [name, isTicked] of Object.entries(ticks)) {
     control(name).checked = isTicked === true;
     /** @type {HTMLElement} */ (control(name).parentElement).hidden = isTicked === null;
   }
   for (const id of ["caption-pattern", "caption-more"]) byId(id).hidden = tileId !== null;
   byId("caption-hint").hidden = tileId === null;
-  control("topic").readOnly = control("tags").readOnly = texts.topic !== "";
+  control("topic").readOnly = control("tags").readOnly = texts.topic.value !== "";
   opened = fieldsOf(form);
   dialog.open(title);
   dialog.offer(...offers);
-  control(texts.topic ? "name" : "topic").focus();
+  control(texts.topic.value ? "name" : "topic").focus();
   /** @type {Api.Tiles} */
   const { groups } = await get(["tiles"], { limit: 1, lines: false });
   update(byId("groups"), groups.flatMap(({ name }) => (name ? element("option", { value: name }) : [])));
 }
+
+/** What some captions set for a field. The last one wins. @param {Api.Caption[]} layers @param {string} field @returns {Partial<Api.FieldCaption>} */
+const settings = (layers, field) => Object.fromEntries(layers.flatMap(one => Object.entries(one.fields[fieldKey(field)] ?? {})).filter(([, value]) => value !== null));
 
 /** @param {string} id */
 async function openCaptionOfTile(id) {
@@ -164,9 +179,21 @@ async function openCaptionOfTile(id) {
   const { topic, name, named, group, hidden, main, fields, point, earlier, exempt, unwatched } = tile;
   tileId = id;
   byId("caption-fields").replaceChildren();
-  for (const field of point && main ? [main] : fields) addFieldRow({ ...field, line: field.field === main?.field ? tile.line : null }, main?.field ?? null, point);
+  // The caption with more tags wins, and so does what an operator has set.
+  const ofTopic = captions.filter(one => one.topic === topic).toSorted((a, b) => Object.keys(a.tags).length - Object.keys(b.tags).length || Number(b.declared) - Number(a.declared));
+  const own = ofTopic.filter(one => !one.declared && !one.in_group);
+  for (const field of point && main ? [main] : fields) {
+    // The value has the offset of its own time, which may have been changed since.
+    const offset = settings(ofTopic, field.field).offsets?.at(-1)?.offset ?? field.offset;
+    addFieldRow({ ...field, own: settings(own, field.field), offset, line: field.field === main?.field ? tile.line : null }, main?.field ?? null, point);
+  }
+  // A red tile shows the field in alarm, which need not be the chosen one.
+  if (tile.alarm?.state === "raised") for (const radio of form.querySelectorAll("input[name=main]")) /** @type {HTMLInputElement} */ (radio).checked = false;
+  const ofPoint = point && main ? settings(own, main.field) : null;
+  const [hasName, hasGroup] = ofPoint ? [ofPoint.point, ofPoint.group].map(Boolean) : [own.some(one => one.name), own.some(one => one.group)];
+  const texts = { topic: { value: topic }, tags: { value: "" }, name: ownOrInherited(named ? name : "", hasName), group: ownOrInherited(group, hasGroup) };
   byId("caption-hint").replaceChildren(...earlier.map(one => element("div", {}, earlierText(one))), ...meterChanges(tile, captions));
-  await openForm(sensorText(tile), { topic, tags: "", name: named ? name : "", group }, { tile_hidden: point ? null : hidden, exempt: exempt || (unwatched ? false : null) },
+  await openForm(sensorText(tile), texts, { tile_hidden: point ? null : hidden, exempt: exempt || (unwatched ? false : null) },
     button({}, () => leaveFor(openRecord, tile), "Monthly record"), button({}, () => leaveFor(openReplacement, tile), "Replace sensor"));
 }
 
@@ -195,9 +222,11 @@ export const editButton = ({ id, name }) =>
 function openPattern(caption) {
   tileId = null;
   byId("caption-fields").replaceChildren();
-  for (const [field, own] of Object.entries(caption?.fields ?? {})) addFieldRow({ field, ...own, own_limits: caption?.declared ? null : own.limits }, caption?.main ?? null);
+  const isOwn = !caption?.declared;
+  for (const [field, own] of Object.entries(caption?.fields ?? {})) addFieldRow({ field, ...own, ...(isOwn ? { own, own_limits: own.limits } : null) }, caption?.main ?? null);
   addEmptyRow();
-  const texts = { topic: caption?.topic ?? "", tags: tagsParameter(caption?.tags ?? {}).tags ?? "", name: caption?.name ?? "", group: caption?.group ?? "" };
+  const [topic, tags] = [caption?.topic, tagsParameter(caption?.tags ?? {}).tags].map(text => ownOrInherited(text, true));
+  const texts = { topic, tags, name: ownOrInherited(caption?.name, isOwn), group: ownOrInherited(caption?.group, isOwn) };
   return openForm(caption?.topic ?? "Name many series at once", texts, { tile_hidden: caption?.hidden ?? false, exempt: caption?.exempt ?? false });
 }
 

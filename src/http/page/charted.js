@@ -345,7 +345,9 @@ export class Charted {
     let points = await this.#queryPoints({ since: isoTime(since), until: isoTime(span.to), every: `${everyMs}ms` });
     if (since > span.from && old) points = [...old.points.filter(point => point.time < since), ...points];
     else if (this.isState && since > 0) {
-      const before = await this.#queryPoints({ since: isoTime(Math.max(0, since - 7 * DAY)), until: isoTime(since) });
+      // A sensor that reports only changes may have sent its state long ago.
+      let before = await this.#queryPoints({ since: isoTime(Math.max(0, since - 7 * DAY)), until: isoTime(since) });
+      if (before.length === 0) before = await this.#queryPoints({ since: isoTime(0), until: isoTime(since) });
       points = [...before.map(({ value }) => ({ time: since - everyMs, value })), ...points];
     }
     if (this.isState) points = await this.#withEnds(points, { from: since, to: Math.min(span.to, now()) }, everyMs);

@@ -107,6 +107,8 @@ const merged = (before, chosen, present) =>
 /** @param {Record<string, string>} fields */
 async function saveDisplay({ name }) {
   if (chosenGroups.length + chosenTiles.length === 0) throw new Error("Choose at least one group or value.");
+  // A save would put this user's access rules in the place of its creator's.
+  if (opened && chosenGroups === opened.groups && chosenTiles === opened.tiles) return closeDetails();
   /** Somebody else may have changed it meanwhile. @type {Api.Display[]} */
   const all = opened ? await get(["displays"]) : [];
   const present = all.find(one => one.name === name) ?? opened;

@@ -43,6 +43,14 @@ export function quantity(value, { unit, decimals, decimals_min: least }) {
 /** A number, also one that was sent as a text; null for anything else. @param {unknown} value */
 export const numberOf = value => (typeof value === "number" || (typeof value === "string" && /^-?\d+(?:\.\d+)?$/u.test(value)) ? Number(value) : null);
 
+export const usesDecimalComma = () => (0.5).toLocaleString().includes(",");
+
+/** A typed number with a decimal point. Only the browser's language tells what 1,500 means. @param {string} text */
+export function withDecimalPoint(text) {
+  const plain = text.replaceAll(/\s/gu, "").replace("−", "-");
+  return /^-?[1-9]\d{0,2}(?:,\d{3})+(?:\.\d+)?$/u.test(plain) && !usesDecimalComma() ? plain.replaceAll(",", "") : plain.replace(",", ".");
+}
+
 /** Whether a field's name says nothing about it. @param {string} field */
 export const isPlainField = field => field === "value" || field === "payload";
 

@@ -5,13 +5,12 @@ import { allRows, get, hasRole, send } from "./api.js";
 import { forgetTiles } from "./charted.js";
 import { closeDetails, Details } from "./details.js";
 import { button, byId, dim, element, labelledInput, onSubmit, typedById } from "./dom.js";
-import { exactDuration, numberOf, quantity } from "./format.js";
-import { booleanWord } from "./tile.js";
+import { exactDuration, numberOf, quantity, withDecimalPoint } from "./format.js";
 
 /** @typedef {Api.PointLimits | null | undefined} Limits */
 /** What is known of the field that limits are for. @typedef {{field: string, counter?: boolean | null, line?: Api.Tile["line"]} & Partial<Pick<Api.TileValue, "value" | "unit" | "states">>} Sample */
 
-const NUMBER = { type: "number", step: "any" };
+const NUMBER = { title: "A number, such as -17.5" };
 const DURATION = { list: "delays", title: "A duration, such as 10m or 2h" };
 /** By parameter, the label of each setting of a limit, its member of the document, and its input. @type {Record<string, [string, keyof Api.PointLimits, Record<string, string>]>} */
 const SETTINGS = {
@@ -19,7 +18,7 @@ const SETTINGS = {
   high: ["Alarm above", "high", NUMBER],
   delay: ["Alarm delay", "delay_ms", DURATION],
   no_data: ["Alarm if no data for", "no_data_ms", { ...DURATION, title: "A duration, such as 10m or 2h, or none" }],
-  hysteresis: ["Hysteresis", "hysteresis", { ...NUMBER, min: "0" }],
+  hysteresis: ["Hysteresis", "hysteresis", NUMBER],
   remind: ["Remind every", "remind_ms", DURATION],
   clear_delay: ["Delay before it ends", "clear_delay_ms", DURATION],
   valid_min: ["Sensor fault below", "valid_min", NUMBER],
@@ -45,6 +44,17 @@ const topicInput = typedById("group-topic", HTMLInputElement);
 
 /** The group of the open form, the captions that hold its limits, and the values of its tiles. @type {{name: string, captions: Api.Caption[], values: Api.TileValue[]}} */
 let group = { name: "", captions: [], values: [] };
+
+/**
+ * An input for a number with decimals. One of the type `number` would drop a typed comma, and make -185 of -18,5.
+ * @param {string} label @param {Record<string, string>} attributes
+ */
+export function numberInput(label, attributes) {
+  const labelled = labelledInput(label, attributes);
+  const input = /** @type {HTMLInputElement} */ (labelled.lastElementChild);
+  input.onchange = () => (input.value = withDecimalPoint(input.value));
+  return labelled;
+}
 
 /** @param {Limits} limits @returns {Record<string, string>} */
 const asParameters = limits => Object.fromEntries(Object.entries(SETTINGS).map(([key, [, member]]) => {
@@ -77,7 +87,7 @@ function proposedHysteresis(samples, low, high) {
 
 /** The words for 0 and 1, or for false and true. Null for a field that has more states, or is a number. @param {Sample} sample */
 function twoStates({ value, states = {} }) {
-  if (typeof value === "boolean") return [false, true].map(state => states[String(state)] ?? states[Number(state)] ?? booleanWord(state));
+  if (typeof value === "boolean") return [false, true].map(state => states[String(state)]);
   return typeof value === "number" && Object.keys(states).join() === "0,1" ? Object.values(states) : null;
 }
 
@@ -109,12 +119,12 @@ export function limitInputs(own, effective, suffix, samples) {
   const [values, inherited] = [asParameters(own), asParameters(effective)];
   const labels = Object.fromEntries(Object.entries(SETTINGS).map(([key, [label, , attributes]]) => {
     const placeholder = !values[key] && inherited[key] ? { placeholder: `${inherited[key]} (inherited)` } : null;
-    return [key, labelledInput(label, { name: key + suffix, value: values[key], ...attributes, ...placeholder })];
+    return [key, (attributes === NUMBER ? numberInput : labelledInput)(label, { name: key + suffix, value: values[key], ...attributes, ...placeholder })];
   }));
   /** @param {string} key */
   const input = key => /** @type {HTMLInputElement} */ (labels[key].lastElementChild);
   /** @param {string} key @param {number} unset */
-  const number = (key, unset) => Number(input(key).value || (values[key] ? "" : inherited[key]) || unset);
+  const number = (key, unset) => Number(withDecimalPoint(input(key).value) || (values[key] ? "" : inherited[key]) || unset);
 
   const isBoolean = samples.every(({ value }) => typeof value === "boolean");
   const isText = samples.every(({ value }) => typeof value === "string" && numberOf(value) === null);
@@ -180,15 +190,24 @@ export const fieldKey = field => (field === "payload" ? "value" : field.replaceA
 /** A group's limit for `temperature` also covers the point `DS18B20-1.Temperature`. @param {string} field */
 const quantityOf = field => fieldKey(field).replace(/^.*\./u, "").toLowerCase();
 
-/** The limits that the chosen field and topics had when the form was opened. @param {boolean} declared in the configuration */
-const groupLimits = declared =>
-  group.captions.find(one => one.topic === topicInput.value && one.declared === declared && one.fields[fieldKey(fieldChoice.value)])?.fields[fieldKey(fieldChoice.value)].limits;
+/** The limits that a field had for the chosen topics when the form was opened. @param {string} field @param {boolean} declared in the configuration */
+const groupLimits = (field, declared) =>
+  group.captions.find(one => one.topic === topicInput.value && one.declared === declared && one.fields[fieldKey(field)])?.fields[fieldKey(field)].limits;
+
+/** The inputs of each field that was chosen, so that the choice of another loses nothing. @type {Map<string, HTMLElement[]>} */
+const groupInputs = new Map();
 
 function showGroupInputs() {
-  const key = fieldKey(fieldChoice.value);
-  const [own, configured] = [false, true].map(groupLimits);
+  const [chosen, key] = [fieldChoice.value, fieldKey(fieldChoice.value)];
   const samples = group.values.filter(({ field }) => fieldKey(field) === key || quantityOf(field) === key);
-  byId("group-inputs").replaceChildren(...limitInputs(own, configured, "", samples.length > 0 ? samples : [{ field: key }]));
+  const inputs = groupInputs.get(chosen) ?? limitInputs(groupLimits(chosen, false), groupLimits(chosen, true), "", samples.length > 0 ? samples : [{ field: key }]);
+  groupInputs.set(chosen, inputs);
+  byId("group-inputs").replaceChildren(...inputs);
+}
+
+function resetGroupInputs() {
+  groupInputs.clear();
+  showGroupInputs();
 }
 
 /** @param {string} name @param {string} [topic] by default that of its present limits */
@@ -206,7 +225,7 @@ export async function openGroupLimits(name, topic) {
   const fields = [...group.captions.flatMap(caption => Object.keys(caption.fields)), ...shown, ...others];
   const byKey = new Map(fields.map(field => [fieldKey(field), field]));
   fieldChoice.replaceChildren(...[...byKey].map(([key, value]) => element("option", { value }, key)));
-  showGroupInputs();
+  resetGroupInputs();
   dialog.open(`Limits for ${name}`);
 }
 
@@ -215,17 +234,20 @@ export const groupLimitsButton = name =>
   (name && hasRole("operator") ? button({ class: "link", "aria-label": `Limits for ${name}` }, () => openGroupLimits(name), "Limits") : null);
 
 /** @param {Record<string, string>} entered */
-async function saveGroupLimits({ field, topic, ...entered }) {
-  const before = asParameters(groupLimits(false));
-  const changed = Object.entries(entered).filter(([key, text]) => text.trim() !== before[key]);
-  if (changed.length === 0) return closeDetails();
+async function saveGroupLimits({ topic }) {
+  const fields = [...groupInputs].flatMap(([field, parts]) => {
+    const before = asParameters(groupLimits(field, false));
+    const changed = parts.flatMap(part => [...part.querySelectorAll("input")]).filter(({ name, value }) => value.trim() !== before[name]);
+    return changed.length > 0 ? [[field, Object.fromEntries(changed.map(({ name, value }) => [name, value]))]] : [];
+  });
+  if (fields.length === 0) return closeDetails();
   /** @type {Api.CaptionSet} */
-  const { warning } = await send("POST", ["captions"], { in_group: group.name, field, topic, ...Object.fromEntries(changed) });
+  const { warning } = await send("POST", ["captions"], { in_group: group.name, topic, fields: JSON.stringify(Object.fromEntries(fields)) });
   forgetTiles();
   closeDetails();
   return done(`The limits for ${group.name} are saved.`, warning);
 }
 
 fieldChoice.onchange = showGroupInputs;
-topicInput.oninput = () => group.captions.some(({ topic }) => topic === topicInput.value) && showGroupInputs();
+topicInput.oninput = () => group.captions.some(({ topic }) => topic === topicInput.value) && resetGroupInputs();
 onSubmit("group-form", saveGroupLimits);

@@ -92,7 +92,7 @@ function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const note = alarm?.state === "raised" && alarm.rule !== LIMITS_RULE && !isPhone() ? `${handling}: ${alarm.rule}` : handling;
   const [line, gapMax] = [lines.get(id)?.line ?? null, tile.stale_after_ms / stepMs];
   const incomplete = tile.incomplete || lines.get(id)?.incomplete;
-  const day = { startMs: linesStartMs, stepMs, stateLine: lines.get(id)?.state_line };
+  const day = { startMs: linesStartMs, stepMs, stateLine: lines.get(id)?.state_line, afterSilence: lines.get(id)?.after_silence };
   return tileElement({ ...day, name, href, main, stale, incomplete, line, gapMax, alarm: alarm?.state ?? null, note, withheld: tile.withheld, fault: tile.device?.verdict, watch: watchLine(tile) }, setButton(tile), editButton(tile));
 }
 

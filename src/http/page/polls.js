@@ -1,10 +1,10 @@
 // The views of Modbus polls and of drivers, and the details of a poll with its units and its test.
 
-import { reason } from "./action.js";
+import { done } from "./action.js";
 import { get, Refusal, roleButton, send } from "./api.js";
 import { Details } from "./details.js";
 import { byId, dim, element, opener, pill, prose, update } from "./dom.js";
-import { count, duration, NONE, SECOND, words } from "./format.js";
+import { count, counted, duration, NONE, SECOND, words } from "./format.js";
 import { refresh } from "./refresh.js";
 import { countColumn, durationColumn, Table, textColumn, topicColumn } from "./table.js";
 
@@ -84,11 +84,19 @@ async function test(name, unit, host) {
   byId("poll-tested").textContent = `Test of ${unitName(unit, host)}`;
   fieldTable.show([], "Testing…");
   refresh();
-  /** @type {Api.PollTest} */
-  const { fields, error } = await send("POST", ["polls", name, "test"], host ? { unit, host } : { unit })
+  /** @type {Api.PollTestField[]} */
+  let fields = [];
+  try {
+    ({ fields } = await send("POST", ["polls", name, "test"], host ? { unit, host } : { unit }));
+    return number === tests && done(`Read ${counted(fields.length, "field")} of ${unitName(unit, host)}.`);
+  } catch (error) {
     // The refusal of a failed test lists the fields too.
-    .catch(refusal => (refusal instanceof Refusal && refusal.body.fields ? refusal.body : { fields: [], error: reason(refusal) }));
-  if (number === tests) fieldTable.show(fields, error ?? "");
+    fields = (error instanceof Refusal && error.body.fields) || [];
+    if (number === tests) throw error;
+    return null;
+  } finally {
+    if (number === tests) fieldTable.show(fields, "Nothing was read.");
+  }
 }
 
 /** @returns {Promise<void>} */

@@ -4,7 +4,7 @@ import { attempt, done, reason } from "./action.js";
 import { request, unanswered } from "./api.js";
 import { LIMIT_WORDS } from "./charted.js";
 import { button, element, save } from "./dom.js";
-import { count, counted, duration, hasConsumption, localTime, NONE, now, numberOf, quantity } from "./format.js";
+import { count, counted, duration, hasConsumption, localTime, NONE, now, numberOf, quantity, usesDecimalComma } from "./format.js";
 import { periodName, periodStart } from "./scales.js";
 import { zoneParameter } from "./zone.js";
 
@@ -193,7 +193,7 @@ async function openSheet(title, fileName, path, render, { choice, parameters, of
   };
   /** @param {Query} more */
   const saveCsv = async more => {
-    const decimal = (0.5).toLocaleString().includes(",") ? "," : ".";
+    const decimal = usesDecimalComma() ? "," : ".";
     const name = `${fileName}-${month.value}.csv`;
     const answer = await request(path, { ...query(), ...more, format: "csv", bom: true, decimal }, { signal: null });
     save(await answer.blob().catch(unanswered()), name);
@@ -210,7 +210,11 @@ async function openSheet(title, fileName, path, render, { choice, parameters, of
   const controls = element("div", { class: "controls" }, month, choice ?? null, gap, ...buttons);
   dialog.append(controls, content);
   controls.onchange = () => attempt(load);
+  // Back leads to another view, which the sheet would hide.
+  const close = () => dialog.close();
+  addEventListener("hashchange", close);
   dialog.onclose = () => {
+    removeEventListener("hashchange", close);
     loading.abort();
     dialog.remove();
   };

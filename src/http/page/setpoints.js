@@ -3,8 +3,9 @@
 import { done } from "./action.js";
 import { get, hasRole, send } from "./api.js";
 import { Details } from "./details.js";
-import { button, byId, dim, element, labelledInput, onSubmit } from "./dom.js";
+import { button, byId, dim, element, onSubmit } from "./dom.js";
 import { MINUTE, now } from "./format.js";
+import { numberInput } from "./limits.js";
 import { valueText } from "./tile.js";
 
 /** A set-point of one device. @typedef {{setpoint: Api.Setpoint, name: string, value: Api.TileValue}} Target */
@@ -45,7 +46,7 @@ function targetsOf(tile) {
 /** @param {Target} target @param {unknown} own a value of the device, which no calibration offset has changed */
 function wordFor({ value }, own) {
   const word = value.states?.[String(own)] ?? null;
-  return word || typeof own === "boolean" ? valueText({ ...value, value: own, word }) : `${own} ${value.unit ?? ""}`.trim();
+  return word ? valueText({ ...value, value: own, word }) : `${own} ${value.unit ?? ""}`.trim();
 }
 
 async function showReported() {
@@ -69,21 +70,21 @@ async function write({ setpoint, name }, value) {
 /** @param {Target & {reported: HTMLElement}} target */
 function targetForm(target) {
   const { setpoint: { min, max, values }, value, reported } = target;
-  const range = { name: "value", type: "number", step: "any", min: String(min), max: String(max), required: "" };
+  const range = { name: "value", inputmode: Number(min) < 0 ? "text" : "decimal", required: "" };
   const inputs = values.length > 0
     ? values.map(one => element("button", { name: "value", value: JSON.stringify(one) }, wordFor(target, one)))
-    : [labelledInput(`${min} to ${wordFor(target, max)} `, range), element("button", { class: "primary" }, "Set")];
+    : [numberInput(`${min} to ${wordFor(target, max)} `, range), element("button", { class: "primary" }, "Set")];
   const controls = element("fieldset", { class: "controls" }, ...inputs);
   const outcome = element("p", { role: "status" });
   const form = element("form", {}, element("h3", {}, value.name), reported, controls, outcome);
 
-  // An outcome is about the value that was sent. The browser itself rejects one that is out of range.
+  // An outcome is about the value that was sent.
   form.oninput = () => outcome.replaceChildren();
-  form.addEventListener("invalid", () => ([outcome.className, outcome.textContent] = ["bad", `Not sent: enter a number from ${min} to ${max}.`]), true);
   onSubmit(form, async ({ value: wanted }) => {
+    const number = Number(wanted || NaN);
+    if (values.length === 0 && !(number >= Number(min) && number <= Number(max))) throw new Error(`Not sent: enter a number from ${min} to ${max}.`);
     [controls.disabled, outcome.className, outcome.textContent] = [true, "", "Waiting for the device…"];
-    // A number input allows .5, and JSON does not.
-    return write(target, wanted.replace(/^(-?)\./u, "$10.")).finally(() => (controls.disabled = false));
+    return write(target, values.length > 0 ? wanted : String(number)).finally(() => (controls.disabled = false));
   }, outcome);
   return form;
 }

@@ -3,7 +3,7 @@
 import { done, warned } from "./action.js";
 import { request, unanswered } from "./api.js";
 import { byId, save } from "./dom.js";
-import { brief, counted, csvCell, isoTime } from "./format.js";
+import { brief, counted, csvCell, isoTime, usesDecimalComma } from "./format.js";
 import { AFTER_SILENCE } from "./plot.js";
 import { periodName } from "./scales.js";
 import { zoneParameter } from "./zone.js";
@@ -51,8 +51,6 @@ const lacksReadings = ({ gaps = [], cuts = [] }) => gaps.length + cuts.length > 
 
 /** A file of lines that lack readings says so in its name. @param {string} name @param {Line[]} lines */
 const fileName = (name, lines) => (lines.some(lacksReadings) ? `${name}-incomplete` : name);
-
-const usesDecimalComma = () => (0.5).toLocaleString().includes(",");
 
 /**
  * Every stored reading of the span, in one file for each sensor, with local times and the separators of `saveUse`.

@@ -11,7 +11,7 @@ import { periodStart } from "./scales.js";
  * A tile `isOutdated` while the gateway does not answer. One that `showsField` has its field beside its name. `watch` says whether it is watched.
  * The line begins at `startMs`, and has a point for each `stepMs`.
  * @typedef {{
- *   startMs: number, stepMs: number, stateLine?: Api.StateLine | null,
+ *   startMs: number, stepMs: number, stateLine?: Api.StateLine | null, afterSilence?: boolean,
  *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, gapMax: number, stale: boolean,
  *   alarm: string | null, note: string, isOutdated?: boolean, showsField?: boolean, incomplete?: boolean, watch?: Child, withheld?: string | null,
  *   fault?: string,
@@ -25,9 +25,6 @@ const NAME_LENGTH_LONG = 22;
 /** A younger value does not count its seconds, so that the page stays calm. */
 const FRESH_MS = 10 * SECOND;
 const LINE_HEIGHT = 30;
-
-/** For a boolean that the gateway has no word for. @param {boolean} value */
-export const booleanWord = value => (value ? "yes" : "no");
 
 /** In words, why a tile would notify nobody. @param {string} withheld */
 export const withheldText = withheld => (withheld === "muted" ? "Muted" : "Alarm pending");
@@ -48,7 +45,6 @@ export function listedFields(tile, listed) {
 /** Without decimals of its own, a number gets as many as a glance takes in. @param {Api.TileValue} main */
 export function valueText({ value, decimals, decimals_min: least, word }) {
   if (word) return shortened(word, TEXT_LENGTH_MAX);
-  if (typeof value === "boolean") return booleanWord(value);
   // Digits in a text may be a code, such as 007.
   const number = typeof value === "string" && decimals === null ? null : numberOf(value);
   if (number === null) return shortened(String(value), TEXT_LENGTH_MAX);
@@ -111,7 +107,7 @@ function smallLine(line, isCounter) {
 }
 
 /** What a counter has counted today, or the time and the starts of a state. @param {Face} face */
-function usageText({ main, line, stateLine, startMs, stepMs, isOutdated }) {
+function usageText({ main, line, stateLine, startMs, stepMs, afterSilence, isOutdated }) {
   const first = Math.round((periodStart(now(), "day") - startMs) / stepMs);
   // The line is too short for the last hour of a day with 25.
   const period = first < 0 ? "in 24 h" : "today";
@@ -122,7 +118,7 @@ function usageText({ main, line, stateLine, startMs, stepMs, isOutdated }) {
   };
   const amount = sum(stateLine ? stateLine.seconds : hasConsumption(main?.kind) ? line : null);
   if (!main || amount === null || isOutdated) return "";
-  if (!stateLine) return `${valueText({ ...main, value: amount, word: null, decimals_min: null })} ${main.unit ?? ""} ${period}`;
+  if (!stateLine) return `${valueText({ ...main, value: amount, word: null, decimals_min: null })} ${main.unit ?? ""} ${period}${afterSilence ? " and in the silence before" : ""}`;
   const name = valueText({ ...main, value: stateLine.value, word: stateLine.word });
   return `${name} ${duration(amount * SECOND)} ${period}, ${counted(sum(stateLine.starts) ?? 0, "start")}`;
 }

@@ -79,6 +79,7 @@ exports.alarms = async (page, { sensor }) => {
   await see(page, "#mute-list tbody", `${topic}warm1`);
   await inspect(page, "mutes");
   await press(page, `Unmute ${topic}`);
+  await press(page, "Unmute");
   await see(page, "#mute-list", "Nothing is muted");
   await go(page, "Alarms", "Open");
   await press(page, `Forget ${topic}`);

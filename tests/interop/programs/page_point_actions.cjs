@@ -70,7 +70,7 @@ const ALARM_ROWS = [
     prepare: unmuteAll,
     at: ALARMS, button: "Mute sensors/door", typed: { "Note for the record": "delivery" }, confirm: "8 hours", request: "POST rules/_limits/mute",
     state: mutes,
-    said: leadsTo(["_limits sensors/door"], "Muted the limits for Door (Hall), until"),
+    said: leadsTo(["_limits sensors/door"], "Muted the contact limits for Door (Hall), until"),
   },
   {
     name: "unmute an alarm",
@@ -82,7 +82,7 @@ const ALARM_ROWS = [
   {
     name: "unmute one row",
     prepare: () => api("rules/_limits/mute?for=1h&topic=sensors/door&tags=_field=contact", "POST").then(() => api("rules/_limits/mute?for=2h", "POST")),
-    at: MUTES, button: "Unmute #", request: "POST rules/_limits/unmute",
+    at: MUTES, button: "Unmute #", confirm: "Unmute", request: "POST rules/_limits/unmute",
     state: mutes,
     said: leadsTo(["_limits sensors/door"], "The mute of all devices has ended."),
   },
@@ -126,6 +126,7 @@ const ALARM_ROWS = [
 
       // The wine's alarm came first, so its mail would too.
       await press(otto, "Unmute #");
+      await press(otto, "Unmute");
       await until(() => mailed("beer"));
       assert.equal(await mailed("wine"), false);
       await visit(otto, ALARMS);
@@ -324,6 +325,18 @@ const DISPLAY_ROWS = [
     fill: page => press(page, "Show all of Hall").then(() => api("displays/Hall?groups=Cold,Yard", "PUT")),
     state: displays,
     said: leadsTo(["Hall: Cold,Hall,Yard"], "The display Hall shows the new choice."),
+  },
+  {
+    name: "an unchanged display keeps the rights of its creator",
+    run: async ({ otto }) => {
+      await withDisplay();
+      await visit(otto, DISPLAYS);
+      await press(otto, "Edit Hall");
+      await see(otto, "#display", "only what the access rules let you read");
+      await press(otto, "Save");
+      await otto.locator("#display").waitFor({ state: "hidden" });
+      assert.equal((await api("displays"))[0].by, "ada");
+    },
   },
   {
     name: "revoke a display",
