@@ -50,11 +50,14 @@ impl Publish {
         let route = Route::of(Operation::Publish);
         let answer = target.send(route.method, &route.target(&[], &self.parameters), &payload);
         let Ok((200, body)) = &answer else { return target.failed(answer, io) };
-        let Ok(Published { received, .. }) = serde_json::from_str(body) else {
+        let Ok(Published { received, retained, .. }) = serde_json::from_str(body) else {
             return target.failed(answer, io);
         };
         let text = match received {
             _ if self.json => body,
+            _ if retained == Some(false) => {
+                "published, but not retained: see limits.retained_max and retained_bytes_max\n"
+            }
             Some(true) => "published\n",
             Some(false) => "published, but no subscriber, queue, collection or uplink takes this topic\n",
             None => "accepted\n",

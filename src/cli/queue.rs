@@ -22,7 +22,7 @@ use gatewayd_http::routes::{InventoryOperation, Operation, Route};
 
 const QUEUE_FIT: Fit = keep(
     &["name", "ready", "state"],
-    &["in flight", "consumers", "dropped", "kind", "oldest", "fill percent"],
+    &["lost", "in flight", "consumers", "dropped", "kind", "oldest", "fill percent"],
 );
 const CONSUMER_FIT: Fit = keep(&["queue", "client"], &["in flight", "held", "last acknowledged at"])
     .with_ages(&["last acknowledged at"]);
@@ -69,8 +69,9 @@ fn queues_and_consumers(
     hides_idle: bool,
     zone: Option<&TimeZone>,
 ) -> serde_json::Result<String> {
-    let is_idle =
-        |queue: &Queue| queue.kind == "session" && queue.ready + queue.in_flight == 0 && queue.dropped == 0;
+    let is_idle = |queue: &Queue| {
+        queue.kind == "session" && queue.ready + queue.in_flight == 0 && queue.dropped == 0 && queue.lost == 0
+    };
     let mut all: Vec<Queue> = serde_json::from_slice(answer)?;
     for queue in all.iter_mut().filter(|queue| queue.stalled && queue.state == "ok") {
         "stalled".clone_into(&mut queue.state);
@@ -87,8 +88,10 @@ fn queues_and_consumers(
     }
 
     let mut text = String::new();
+    // `dropped` begins anew at each start, while a loss waits for its acknowledgement.
+    let lost: &[&str] = if listed.iter().any(|queue| queue.lost > 0) { &["lost"] } else { &[] };
     let listed: Vec<Value> = listed.into_iter().map(Document::to_value).collect();
-    render_table(&listed, QUEUE_COLUMNS, QUEUE_FIT, zone, &mut text);
+    render_table(&listed, &[QUEUE_COLUMNS, lost].concat(), QUEUE_FIT, zone, &mut text);
     if !idle.is_empty() {
         let plural = if idle.len() == 1 { "" } else { "s" };
         text += &screen::fold(&format!(
@@ -170,5 +173,13 @@ mod tests {
         let answer = br#"[{"name": "jobs", "kind": "queue", "ready": 7, "state": "ok", "stalled": true}]"#;
         assert!(queues_and_consumers(answer, false, None).unwrap().contains("stalled"));
         assert!(!queues(answer, None).unwrap().contains("stalled"));
+    }
+
+    #[test]
+    fn a_terminal_shows_what_an_empty_session_has_lost_before_the_start() {
+        let answer = br#"[{"name": "plc", "kind": "session", "state": "ok", "dropped": 0, "lost": 25}]"#;
+        let text = queues_and_consumers(answer, true, None).unwrap();
+        let last_words: Vec<_> = text.lines().filter_map(|line| line.split_whitespace().last()).collect();
+        assert_eq!(last_words, ["lost", "25"]);
     }
 }

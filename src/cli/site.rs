@@ -36,7 +36,7 @@ pub(super) const SITE: Verb = group(
         ask("ls", Operation::Site(List), LIST).examples(&["gatewayd site ls"]),
         ask("show", Operation::Site(Show), DETAILS).with(&[ID]).examples(&["gatewayd site show north"]),
         ask("ack", Operation::Site(Acknowledge), Count("id", "acknowledged the losses of site #"))
-            .with(&[ID])
+            .only(&[ID])
             .examples(&["gatewayd site ack north"]),
         ask(
             "forget",

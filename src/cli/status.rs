@@ -46,16 +46,9 @@ pub(crate) fn trial_summary(trial: &TrialStatus) -> String {
 #[must_use]
 pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&TimeZone>) -> String {
     let mut out = String::new();
-    let is_all_owed = status.drops.as_ref().is_some_and(|drops| {
-        drops.lost == 0 && drops.unacknowledged_to_backfill >= status.lost.unacknowledged
-    });
-    let health = match (status.healthy, status.lost.dropping, status.lost.unacknowledged) {
-        (false, ..) => "NOT HEALTHY",
-        (true, 1.., _) => "DROPPING MESSAGES",
-        (true, 0, 1..) if is_all_owed => "BACKFILL PENDING",
-        (true, 0, 1..) => "MESSAGES LOST",
-        (true, 0, 0) if status.warnings.is_empty() => "healthy",
-        (true, 0, 0) => "NEEDS ATTENTION",
+    let health = match status.judge() {
+        "healthy" => "healthy".to_owned(),
+        trouble => trouble.to_ascii_uppercase(),
     };
     let clock = if status.clock.trusted { "" } else { "   clock not trusted" };
     let up = about_time(status.uptime_s.saturating_mul(1000));

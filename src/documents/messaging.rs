@@ -45,7 +45,7 @@ documents! {
         pub overflow: String,
         /// Messages that it dropped since the start.
         pub dropped: u64,
-        /// Messages that it has lost, also before the start, without those that were acknowledged or that a backfill owes.
+        /// Lost messages that are a problem now, also from before the start, without those that a backfill owes.
         pub lost: u64,
         /// Messages can be moved out of it and into it: it is an AMQP queue that belongs to no uplink and no connection.
         pub movable: bool,
@@ -194,6 +194,9 @@ documents! {
         /// The spans within that time of which the remote server may lack messages, also after an acknowledgement. Left out if there are none.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub missing: Vec<super::MissingSpan>,
+        /// The parameter `mark` that keeps an acknowledgement from covering newer losses of this queue. Left out if the receipt has nothing to acknowledge.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub mark: Option<u64>,
     }
 
     /// An operation that the password file or the ACL denied.
@@ -226,6 +229,9 @@ documents! {
         pub kept: bool,
         /// A subscriber, session, queue, collection or uplink has received it; null for a message with a delay.
         pub received: Option<bool>,
+        /// It is the topic's retained message now, which a limit on those can prevent. Left out without `retain`, and for an empty payload.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub retained: Option<bool>,
     }
 
     /// The answer to a move.

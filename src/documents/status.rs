@@ -18,6 +18,8 @@ documents! {
         pub configuration: super::ConfigurationStatus,
         /// The flash takes writes and collections are stored. All is well only if `problems` is empty too.
         pub healthy: bool,
+        /// All in a word or two. The first that applies: `not healthy`, `dropping messages`, `backfill pending`, `messages lost`, `needs attention` or `healthy`.
+        pub verdict: String,
         /// Conditions that need attention, a sentence each.
         pub warnings: Vec<String>,
         /// Time since the start.
@@ -354,5 +356,26 @@ documents! {
         pub action: String,
         /// The queue, session, uplink, site or tile that it is done to.
         pub name: String,
+        /// The parameter `mark` that keeps an acknowledgement from covering newer losses. Left out for other actions.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub mark: Option<u64>,
+    }
+}
+
+impl Status {
+    /// The `verdict` that follows from the other members.
+    #[must_use]
+    pub fn judge(&self) -> &'static str {
+        let is_all_owed = self.drops.as_ref().is_some_and(|drops| {
+            drops.lost == 0 && drops.unacknowledged_to_backfill >= self.lost.unacknowledged
+        });
+        match (self.healthy, self.lost.dropping, self.lost.unacknowledged) {
+            (false, ..) => "not healthy",
+            (true, 1.., _) => "dropping messages",
+            (true, 0, 1..) if is_all_owed => "backfill pending",
+            (true, 0, 1..) => "messages lost",
+            (true, 0, 0) if self.warnings.is_empty() => "healthy",
+            (true, 0, 0) => "needs attention",
+        }
     }
 }

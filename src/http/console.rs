@@ -32,6 +32,9 @@ const fn verb(operation: Operation, path: &'static str, name: &'static str, summ
     }
 }
 
+pub(super) const MARK: Kind = Kind::Integer { min: 0, max: i64::MAX.cast_unsigned() };
+pub(super) const NEWER_LOSS: (u16, &str) = (409, "The losses have changed since the mark");
+
 pub(super) static ROUTES: &[Route] = &[
     Route {
         access: Access::User,
@@ -69,8 +72,11 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         method: "POST",
         access: Access::Operator,
-        parameters: &[text("queue", "Only the losses of this queue or session")],
-        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        parameters: &[
+            text("queue", "Only the losses of this queue or session"),
+            text("mark", "With queue: only if its receipts still have this mark").of(MARK),
+        ],
+        errors: &[BAD_PARAMETER, NOT_FOUND, NEWER_LOSS, FLASH],
         ..json::<Acknowledged>(
             Operation::AcknowledgeLosses,
             "/api/v1/losses/ack",

@@ -2,7 +2,7 @@
 
 use gatewayd_documents::{Site, SiteDetails, SiteList};
 
-use super::console::{OFFSET, SEARCH};
+use super::console::{MARK, NEWER_LOSS, OFFSET, SEARCH};
 use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Route, json, text};
 
 /// The operation of a route under `/sites`.
@@ -43,7 +43,8 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         method: "POST",
         access: Access::Operator,
-        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        parameters: &[text("mark", "Only if the site's lost_messages is still this").of(MARK)],
+        errors: &[BAD_PARAMETER, NOT_FOUND, NEWER_LOSS, FLASH],
         ..json::<Site>(
             Operation::Site(SiteOperation::Acknowledge),
             "/api/v1/sites/{site}/ack",

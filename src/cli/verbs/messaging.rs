@@ -35,6 +35,7 @@ pub(super) const LOSSES: Verb = group(
     &[
         ask("ls", Operation::Losses, RECEIPTS).examples(&["gatewayd losses ls"]),
         ask("ack", Operation::AcknowledgeLosses, Text(crate::losses::acknowledged_text))
+            .only(&[parameter("queue")])
             .examples(&["gatewayd losses ack", "gatewayd losses ack --queue plc-7"]),
     ],
 );

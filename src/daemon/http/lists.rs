@@ -34,9 +34,21 @@ pub(super) async fn acknowledge_losses(core: &Core, call: &Call) -> Result<Respo
     {
         return Err(ApiError::NotFound(format!("{name} has no loss receipt; see gatewayd losses ls")));
     }
+    if let Some(mark) = call.integer("mark") {
+        let name = queue.ok_or_else(|| ApiError::bad_request("mark needs queue"))?;
+        // Somebody else may have acknowledged all of it meanwhile.
+        if ![0, mark].contains(&core.gateway().view().loss_mark(name)) {
+            return Err(newer_loss(name));
+        }
+    }
     let (acknowledged, ticket) = core.with_gateway(|gateway, now| gateway.acknowledge_losses(now, queue));
     crate::health::review(core);
     once_kept(core, ticket, acknowledged).await
+}
+
+/// Refuses an acknowledgement that would cover losses which its caller has not seen.
+pub(super) fn newer_loss(name: &str) -> ApiError {
+    ApiError::Conflict(format!("the losses of {name} have changed meanwhile, so they are not acknowledged"))
 }
 
 /// Brings the gateway's rates up to date, and returns the time for which they hold.

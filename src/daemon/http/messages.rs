@@ -89,7 +89,7 @@ pub(super) async fn publish(
     if !is_kept {
         return Err(ApiError::unavailable("not on flash yet: publish it again"));
     }
-    Ok(ok(&Published { kept: true, received: accepted.is_received }))
+    Ok(ok(&Published { kept: true, received: accepted.is_received, retained: accepted.is_retained }))
 }
 
 /// Shows the first messages of a queue. An admin sees all payloads, as a backup would show them anyway.

@@ -39,6 +39,11 @@ pub(super) async fn answer(
     };
 
     let visible = details();
+    if let Some((mark, details)) = call.integer("mark").zip(visible.as_ref())
+        && mark != details.site.lost_messages
+    {
+        return Err(super::lists::newer_loss(call.name()));
+    }
     let (site, ticket) = core.with_services(|services, context| {
         (visible.and_then(|_| change(services, context, call.name())), context.commit())
     });

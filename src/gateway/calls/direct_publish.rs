@@ -53,6 +53,8 @@ pub struct AcceptedPublish {
     pub ticket: Ticket,
     /// Whether anything has received it. `None` for a delayed message, which is routed later.
     pub is_received: Option<bool>,
+    /// Whether it has become the retained value. `None` if it was not meant to.
+    pub is_retained: Option<bool>,
 }
 
 impl Gateway {
@@ -135,7 +137,8 @@ impl Gateway {
         let has_copy = copies(&self.broker) > copies_before;
         let is_received = routed.queues > 0 && self.is_received(now, publish.topic, has_copy);
         let ticket = self.answer_behind(now, routed.gate);
-        Ok(AcceptedPublish { ticket, is_received: delay_ms.is_none().then_some(is_received) })
+        let is_retained = routed.kept.filter(|_| !publish.body.is_empty());
+        Ok(AcceptedPublish { ticket, is_received: delay_ms.is_none().then_some(is_received), is_retained })
     }
 
     /// A session matches also when its client gets nothing: it keeps nothing with QoS 0 for a client that is offline,

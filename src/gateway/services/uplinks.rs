@@ -129,7 +129,8 @@ fn uplink_problems(diagnosis: &Diagnosis) -> Vec<Problem> {
         let advice = uplink.advice.clone().unwrap_or_else(|| format!("run gatewayd uplink test {name}"));
         let problem =
             ProblemKind::UplinkTroubled.about(name, format!("uplink {name} is {state}{reason}"), &advice);
-        problems.push(with_remedies(problem, &["test_uplink"]));
+        let is_removed = state == gatewayd_uplink::State::Removed.name();
+        problems.push(with_remedies(problem, if is_removed { &[] } else { &["test_uplink"] }));
     }
     if let Some((reason, advice)) = &diagnosis.lag {
         problems.push(ProblemKind::UplinkBehind.about(name, format!("uplink {name} {reason}"), advice));

@@ -198,6 +198,7 @@ impl ProblemKind {
 
 /// The problem with actions of the API that are done to what it is about.
 pub(crate) fn with_remedies(problem: Problem, actions: &[&str]) -> Problem {
-    let remedy = |action: &&str| Remedy { action: (*action).to_owned(), name: problem.about.clone() };
+    let remedy =
+        |action: &&str| Remedy { action: (*action).to_owned(), name: problem.about.clone(), mark: None };
     Problem { remedies: actions.iter().map(remedy).collect(), ..problem }
 }

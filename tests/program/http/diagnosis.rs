@@ -87,9 +87,11 @@ fn a_problem_names_the_actions_that_mend_it() {
     leave_session(&daemon, "retired", "a");
     (0..2).for_each(|_| mqtt::publish(&daemon, "a", "1"));
     let problem = &get(&daemon, "/api/v1/status").json()["problems"][0];
-    let remedies =
-        ["acknowledge_losses", "remove_session"].map(|action| json!({ "action": action, "name": "retired" }));
-    assert_eq!(problem["remedies"], json!(remedies));
+    let remedies = json!([
+        { "action": "acknowledge_losses", "name": "retired", "mark": 1 },
+        { "action": "remove_session", "name": "retired" },
+    ]);
+    assert_eq!(problem["remedies"], remedies);
 }
 
 #[test]

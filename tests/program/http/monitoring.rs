@@ -25,6 +25,19 @@ fn signs(daemon: &Daemon) -> Value {
 }
 
 #[test]
+fn a_queue_counts_as_lost_only_what_is_a_problem() {
+    let last_value = "[queue.last]\narguments = { x-max-length = 1 }\n[[queue.last.bind]]\nexchange = 'amq.topic'\nkey = 'log'";
+    for (minor_losses, lost, verdict) in [("critical", 2, "dropping messages"), ("warning", 0, "healthy")] {
+        let settings = format!("[health]\nminor_losses = '{minor_losses}'\n{last_value}");
+        let daemon = Daemon::started(&format!("lost-{minor_losses}"), &settings);
+        (0..3).for_each(|_| drop(publish(&daemon, "topic=log", "x")));
+        let queue = &get(&daemon, "/api/v1/queues?kind=queue").json()[0];
+        let status = get(&daemon, "/api/v1/status").json();
+        assert_eq!(json!([queue["dropped"], queue["lost"], status["verdict"]]), json!([2, lost, verdict]));
+    }
+}
+
+#[test]
 fn a_loss_is_reported_until_it_is_acknowledged() {
     let mut daemon = Daemon::started("loss-state", "[queue.session]\nmessages_max = 2\n");
     leave_session(&daemon, "away", "log");

@@ -36,7 +36,10 @@ fn the_answer_says_whether_anything_received_the_message() {
         ("commands/nobody&delay=1h", json!(null)),
     ] {
         let answer = publish(&daemon, &format!("topic={parameters}"), "1");
-        let expected = json!({ "kept": true, "received": received });
+        let mut expected = json!({ "kept": true, "received": received });
+        if parameters.contains("retain") {
+            expected["retained"] = true.into();
+        }
         assert_eq!((answer.status, answer.json()), (200, expected), "{parameters}");
     }
 }

@@ -330,8 +330,12 @@ impl Entry {
             let noun = if lost == 1 { "message" } else { "messages" };
             let what = format!("site {id} has dropped {lost} {noun}");
             let advice = format!("see why with gatewayd losses ls at the site; then {} here", command("ack"));
-            problems
-                .push(with_remedies(ProblemKind::SiteLoss.about(id, what, &advice), &["acknowledge_site"]));
+            let mut problem =
+                with_remedies(ProblemKind::SiteLoss.about(id, what, &advice), &["acknowledge_site"]);
+            for remedy in &mut problem.remedies {
+                remedy.mark = Some(self.summary.lost_messages);
+            }
+            problems.push(problem);
         }
     }
 }

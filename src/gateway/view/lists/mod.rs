@@ -54,7 +54,8 @@ impl View<'_> {
         let dropping = self.dropping_queues(now);
         let mut lost = BTreeMap::<&str, u64>::new();
         for loss in self.broker.graded_losses() {
-            *lost.entry(&loss.receipt.queue).or_default() += loss.receipt.unacknowledged - loss.owed;
+            let named_by_problems = self.critical_messages(&loss) + self.warning_messages(now, &loss);
+            *lost.entry(&loss.receipt.queue).or_default() += named_by_problems.saturating_sub(loss.owed);
         }
         move |queue| {
             let rates = self.insight.samples.activity.of_queue(queue);

@@ -4,7 +4,7 @@
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{LossReason, LossReceipt};
-use gatewayd_documents::{Incident, Problem, Remedy};
+use gatewayd_documents::{Incident, Problem};
 use gatewayd_uplink::{Diagnosis, State, diagnoses};
 
 use super::loss_problems::remedy;
@@ -87,8 +87,7 @@ impl View<'_> {
                 }
             }
             if self.critical_messages(&loss) > 0 {
-                let action = "acknowledge_losses".to_owned();
-                push_new(&mut remedies, Remedy { action, name: receipt.queue.to_string() });
+                push_new(&mut remedies, self.loss_remedy(&receipt.queue));
             }
         }
         if status.fill >= FILL_WARNING || member(ProblemKind::QueueFilling).is_some() {

@@ -8,12 +8,12 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{
     GradedLoss, LossGrade, LossReason, LossReceipt, QueueKind, RETAINED_RECEIPT, TOPIC_QUEUE_PREFIX,
 };
-use gatewayd_documents::Problem;
+use gatewayd_documents::{Problem, Remedy};
 use gatewayd_uplink::Diagnosis;
 
 use super::further;
 use super::incidents::{loss_advice, missed_by};
-use crate::terms::{MINOR_LOSSES_HINT, NAMED_MAX, ProblemKind, REST, with_remedies};
+use crate::terms::{MINOR_LOSSES_HINT, NAMED_MAX, ProblemKind, REST};
 use crate::view::View;
 
 /// The messages of one receipt that make a problem of one kind.
@@ -175,16 +175,17 @@ impl View<'_> {
         };
         steps.push(how_it_ends(open).to_owned());
 
-        let mut actions = vec!["acknowledge_losses"];
+        let mut remedies = vec![self.loss_remedy(queue)];
         let session = self.broker.find_queue(queue, Some(QueueKind::Session));
         if session.and_then(|index| self.broker.status_of_queue(index)).is_some_and(|one| !one.connected) {
             steps.push("if it is retired, gatewayd session rm".to_owned());
-            actions.push("remove_session");
+            remedies.push(Remedy { action: "remove_session".to_owned(), name: queue.to_owned(), mark: None });
         }
         Problem {
             incident: uplink.map(|uplink| uplink.status.name.clone()),
             grade: Some(open.grade.name().to_owned()),
-            ..with_remedies(open.kind.about(queue, open.sentence(), &advice(open, steps)), &actions)
+            remedies,
+            ..open.kind.about(queue, open.sentence(), &advice(open, steps))
         }
     }
 

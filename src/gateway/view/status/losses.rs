@@ -6,7 +6,7 @@ use std::time::Duration;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{GradedLoss, LossGrade, RestartReceipt};
-use gatewayd_documents::Loss;
+use gatewayd_documents::{Loss, Remedy};
 
 use crate::insight::losses::PERIOD;
 use crate::view::View;
@@ -37,6 +37,19 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn unacknowledged_losses(&self) -> u64 {
         self.broker.graded_losses().map(|loss| self.critical_messages(&loss)).sum()
+    }
+
+    /// A count that changes with each loss of this queue that an acknowledgement would cover. It is 0 while there is none.
+    #[must_use]
+    pub fn loss_mark(&self, queue: &str) -> u64 {
+        let open = self.broker.loss_receipts().filter(|one| one.unacknowledged > 0 && *one.queue == *queue);
+        open.fold(0, |sum, receipt| sum.wrapping_add(receipt.messages))
+    }
+
+    /// The action that acknowledges what this queue has lost until now.
+    pub(crate) fn loss_remedy(&self, queue: &str) -> Remedy {
+        let mark = Some(self.loss_mark(queue));
+        Remedy { action: "acknowledge_losses".to_owned(), name: queue.to_owned(), mark }
     }
 
     /// The receipts for what clean stops have discarded.

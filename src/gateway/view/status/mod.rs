@@ -40,12 +40,13 @@ impl View<'_> {
         let fullest = fullest
             .map(|queue| fill_document(queue, self.insight.samples.activity.of_queue(queue), now))
             .collect();
-        documents::Status {
+        let status = documents::Status {
             id: figures.id.to_string(),
             site_name: gatewayd_config::site_name(&self.services.own_reports.labels).map(str::to_owned),
             version: env!("CARGO_PKG_VERSION").to_string(),
             configuration: self.services.trial.status(now),
             healthy: figures.can_store(),
+            verdict: String::new(),
             warnings: problems.iter().map(|problem| problem.what.clone()).collect(),
             incidents: self.incidents(now, &problems),
             problems,
@@ -98,7 +99,8 @@ impl View<'_> {
             lost: lost_document(self, &figures),
             drops: Some(drops_document(self)),
             collections: Vec::new(),
-        }
+        };
+        documents::Status { verdict: status.judge().to_owned(), ..status }
     }
 
     fn certificates_document(&self, now: Now) -> Vec<documents::Certificate> {
@@ -141,6 +143,7 @@ impl View<'_> {
         let uplinks = self.uplink_status(now);
         let with_spans = |graded: GradedLoss<'_>| {
             let mut loss = self.graded_document(&graded);
+            loss.mark = (graded.receipt.unacknowledged > 0).then(|| self.loss_mark(&loss.queue));
             if let Some(uplink) =
                 uplinks.iter().find(|uplink| missed_by(graded.receipt) == Some(&uplink.name))
             {
