@@ -1,5 +1,7 @@
 """The console's actions on queues, clients and messages, and its login."""
 
+import re
+
 import pytest
 from helpers.actions import run_table, with_roles
 from helpers.clients import Mqtt
@@ -7,7 +9,7 @@ from helpers.clients import Mqtt
 
 @pytest.mark.timeout(600)
 def test_the_console_says_what_the_gateway_did(gateway):
-    with_roles(gateway, paul="secret", lena="secret").set("auth", lockout_failures=2, lockout_for="7m")
+    with_roles(gateway, paul="secret", lena="secret", rita="secret").set("auth", lockout_failures=2, lockout_for="7m")
     gateway.set("ingest.readings", time="at")
     everything = "topic #, queue *, exchange *"
     gateway.rules(
@@ -16,8 +18,9 @@ def test_the_console_says_what_the_gateway_did(gateway):
         vera=everything,
         paul=everything,
     )
-    gateway.set("queue.other", declare=True).set("queue.small", messages_max=5)
-    for queue in ["work", "small", "long"]:
+    gateway.set("queue.other", declare=True).set("queue.small", messages_max=5).set("queue.tiny", messages_max=2)
+    gateway.set("limits", retained_bytes_max="64KiB")
+    for queue in ["work", "small", "tiny", "long"]:
         gateway.set(f"[queue.{queue}.bind]", exchange="amq.topic", key=f"jobs.{queue}")
     # Nobody listens there, so the spool stays.
     gateway.set("uplink.cloud", url=f"amqp://{gateway.address('amqps')}", source=["up/#"]).start()
@@ -26,9 +29,14 @@ def test_the_console_says_what_the_gateway_did(gateway):
         assert sender.publish(topic, b"job")
     gateway.stop().start()
 
+    def remove_user(name):
+        file = gateway.folder / "password_file"
+        file.write_text(re.sub(f"(?m)^{name}:.*\n", "", file.read_text()))
+
     run_table(
         gateway,
         "page_broker_actions.cjs",
         operators=lambda *users: gateway.set("auth", operators=list(users)).reload(),
+        removeUser=remove_user,
         limit=lambda connections: gateway.set("limits", connections_max=connections).write(),
     )

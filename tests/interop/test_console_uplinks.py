@@ -30,8 +30,15 @@ def test_the_pages_of_uplinks_devices_and_sites_say_what_the_gateway_knows(gatew
     def send_signal(whom, name):
         {"cloud": cloud, "centre": gateway}[whom].process.send_signal(signal.Signals[name])
 
+    def remove(name):
+        del gateway.tables[f"uplink.{name}"]
+        gateway.reload()
+
+    def disable(name):
+        gateway.set(f"uplink.{name}", enabled=False).reload()
+
     wishes = {"stopCloud": cloud.kill, "startCloud": cloud.start, "signal": send_signal, "hookAddress": lambda: gateway.address("https")}
-    run_table(gateway, "page_uplink_actions.cjs", **wishes)
+    run_table(gateway, "page_uplink_actions.cjs", disable=disable, remove=remove, **wishes)
 
 
 class Rabbit:

@@ -1,6 +1,6 @@
 // The gateway's HTTP API. The types under `Api` are made from its OpenAPI description by scripts/lint.
 
-import { button, save } from "./dom.js";
+import { commandButton, save } from "./dom.js";
 import { SECOND } from "./format.js";
 import { slowly } from "./refresh.js";
 
@@ -164,4 +164,4 @@ export function needingRole(role, control) {
 }
 
 /** @param {"operator" | "admin"} role @param {string} verb @param {string} object @param {() => unknown} action */
-export const roleButton = (role, verb, object, action) => needingRole(role, button({ "aria-label": `${verb} ${object}` }, action, verb));
+export const roleButton = (role, verb, object, action) => needingRole(role, commandButton({ "aria-label": `${verb} ${object}` }, action, verb));

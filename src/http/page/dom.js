@@ -96,6 +96,16 @@ export function button(attributes, action, ...children) {
 }
 
 /**
+ * A button that changes something. It ignores the second half of a double click, by when another button may have taken the first one's place.
+ * @param {Record<string, string>} attributes @param {() => unknown} action @param {string} text
+ */
+export function commandButton(attributes, action, text) {
+  const made = button(attributes, action, text);
+  made.onclick = ({ detail: clicks }) => clicks > 1 || attempt(action);
+  return made;
+}
+
+/**
  * A chip that is on while it has a mark. Its text stands beside the button, whose label would hide it from a screen reader.
  * @param {string} label @param {Child} mark @param {() => unknown} action @param {Child[]} text
  */

@@ -3,7 +3,7 @@
 import { done, notify, warned } from "./action.js";
 import { callerLabel, download, get, hasRole, roleButton, send } from "./api.js";
 import { byId, copyBlock, dim, element, pill, prose, update } from "./dom.js";
-import { bytes, count, localTime, MINUTE, total, words } from "./format.js";
+import { bytes, count, counted, localTime, MINUTE, total, words } from "./format.js";
 import { acknowledgeLosses } from "./jobs.js";
 import {
   ageColumn, bytesColumn, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, Table,
@@ -91,7 +91,7 @@ const certificateTable = new Table("certificates", "Certificate", [
   },
 ]);
 
-/** Doctor reads files, so it runs once a minute, after an action, and when the user's role has changed. */
+/** Doctor reads files, so it runs once a minute, after a reload, and when the user's role, the settings or the problems have changed. */
 let examinedAt = -Infinity;
 let examinedFor = "";
 
@@ -135,7 +135,15 @@ function showFigures(state) {
   ]);
 }
 
-const acknowledgeAll = () => acknowledgeLosses().finally(() => (examinedAt = -Infinity));
+/** @param {Api.Loss[]} losses */
+function showLosses(losses) {
+  losses.sort((a, b) => lossRank(a) - lossRank(b) || b.unacknowledged - a.unacknowledged || b.last_received_at_ms - a.last_received_at_ms);
+  lossTable.show(losses, "Nothing was lost.");
+  // The receipts of one queue are acknowledged together.
+  const queues = new Map(losses.flatMap(({ queue: name, mark }) => (mark ? [[name, { name, mark }]] : [])));
+  const isOpen = losses.some(loss => loss.unacknowledged > 0);
+  update(byId("loss-actions"), isOpen ? [roleButton("operator", "Acknowledge", "losses", () => acknowledgeLosses(...queues.values()))] : []);
+}
 
 /** @param {string} name of the file */
 async function backUp(name) {
@@ -145,9 +153,9 @@ async function backUp(name) {
 
 async function reloadConfiguration() {
   /** @type {Api.Reloaded} */
-  const { changed, needs_restart: restart, warnings, overridden, notes: untaken } = await send("POST", ["reload"]);
+  const { changed, needs_restart: restart, connections_ended: ended, warnings, overridden, notes: untaken } = await send("POST", ["reload"]);
   const outcome = `Reloaded: ${changed.join(", ") || "nothing was different"}.${restart.length > 0 ? ` Needs a restart: ${restart.join(", ")}.` : ""}`;
-  const notes = [...warnings, ...(overridden ?? []), ...(untaken ?? [])];
+  const notes = [...(ended > 0 ? [`Ended ${counted(ended, "connection")} that the new settings do not allow.`] : []), ...warnings, ...(overridden ?? []), ...(untaken ?? [])];
   examinedAt = -Infinity;
   return notes.length + restart.length > 0 ? warned([outcome, ...notes].join("\n").replaceAll("`", "")) : done(outcome);
 }
@@ -184,14 +192,11 @@ export async function showHealth(state) {
   listenerTable.show(state.listeners, "No listener is open.");
   endingCertificates = state.problems.filter(({ name }) => name === "certificate_ending").map(({ about }) => about);
   certificateTable.show(state.certificates, "No listener uses TLS.");
-  update(byId("loss-actions"), state.lost.unacknowledged > 0 ? [roleButton("operator", "Acknowledge", "losses", acknowledgeAll)] : []);
   update(byId("admin-actions"), [roleButton("admin", "Reload", "configuration", reloadConfiguration)]);
   update(byId("backup-actions"), [roleButton("admin", "Back up", "state", () => backUp(`${state.id}.backup`))]);
-  /** @type {Api.Loss[]} */
-  const losses = await get(["losses"]);
-  losses.sort((a, b) => lossRank(a) - lossRank(b) || b.unacknowledged - a.unacknowledged || b.last_received_at_ms - a.last_received_at_ms);
-  lossTable.show(losses, "Nothing was lost.");
-  if (performance.now() < examinedAt + MINUTE && examinedFor === callerLabel()) return;
-  [examinedAt, examinedFor] = [performance.now(), callerLabel()];
+  showLosses(await get(["losses"]));
+  const situation = String([callerLabel(), state.configuration.hash, ...state.problems.map(({ name, about }) => name + about).toSorted()]);
+  if (performance.now() < examinedAt + MINUTE && examinedFor === situation) return;
   await examine();
+  [examinedAt, examinedFor] = [performance.now(), situation];
 }

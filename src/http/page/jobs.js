@@ -1,23 +1,29 @@
 // The jobs that several views offer. Those that destroy something ask first.
 
-import { done, warned } from "./action.js";
-import { send } from "./api.js";
+import { done, reason, warned } from "./action.js";
+import { findRow, send } from "./api.js";
 import { closeDetails } from "./details.js";
 import { labelledInput } from "./dom.js";
 import { counted, total } from "./format.js";
 import { ask } from "./question.js";
 
-/** Without a queue, acknowledges the losses of all. @param {string[]} queues */
+/**
+ * The gateway refuses for a queue that has lost more since it gave the mark.
+ * @param {{name: string, mark?: number | null}[]} queues as they were shown
+ */
 export async function acknowledgeLosses(...queues) {
-  const selections = queues.length > 0 ? queues.map(queue => ({ queue })) : [{}];
+  const results = await Promise.allSettled(queues.map(({ name, mark }) => send("POST", ["losses", "ack"], { queue: name, mark: mark ?? 0 })));
   /** @type {Api.Acknowledged[]} */
-  const answers = await Promise.all(selections.map(selection => send("POST", ["losses", "ack"], selection)));
+  const answers = results.flatMap(result => (result.status === "fulfilled" ? result.value : []));
+  const failures = [...new Set(results.flatMap(result => (result.status === "rejected" ? reason(result.reason) : [])))];
+  if (answers.length === 0) throw new Error(failures.join("\n"));
   const [acknowledged, ended] = [total(answers.map(answer => answer.acknowledged)), total(answers.map(answer => answer.warnings_ended))];
-  const sentences = [
+  const outcome = [
     acknowledged > 0 && `Acknowledged the loss of ${counted(acknowledged, "message")}.`,
     ended > 0 && `Ended the warning about ${counted(ended, acknowledged > 0 ? "other dropped message" : "dropped message")}.`,
-  ];
-  return acknowledged + ended > 0 ? done(sentences.filter(Boolean).join(" ")) : warned("No loss was left to acknowledge.");
+  ].filter(Boolean).join(" ");
+  if (failures.length > 0) return warned([outcome, ...failures].join("\n").trim());
+  return outcome ? done(outcome) : warned("No loss was left to acknowledge.");
 }
 
 /** @param {string} kind @param {string} name @param {() => unknown} [afterwards] runs also after a failure */
@@ -46,7 +52,7 @@ export function move(name, message, afterwards) {
 
 /** @param {string} name */
 export function removeSession(name) {
-  ask(`Remove the session ${name} with its subscriptions and messages? This cannot be undone.`, ["Remove"], async () => {
+  ask(`Remove the session ${name} with its subscriptions and messages? That also disconnects its client and acknowledges its losses. This cannot be undone.`, ["Remove"], async () => {
     /** @type {Api.SessionRemoved} */
     const { discarded } = await send("DELETE", ["sessions", name]);
     return done(`Removed the session ${name} with ${counted(discarded, "message")}.`);
@@ -56,14 +62,17 @@ export function removeSession(name) {
 /** @param {Api.Client} client */
 export function kick({ client_identifier: name, peer, connection }) {
   ask(`Disconnect ${name} at ${peer}? A persistent session stays, and the client may reconnect.`, ["Kick"], async () => {
+    // After a restart of the gateway, another client has this number.
+    const same = await findRow(["clients"], { search: name }, (/** @type {Api.Client} */ one) => one.connection === connection && one.peer === peer);
+    if (!same) return warned(`Nothing was done, since the connection from ${peer} has already ended.`);
     await send("DELETE", ["clients", String(connection)], { by: "connection" });
     return done(`Disconnected ${name || peer}.`);
   });
 }
 
-/** @param {string} id */
-export async function acknowledgeSite(id) {
-  await send("POST", ["sites", id, "ack"]);
+/** @param {string} id @param {number} mark the site's lost messages, as they were shown */
+export async function acknowledgeSite(id, mark) {
+  await send("POST", ["sites", id, "ack"], { mark });
   return done(`Acknowledged the losses of ${id}.`);
 }
 

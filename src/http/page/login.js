@@ -28,7 +28,8 @@ export function askForLogin() {
 
 /** @param {Record<string, string>} fields */
 async function logIn({ user, password }) {
-  const credentials = btoa(String.fromCodePoint(...new TextEncoder().encode(`${user}:${password}`)));
+  // A phone's keyboard adds a blank to a completed word, and no user's name has one at its end.
+  const credentials = btoa(String.fromCodePoint(...new TextEncoder().encode(`${user.trim()}:${password}`)));
   const answer = await request(["login"], {}, { method: "POST", headers: { Authorization: `Basic ${credentials}` } }).catch(error => {
     // A login whose answer is lost has no effect.
     throw error instanceof NoAnswer ? new NoAnswer() : error;

@@ -54,7 +54,7 @@ function showState(tone, text) {
 }
 
 /** @param {Api.Status} state */
-function showFrame({ id, site_name: siteName, version, uptime_s: uptime, healthy, lost, drops, problems, incidents, alarms, sites }) {
+function showFrame({ id, site_name: siteName, version, uptime_s: uptime, verdict, problems, incidents, alarms, sites }) {
   byId("views").classList.toggle("central", Boolean(sites));
   const title = siteName ? withoutOverrides(siteName) : id;
   byId("id").textContent = title;
@@ -67,12 +67,7 @@ function showFrame({ id, site_name: siteName, version, uptime_s: uptime, healthy
   byId("summary").textContent = `${siteName ? `${id} · ` : ""}gatewayd ${version} · up ${seconds(uptime)}`;
   byId("alarm-count").hidden = alarms.raised + alarms.silent === 0;
   byId("alarm-count").textContent = counted(alarms.raised + alarms.silent, "alarm");
-  const isAllOwed = drops?.lost === 0 && drops.unacknowledged_to_backfill >= lost.unacknowledged;
-  if (!healthy) showState("bad", "not healthy");
-  else if (lost.unacknowledged > 0 && lost.dropping > 0) showState("bad", "dropping messages");
-  else if (lost.unacknowledged > 0) showState("bad", isAllOwed ? "backfill pending" : "messages lost");
-  else if (problems.length > 0) showState("warn", "needs attention");
-  else showState("good", "healthy");
+  showState(verdict === "healthy" ? "good" : verdict === "needs attention" ? "warn" : "bad", verdict);
   showProblems(problems, incidents, view.id === "health");
 }
 
@@ -103,9 +98,9 @@ function showFailure(error) {
   // The gateway may come back as another version, or with another role for this user.
   forgetCallerAndSchemas();
   forgetKept();
-  const state = needsLogin(error) ? "not logged in" : error instanceof Refusal && error.status === 403 ? "not allowed" : "no answer";
-  if (!needsLogin(error)) return showOutdated(state, reason(error));
-  byId("connection").textContent = state;
+  if (!(error instanceof Refusal)) return showOutdated("no answer", reason(error));
+  if (!needsLogin(error)) return showOutdated(error.status === 403 ? "not allowed" : "refused", reason(error));
+  byId("connection").textContent = "not logged in";
   askForLogin();
 }
 

@@ -12,9 +12,9 @@ import { resolveUnwatched } from "./watching.js";
 /** Problems that are shown until the user asks for all. */
 const PROBLEMS_MAX = 2;
 
-/** The label and the job of each remedy that the gateway may name. @type {Record<string, [string, (name: string) => unknown] | undefined>} */
+/** The label and the job of each remedy that the gateway may name. @type {Record<string, [string, (name: string, mark: number) => unknown] | undefined>} */
 const REMEDIES = {
-  acknowledge_losses: ["Acknowledge", acknowledgeLosses],
+  acknowledge_losses: ["Acknowledge", (name, mark) => acknowledgeLosses({ name, mark })],
   remove_session: ["Remove session", removeSession],
   purge_queue: ["Purge queue", name => purge("queue", name)],
   purge_session: ["Purge session", name => purge("session", name)],
@@ -49,9 +49,9 @@ function problemLine(problem) {
   const toggle = () => openKeys.delete(key) || openKeys.add(key);
   // These sentences hold names that clients chose, in which a backtick is only a backtick.
   const sentence = ["limit", "loss", "queue", "setpoint", "site", "tile", "user"].includes(subject) ? what : prose(what);
-  const buttons = remedies.slice(0, isOpen ? undefined : 1).flatMap(({ action, name }) => {
+  const buttons = remedies.slice(0, isOpen ? undefined : 1).flatMap(({ action, name, mark }) => {
     const remedy = REMEDIES[action];
-    return remedy ? roleButton("operator", remedy[0], name, () => remedy[1](name)) : [];
+    return remedy ? roleButton("operator", remedy[0], name, () => remedy[1](name, mark ?? 0)) : [];
   });
   const heading = button({ class: "link", "aria-expanded": String(isOpen), "data-key": key }, toggle, sentence);
   const cure = isOpen ? element("span", { class: "dim" }, `Since ${localTime(since)}: `, prose(advice)) : null;
@@ -70,7 +70,7 @@ function incidentLine({ uplink, critical, what, spool, advice, remedies, since_m
   const buttons = [];
   if (remedies.some(({ action }) => action === "test_uplink")) buttons.push(roleButton("operator", "Test uplink", uplink, () => testUplink(uplink)));
   // Acknowledging ends the suggestion of a replay, so it is offered only beside that advice.
-  const losses = remedies.filter(({ action }) => action === "acknowledge_losses").map(({ name }) => name);
+  const losses = remedies.filter(({ action }) => action === "acknowledge_losses");
   if (isOpen && losses.length > 0) buttons.push(roleButton("operator", "Acknowledge", uplink, () => acknowledgeLosses(...losses)));
   return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, details, unlessHere(uplinkLink(uplink, "Open")), ...buttons);
 }

@@ -1,7 +1,7 @@
 // The question before an action. It stays open, with what was typed, until the action has succeeded.
 
 import { attempt } from "./action.js";
-import { button, byId, element, fieldsOf, labelledInput, typedById } from "./dom.js";
+import { button, byId, commandButton, element, fieldsOf, labelledInput, typedById } from "./dom.js";
 
 const NOTE_LENGTH_MAX = 200;
 
@@ -38,7 +38,7 @@ export function ask(question, answers, action, ...inputs) {
   };
   byId("question").textContent = question;
   byId("question-inputs").replaceChildren(form);
-  byId("answers").replaceChildren(button({}, closeQuestion, "Cancel"), ...answers.map(answer => button({ class: "bad" }, () => pick(answer), answer)));
+  byId("answers").replaceChildren(button({}, closeQuestion, "Cancel"), ...answers.map(answer => commandButton({ class: "bad" }, () => pick(answer), answer)));
   dialog.showModal();
 }
 

@@ -175,11 +175,14 @@ async function partsOf({ kind, name, peer }) {
   return { client, session, queue, disconnect: disconnects.at(0) };
 }
 
+/** Keeps the digits of a 64-bit header, which a number would round. @param {string} _ @param {unknown} value @param {{source: string}} [context] */
+const withAllDigits = (_, value, context) => (context && Number.isInteger(value) && !Number.isSafeInteger(value) ? context.source : value);
+
 /** @param {Subject} wanted */
 async function peek(wanted) {
   const [answer, queue] = await Promise.all([request(["queues", wanted.name, "messages"], { kind: wanted.kind, limit: PEEKED_MAX }), queueOf(wanted)]);
   /** @type {Api.QueuedMessage[]} */
-  const messages = await answer.json();
+  const messages = JSON.parse(await answer.text(), withAllDigits);
   if (wanted !== subject) return;
   const hidden = Number(answer.headers.get("X-Hidden-Count"));
   const [peeked, all] = [messages.length + hidden, queue ? queue.ready + queue.in_flight : 0];

@@ -138,7 +138,7 @@ async function showSite() {
 
   const { site, report } = details;
   siteDetails.offer(
-    site.lost_unacknowledged > 0 && roleButton("operator", "Acknowledge losses", id, () => acknowledgeSite(id)),
+    site.lost_unacknowledged > 0 && roleButton("operator", "Acknowledge losses", id, () => acknowledgeSite(id, site.lost_messages)),
     roleButton("operator", "Forget", id, () => forgetSite(id)),
   );
   const cautions = [

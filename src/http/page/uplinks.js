@@ -69,6 +69,8 @@ const stateSentence = ({ name, state, reason: why }) =>
 
 /** @param {Api.UplinkStatus} uplink */
 function pauseButton({ name, state }) {
+  // These states would hide a pause until the uplink is enabled again.
+  if (["disabled", "removed"].includes(state)) return null;
   const verb = state === "paused" ? "Resume" : "Pause";
   return roleButton("operator", verb, name, async () => {
     /** @type {Api.UplinkStatus} */
@@ -123,12 +125,12 @@ export async function showUplink(state) {
   const uplink = state.uplinks.find(one => one.name === openedName);
   update(byId("uplink-name"), [dim("uplink "), new Text(openedName)]);
   byId("uplink").classList.toggle("gone", !uplink);
-  update(byId("uplink-actions"), uplink ? [
+  update(byId("uplink-actions"), uplink && uplink.state !== "removed" ? [
     roleButton("operator", "Test", uplink.name, () => testUplink(uplink.name)),
     roleButton("operator", "Send now", uplink.name, () => flush(uplink.name, false)),
     pauseButton(uplink),
     ...(uplink.parked_waiting > 0 ? [roleButton("operator", "Resend parked", uplink.name, () => flush(uplink.name, true))] : []),
-  ] : []);
+  ].flatMap(action => action ?? []) : []);
   if (!uplink) return update(byId("uplink-trouble"), [element("p", {}, "No uplink has this name.")]);
 
   const { name, backfill, missed, completeness } = uplink;

@@ -1,9 +1,10 @@
 // The actions on queues, clients and messages, and the login. See test_console_actions.py.
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
+const amqp = require("../../../.node/node_modules/amqplib");
 const plant = require("./plant.cjs");
-const { api, buttons, cutting, intercepting, runTable, says, until, visit, wish } = require("./page_actions.cjs");
-const { logIn, mqttAddress, open, press, range, see, statusOf, tokenOf, watched } = require("./page_tools.cjs");
+const { api, buttons, cli, cutting, intercepting, refusing, runTable, says, until, visit, wish } = require("./page_actions.cjs");
+const { amqpAddress, logIn, mqttAddress, open, press, range, see, statusOf, tokenOf, watched } = require("./page_tools.cjs");
 
 const [origin] = process.argv.slice(2);
 
@@ -54,6 +55,46 @@ const QUEUES = [
     at: "view=health", reach: page => see(page, "#loss-actions button"), button: "Acknowledge losses", request: "POST losses/ack",
     state: async () => (await api("status")).lost.unacknowledged,
     said: changes(2, 0, "Acknowledged the loss of 2 messages."),
+  },
+  {
+    name: "an acknowledgement covers no loss that the page has not shown",
+    async run({ otto }) {
+      const unacknowledged = async () => Object.fromEntries((await api("losses")).map(loss => [loss.queue, loss.unacknowledged]));
+      const losingMore = steps => intercepting(otto, "POST losses/ack", async route => (await publish("jobs/small"), route.fallback()), steps);
+      await api("losses/ack", "POST");
+      for (const topic of ["jobs/small", "jobs/tiny", "jobs/tiny", "jobs/tiny"]) await publish(topic);
+      await visit(otto, "view=health");
+      await losingMore(async () => {
+        await press(otto, "Acknowledge small");
+        await says(otto, "bad", "the losses of small have changed meanwhile");
+        assert.deepEqual(await unacknowledged(), { small: 2, tiny: 1 });
+        await see(otto, '#losses [data-label="unacknowledged"]', "2");
+        await press(otto, "Acknowledge losses");
+        await says(otto, "warn", /^Acknowledged the loss of 1 message\.\s+the losses of small have changed/);
+        assert.deepEqual(await unacknowledged(), { small: 4, tiny: 0 });
+      });
+      await see(otto, "#problems", "4 lost");
+      await see(otto, "#doctor", "small is dropping");
+      assert.deepEqual([await otto.textContent("#state"), (await api("status")).verdict], ["dropping messages", "dropping messages"]);
+      assert.match(await cli("status"), /DROPPING MESSAGES/);
+      await press(otto, "Acknowledge small");
+      await says(otto, "good", "Acknowledged the loss of 4 messages.");
+      await otto.locator("#doctor tr", { hasText: "small is dropping" }).waitFor({ state: "detached" });
+    },
+  },
+  {
+    name: "a double click does not acknowledge the loss that moves up",
+    async run({ otto }) {
+      await api("losses/ack", "POST");
+      for (const topic of ["jobs/small", "jobs/small", "jobs/tiny"]) await publish(topic);
+      await visit(otto, "view=health");
+      await press(otto, "Acknowledge small");
+      await buttons(otto, "Acknowledge small").waitFor({ state: "detached" });
+      await buttons(otto, "Acknowledge tiny").hover();
+      for (const half of ["down", "up"]) await otto.mouse[half]({ clickCount: 2 });
+      await visit(otto, "view=health");
+      assert.equal((await api("status")).lost.unacknowledged, 1);
+    },
   },
   {
     name: "purge",
@@ -126,6 +167,18 @@ const QUEUES = [
     },
   },
   {
+    name: "a peek shows all digits of a 64-bit header",
+    async run({ otto }) {
+      const connection = await amqp.connect(`amqp://ada:secret@${amqpAddress}`);
+      const channel = await connection.createConfirmChannel();
+      channel.sendToQueue("other", Buffer.from("job"), { headers: { order: { "!": "int64", value: 2n ** 60n + 1n } } });
+      await channel.waitForConfirms().finally(() => connection.close());
+      await visit(otto, pageOf("other"));
+      await press(otto, "Peek other");
+      await see(otto, "#peeked tbody", "order=1152921504606846977");
+    },
+  },
+  {
     name: "Back closes a question",
     async run({ ada }) {
       await visit(ada, pageOf("other"));
@@ -146,6 +199,22 @@ const CLIENTS = [
     at: "view=clients", button: "Kick plc", confirm: "Kick", request: /^DELETE clients\//,
     state: () => names("clients"),
     said: changes(["plc"], [], "Disconnected plc."),
+  },
+  {
+    name: "a kick spares a client that has got the number of the one that was shown",
+    async run({ otto }) {
+      const { socket } = await plant.device(mqttAddress, "plc", "ada", "secret");
+      // A restart would end the login too, so the list is made to look like one from before it.
+      const earlier = (await api("clients")).map(one => ({ ...one, peer: "127.0.0.1:1" }));
+      await intercepting(otto, "GET clients", route => route.fulfill({ json: earlier }), async () => {
+        await visit(otto, "view=clients");
+        await press(otto, "Kick plc");
+      });
+      await press(otto, "Kick");
+      await says(otto, "warn", "has already ended");
+      assert.deepEqual(await names("clients"), ["plc"]);
+      socket.destroy();
+    },
   },
   {
     name: "remove a session",
@@ -210,6 +279,37 @@ const MESSAGES = [
       }
     },
   },
+  {
+    name: "publish with retain beyond the limit",
+    async run({ ada }) {
+      await visit(ada, "view=messages");
+      await ada.fill("#publish [name=topic]", "lamp/large");
+      await ada.check("#publish [name=retain]");
+      for (const [payload, tone, text] of [["on", "good", "and retained"], ["x".repeat(70_000), "warn", "but not retained"]]) {
+        await ada.fill("#publish textarea", payload);
+        await press(ada, "Publish");
+        await says(ada, tone, text);
+        assert.equal((await retained()).includes("lamp/large"), tone === "good");
+      }
+      assert.match(await cli("publish", "--retain", "lamp/large", "x".repeat(70_000)), /but not retained/);
+      await api("losses/ack", "POST");
+    },
+  },
+  {
+    name: "follow another filter while following",
+    async run({ vera }) {
+      await visit(vera, "view=messages");
+      for (const topic of ["lamp/one", "lamp/two"]) {
+        await vera.fill("#filter", topic);
+        await vera.keyboard.press("Enter");
+        await see(vera, "#follow-state", `0 messages seen on ${topic}`);
+        await publish(topic);
+        await see(vera, "#followed tbody", topic);
+      }
+      await press(vera, "Stop");
+      await see(vera, "#follow-button", "Follow");
+    },
+  },
 ];
 
 const SYSTEM = [
@@ -219,6 +319,16 @@ const SYSTEM = [
     at: "view=health", button: "Reload configuration", request: "POST reload",
     state: async () => (await api("config")).toml.includes("connections_max = 777"),
     tone: "warn", said: changes(false, true, /^Reloaded: limits/),
+  },
+  {
+    name: "a reload says that it has ended a connection",
+    async run({ ada }) {
+      (await plant.device(mqttAddress, "retired", "rita", "secret")).socket.on("error", () => {}).resume();
+      await wish("removeUser", "rita");
+      await visit(ada, "view=health");
+      await press(ada, "Reload configuration");
+      await says(ada, "warn", "Ended 1 connection");
+    },
   },
   {
     name: "back up",
@@ -254,6 +364,16 @@ const SYSTEM = [
         await says(ada, "bad", "It is not known whether it has done this.");
       });
     },
+  },
+  {
+    name: "a view that the gateway refuses says so, and is complete as soon as it answers",
+    run: alone("ada", async page => {
+      await refusing(page, "GET doctor", async () => {
+        await visit(page, "view=health");
+        await see(page, "#state", /^refused$/);
+      });
+      await see(page, "#configuration", "[storage]");
+    }),
   },
   {
     name: "no table hides its age at 1280 px",
@@ -318,6 +438,15 @@ const LOGIN = [
         await see(page, "#login-failure", /^The gateway does not answer\.$/);
       });
       await page.keyboard.press("Enter");
+      await see(page, "#caller", "vera");
+    },
+  },
+  {
+    name: "a blank after the user's name",
+    async run({ browser }) {
+      const page = await watched(browser, "desktop");
+      await page.goto(origin);
+      await logIn(page, "vera ", "secret");
       await see(page, "#caller", "vera");
     },
   },

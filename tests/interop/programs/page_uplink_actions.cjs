@@ -4,7 +4,7 @@ const { execFileSync } = require("node:child_process");
 const { once } = require("node:events");
 const http = require("node:http");
 const plant = require("./plant.cjs");
-const { api, cli, cutting, refusing, runTable, says, until, visit, wish } = require("./page_actions.cjs");
+const { api, buttons, cli, cutting, intercepting, refusing, runTable, says, until, visit, wish } = require("./page_actions.cjs");
 const { mqttAddress, press, range, search, see } = require("./page_tools.cjs");
 const { order, publish, rests, seeForwarded, uplink } = require("./page_uplink_tools.cjs");
 const { report } = require("./site_report.cjs");
@@ -120,6 +120,20 @@ const UPLINK_ROWS = [
       for (const name of ["plain", "stored"]) await see(vera, `#losses tr:has-text("uplink.${name}") [data-label="still missing from"]`, /\d\d:\d\d/);
     },
   },
+  {
+    name: "a disabled or removed uplink offers nothing that would fail or stay hidden",
+    run: async ({ otto }) => {
+      for (const [change, labels] of [["disable", ["Test", "Send now"]], ["remove", []]]) {
+        await wish(change, "plain");
+        await visit(otto, "view=uplink&name=plain");
+        await see(otto, "#uplink-trouble", `plain is ${change}d`);
+        assert.deepEqual(await otto.locator("#uplink-actions button").allTextContents(), labels);
+      }
+      await visit(otto, "view=health");
+      await see(otto, "#problems", "plain is removed");
+      assert.equal(await buttons(otto, "Test uplink plain").count(), 0);
+    },
+  },
 ];
 
 const refusedLogin = (user, password = "wrong") => assert.rejects(plant.device(mqttAddress, `${user}-1`, user, password), /refused/);
@@ -200,6 +214,30 @@ const SITE_ROWS = [
     button: "Acknowledge losses york", request: "POST sites/york/ack",
     state: async () => (await site("york")).lost_unacknowledged,
     said: (_, after) => (assert.equal(after, 0), /Acknowledged the losses of york/),
+  },
+  {
+    name: "a site's acknowledgement covers no loss that the page has not shown",
+    run: async ({ otto }) => {
+      const lose = async () => {
+        const lost = sequence + 1;
+        await reportOf("york", { lost_messages: lost, lost_unacknowledged: lost });
+        await until(async () => (await site("york")).lost_messages === lost);
+      };
+      await lose();
+      for (const [at, reach, button] of [[SITE.at, SITE.reach, "Acknowledge losses york"], ["view=health", null, "Acknowledge york"]]) {
+        await visit(otto, at);
+        await reach?.(otto);
+        const before = (await site("york")).lost_unacknowledged;
+        await intercepting(otto, "POST sites/york/ack", async route => (await lose(), route.fallback()), async () => {
+          await press(otto, button);
+          await says(otto, "bad", "the losses of york have changed meanwhile");
+        });
+        assert.equal((await site("york")).lost_unacknowledged, before + 1);
+      }
+      await see(otto, "#problems", `york has dropped ${(await site("york")).lost_unacknowledged} messages`);
+      await press(otto, "Acknowledge york");
+      await says(otto, "good", "Acknowledged the losses of york.");
+    },
   },
   {
     name: "forget a site", ...SITE,
