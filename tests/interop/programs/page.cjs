@@ -72,7 +72,7 @@ async function readings(page, { sensor, from, to }) {
   await search(page, "#latest", "ROOM 496");
   await see(page, "#latest tbody", /^sensors\/room-496✎22.6/);
   await search(page, "#latest", "");
-  await see(page, "#latest tr", /boiler.*burner true.*mode heating/);
+  await see(page, "#latest tr", /boiler.*burner yes.*mode heating/);
   for (const field of ["flow", "back", "burner", "mode"]) await press(page, `Chart sensors/boiler ${field}`);
   await page.fill("#span", "1h30m");
   await page.keyboard.press("Enter");
@@ -96,7 +96,7 @@ async function chart(page) {
   }
   await inspect(page, "readings");
   await canvas.hover();
-  await see(page, "#chart .hover", /burner (true|false)/);
+  await see(page, "#chart .hover", /burner (yes|no)/);
   const length = () => addressed(page).get("to") - addressed(page).get("from");
   const [before, { x, y, width, height }] = [length(), await canvas.boundingBox()];
   await drag(page, x + width * 0.3, x + width * 0.6, y + height / 2);

@@ -107,6 +107,7 @@ async function replacement(page, report) {
   await mailed(/Meat freezer.* is -4.5 °C, above -10 °C/);
   await seeTile(page, NAME, /−4.5 °CAlarm/);
   await press(page, `Mute ${NEW}`);
+  await see(page, "#question", "Mute the temperature limits");
   await page.keyboard.insertText("Technician called");
   await press(page, "1 hour");
   await see(page, ".alarm p", /muted until .* by ada: “Technician called”/);
