@@ -9,6 +9,7 @@
 
 mod listed;
 mod names;
+pub(crate) mod selector;
 pub(crate) mod spelling;
 
 use std::fmt;

@@ -18,7 +18,7 @@ pub(super) struct Draft<'p> {
     pub parts: Vec<usize>,
     /// Where the parts of each payload end.
     pub ends: Vec<usize>,
-    /// The members by their container, position and name.
+    /// The members by their container, position and name, with and without the colon.
     known: Map<(usize, usize, &'p [u8]), usize>,
     /// For each tree the first comma of its payloads, with the white space after it.
     styles: [Option<&'p [u8]>; TREES_MAX],
@@ -41,6 +41,8 @@ pub(super) struct Member<'p> {
     nodes: Vec<usize>,
     /// The members that have directly followed it. Some are repeated.
     followers: Vec<usize>,
+    /// The first member with this name, whatever white space surrounds its colon.
+    namesake: usize,
     last_walk: usize,
 }
 
@@ -170,12 +172,22 @@ impl<'p> Draft<'p> {
     }
 
     fn member(&mut self, container: usize, position: usize, name: &'p [u8]) -> Result<usize, Misfit> {
-        let number = *self.known.entry((container, position, name)).or_insert_with(|| {
-            self.nodes[container].members.push(self.members.len());
-            self.members.push(Member { container: Some(container), position, name, ..Member::default() });
-            self.members.len() - 1
-        });
-        let last_walk = std::mem::replace(&mut self.members[number].last_walk, self.walks);
+        let next = self.members.len();
+        let number = *self.known.entry((container, position, name)).or_insert(next);
+        if number == next {
+            let quoted = &name[..name.iter().rposition(|byte| *byte == b'"').map_or(0, |quote| quote + 1)];
+            let namesake = *self.known.entry((container, position, quoted)).or_insert(next);
+            self.nodes[container].members.push(next);
+            self.members.push(Member {
+                container: Some(container),
+                position,
+                name,
+                namesake,
+                ..Member::default()
+            });
+        }
+        let namesake = self.members[number].namesake;
+        let last_walk = std::mem::replace(&mut self.members[namesake].last_walk, self.walks);
         if last_walk == self.walks { Err(Misfit::Members) } else { Ok(number) }
     }
 

@@ -4,7 +4,7 @@ use super::Fragments;
 use crate::encoding::column::Column;
 use crate::encoding::needed::{Columns, Needed};
 use crate::terms::document::{Payload, WHOLE, unescape};
-use crate::terms::path::{Kind, Path};
+use crate::terms::path::{JsonSpan, Kind, Path};
 use crate::terms::value::Field;
 
 /// A path that leads to more fragments than this is looked up in each payload.
@@ -13,18 +13,32 @@ const SITES_MAX: usize = 128;
 /// Where a path leads in a chunk.
 #[derive(Clone, Debug)]
 pub(crate) struct Located {
-    /// No reading has two of them.
-    sites: Vec<Site>,
-    /// The path depends on values or on the order of members: each payload is put together and looked into.
-    needs_payloads: bool,
+    /// No reading has two of them, unless they are in different elements.
+    pub(super) sites: Vec<Site>,
+    /// For each reading the element that a selector chooses. `None` if there is no choice.
+    pub(super) chosen: Option<Vec<Option<usize>>>,
+    /// The columns do not tell, as when the order of members decides: each payload is put together and looked into.
+    pub(super) needs_payloads: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Site {
-    fragment: usize,
+pub(super) struct Site {
+    pub fragment: usize,
     slot: usize,
     /// `None` if the payloads are stored whole, and looked into one by one.
-    kind: Option<Kind>,
+    pub kind: Option<Kind>,
+    /// Its position in the array that a selector chooses from.
+    pub element: usize,
+}
+
+impl Site {
+    pub const fn of(fragment: usize, found: JsonSpan, element: usize) -> Self {
+        Self { fragment, slot: found.slot, kind: Some(found.kind), element }
+    }
+
+    pub fn of_whole(fragment: usize, skeleton: &[u8]) -> Option<Self> {
+        (skeleton == [WHOLE]).then_some(Self { fragment, slot: 0, kind: None, element: 0 })
+    }
 }
 
 /// The numbers of a field that only some readings have.
@@ -43,43 +57,44 @@ impl Located {
 
 impl Fragments {
     pub fn locate(&self, path: &Path) -> Located {
-        let sites = if path.selects() { Vec::new() } else { self.sites(path) };
+        if path.selects() {
+            let unknown = Located { sites: Vec::new(), chosen: None, needs_payloads: true };
+            return path.selector().and_then(|selector| self.choose(path, &selector)).unwrap_or(unknown);
+        }
+        let mut sites = Vec::new();
+        self.each_candidate(path, &mut |fragment, skeleton, start| {
+            let found = path.find_in(skeleton).filter(|found| found.start >= start);
+            sites.extend(Site::of_whole(fragment, skeleton).or_else(|| Some(Site::of(fragment, found?, 0))));
+        });
         let meets_earlier = |(at, site): (usize, &Site)| {
             sites[..at].iter().any(|earlier| self.rows(earlier.fragment).meets(self.rows(site.fragment)))
         };
-        let needs_payloads =
-            path.selects() || sites.len() > SITES_MAX || sites.iter().enumerate().any(meets_earlier);
-        Located { sites, needs_payloads }
+        let needs_payloads = sites.len() > SITES_MAX || sites.iter().enumerate().any(meets_earlier);
+        Located { sites, chosen: None, needs_payloads }
     }
 
-    /// The fragments in which the path finds a value, if a document has nothing else.
-    fn sites(&self, path: &Path) -> Vec<Site> {
-        let mut sites = Vec::new();
+    /// Calls `each` with the fragments that the path may lead to, each with the skeleton of a document that has nothing
+    /// else, and with its start there. For a path that selects, each array has only one element.
+    pub(super) fn each_candidate(&self, path: &Path, each: &mut dyn FnMut(usize, &[u8], usize)) {
         let mut outline = Vec::new();
         let names = (!self.is_uniform).then(|| path.names());
+        let selects = path.selects();
         let mut id = 0;
         while let Some(fragment) = self.all.get(id) {
-            let skeleton = self.skeletons.at(id);
-            let found = if fragment.container.is_none() {
-                path.find_in(skeleton)
+            if fragment.container.is_none() {
+                each(id, self.skeletons.at(id), 0);
             } else if names.as_ref().is_some_and(|names| match quoted(self.name(id)) {
                 Some(name) => names.may_have_member(name),
-                None => names.may_have_position(fragment.position),
+                None => selects || names.may_have_position(fragment.position),
             }) {
-                let start = self.outline(id, usize::MAX, &mut outline);
-                path.find_in(&outline).filter(|found| found.start >= start)
+                let start = self.outline(id, if selects { 0 } else { usize::MAX }, &mut outline);
+                each(id, &outline, start);
             } else {
                 id = fragment.end;
                 continue;
-            };
-            if skeleton == [WHOLE] {
-                sites.push(Site { fragment: id, slot: 0, kind: None });
-            } else if let Some(found) = found {
-                sites.push(Site { fragment: id, slot: found.slot, kind: Some(found.kind) });
             }
             id += 1;
         }
-        sites
     }
 
     pub(in crate::encoding) fn needed_columns(&self, needed: Needed<'_>) -> Columns {
@@ -90,12 +105,16 @@ impl Fragments {
         };
         let mut columns = Vec::new();
         for path in paths {
-            let Located { sites, needs_payloads } = self.locate(path);
-            if needs_payloads
-                || sites.iter().any(|site| matches!(site.kind, Some(Kind::Object | Kind::Array)))
-            {
+            let sites = match path.selector() {
+                Some(selector) => self.selector_sites(path, &selector).map(|sites| sites.concat()),
+                None => {
+                    Some(self.locate(path)).filter(|found| !found.needs_payloads).map(|found| found.sites)
+                }
+            };
+            let is_container = |site: &Site| matches!(site.kind, Some(Kind::Object | Kind::Array));
+            let Some(sites) = sites.filter(|sites| !sites.iter().any(is_container)) else {
                 return Columns::All;
-            }
+            };
             columns.extend(sites.iter().map(|site| (site.fragment, site.slot)));
         }
         columns.sort_unstable();
@@ -109,8 +128,14 @@ impl Fragments {
             self.payload(at, &mut payload);
             return within(&payload, path).map(Field::into_owned);
         }
-        let (site, position) =
-            located.sites.iter().find_map(|site| Some((site, self.rows(site.fragment).position(at)?)))?;
+        let is_chosen = |site: &&Site| {
+            located
+                .chosen
+                .as_ref()
+                .is_none_or(|chosen| site.kind.is_none() || chosen[at] == Some(site.element))
+        };
+        let mut sites = located.sites.iter().filter(is_chosen);
+        let (site, position) = sites.find_map(|site| Some((site, self.rows(site.fragment).position(at)?)))?;
         let text = || Some(self.column(site)?.texts()?.at(position));
         Some(match site.kind {
             None => within(text()?, path)?,
@@ -123,7 +148,7 @@ impl Fragments {
 
     /// All values of the field as numbers, when every reading has it as one: the quick way for sums.
     pub fn numbers(&self, located: &Located) -> Option<&[f64]> {
-        let [site] = &located.sites[..] else { return None };
+        let ([site], None) = (&located.sites[..], &located.chosen) else { return None };
         self.numbers_at(site).filter(|numbers| numbers.len() == self.readings)
     }
 
@@ -134,7 +159,9 @@ impl Fragments {
             texts.is_some_and(|texts| (0..self.count(site.fragment)).all(|at| texts.at(at) == b"null"))
         };
         let mut sites = located.sites.iter().filter(|site| !is_null(site));
-        let site = sites.next().filter(|_| !located.needs_payloads && sites.next().is_none())?;
+        let site = sites
+            .next()
+            .filter(|_| !located.needs_payloads && located.chosen.is_none() && sites.next().is_none())?;
         let numbers = self.numbers_at(site)?;
         let rows: Vec<usize> = self.rows(site.fragment).iter().collect();
         (rows.len() == numbers.len()).then_some(SparseNumbers { rows, numbers })
@@ -148,7 +175,7 @@ impl Fragments {
         }
     }
 
-    fn column(&self, site: &Site) -> Option<&Column> {
+    pub(super) fn column(&self, site: &Site) -> Option<&Column> {
         self.all[site.fragment].columns.get(site.slot)
     }
 }

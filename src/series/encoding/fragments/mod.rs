@@ -9,6 +9,7 @@ mod draft;
 mod locate;
 mod payloads;
 mod row_set;
+mod select;
 mod split;
 mod stored;
 

@@ -149,6 +149,77 @@ fn each_payload_and_field_is_what_its_own_text_has() {
     }
 }
 
+/// An array of named values, as Kepware sends it, with some elements that are sloppy.
+fn named_values(random: &mut Random, is_steady: bool) -> String {
+    let element = |at: u64| {
+        let value = random.below(50).to_string();
+        if is_steady {
+            return format!(r#"{{"id":"t{}","v":{value}}}"#, if random.below(200) == 0 { 1 } else { at });
+        }
+        let id = pick(random, &[r#""t1""#, r#""t2""#, r#""t\u0031""#, r#""7""#, "7", "7.0", "null", "{}"]);
+        let value = pick(random, &[&*value, &value, &value, "null", r#""on""#, r#"{"x":4}"#, "[5]"]);
+        match random.below(40) {
+            0 => value.to_owned(),
+            1 => format!(r#"{{"id":{id}}}"#),
+            2 => format!(r#"{{"v":{value}, "id" :{id}}}"#),
+            3 => format!(r#"{{"id":"t1","v":{value},"id" :{id}}}"#),
+            4 => format!(r#"[{{"id":{id},"v":{value}}}]"#),
+            _ => format!(r#"{{"id":{id},"v":{value}}}"#),
+        }
+    };
+    let count = if is_steady { 4 } else { 5 };
+    let mut elements: Vec<String> = (0..count).map(element).collect();
+    elements.truncate(if is_steady { 4 } else { usize::try_from(random.below(6)).unwrap() });
+    let array = format!("[{}]", elements.join(", "));
+    match if is_steady { 9 } else { random.below(60) } {
+        0 => array,
+        1 => format!(r#"{{"p":{array},"p" :[]}}"#),
+        2 => format!(r#"{{"a":{{"p":{array}}}}}"#),
+        3 => r#"{"p[id=t1].v":3}"#.to_owned(),
+        4 => "offline".to_owned(),
+        _ => format!(r#"{{"n":1,"p":{array}}}"#),
+    }
+}
+
+#[test]
+fn a_selector_finds_in_the_columns_what_it_finds_in_each_payload() {
+    let paths = [
+        "p[id=t1].v",
+        "p[id=t2].v.x",
+        "p[id=7].v",
+        "p[id=null]",
+        "p[id={}].v",
+        "p[id=t1].v[0]",
+        "a.p[id=t1].v",
+        "payload[id=t1].v",
+        "p[id=t9].v",
+    ];
+    for seed in 0..300 {
+        let mut random = Random::new(seed);
+        let payloads: Vec<String> =
+            (0..=random.below(40)).map(|_| named_values(&mut random, seed % 4 == 0)).collect();
+        let texts: Vec<&[u8]> = payloads.iter().map(String::as_bytes).collect();
+        let bytes = stored(&payloads);
+        for path in paths.map(|text| Path::parse(text).unwrap()) {
+            let needed = Needed::Paths(&[&path]);
+            for fragments in [read(&bytes, texts.len(), needed).unwrap(), Fragments::of(&texts, needed)] {
+                let located = fragments.locate(&path);
+                let numbers = fragments.numbers(&located);
+                for (at, text) in texts.iter().enumerate() {
+                    let expected = within(text, &path);
+                    assert_eq!(fragments.field(at, &located, &path), expected, "{path} in {}", payloads[at]);
+                    assert!(
+                        numbers.is_none_or(|all| expected == Some(Field::Number(all[at]))),
+                        "seed {seed}"
+                    );
+                }
+                let has_odd_name = payloads.iter().any(|payload| payload.contains('='));
+                assert!(!located.needs_payloads || has_odd_name || path.selector().is_none(), "seed {seed}");
+            }
+        }
+    }
+}
+
 #[test]
 fn readings_have_one_shape_if_they_have_one_skeleton() {
     let mut random = Random::new(1);
