@@ -32,6 +32,8 @@ pub(super) use passing::PieceShortcut;
 
 /// Bytes of chunks that one read transaction copies at most, beyond those that hold the next reading.
 const FETCH_BYTES_MAX: usize = 32 << 10;
+/// Or else so many wide chunks, because each fetch also reads the pages on both sides of those that it copies.
+const FETCH_CHUNKS_MAX: usize = 8;
 /// Readings and bytes of a tail that are taken apart at once.
 const TAIL_ROWS_MAX: usize = 256;
 const TAIL_BYTES_MAX: usize = 64 << 10;
@@ -540,7 +542,10 @@ impl<'m> Walk<'m> {
             Order::Offset => self.fetch_by_offset(view, from.0.cast_unsigned())?,
         }
         self.layout = Some(layout);
-        self.fetch_bytes = (self.fetch_bytes * 2 + chunk::BYTES_MAX).min(FETCH_BYTES_MAX);
+        let widest =
+            self.fetched.iter().map(|fetched| fetched.bytes.len()).fold(chunk::BYTES_MAX, usize::max);
+        let bytes_max = (FETCH_CHUNKS_MAX * widest).clamp(FETCH_BYTES_MAX, 8 * FETCH_BYTES_MAX);
+        self.fetch_bytes = (self.fetch_bytes * 2 + widest).min(bytes_max);
         Ok(())
     }
 
