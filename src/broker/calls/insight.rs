@@ -69,6 +69,11 @@ impl Broker {
         self.insight.taps.poll_seen()
     }
 
+    /// The messages that a tap has missed since the last call.
+    pub fn take_missed(&mut self, tap: u32) -> usize {
+        self.insight.taps.take_missed(tap)
+    }
+
     /// True when a session subscribes to the gateway's own figures under `$SYS`.
     #[must_use]
     pub const fn has_system_subscriptions(&self) -> bool {

@@ -1,5 +1,5 @@
 //! Taps: copies of messages as they are published, for observers. A tap is no queue, and no acknowledgement
-//! waits for it. Messages that are not fetched in time are left out.
+//! waits for it. Messages that are not fetched in time are left out, and counted.
 //!
 //! As a rule no tap is open, and a message costs one check.
 
@@ -30,13 +30,15 @@ pub(crate) struct Taps {
     next: u32,
     seen: VecDeque<Seen>,
     bytes: usize,
+    /// For each tap the messages that were left out since the last [`Taps::take_missed`].
+    missed: BTreeMap<u32, usize>,
 }
 
 impl Taps {
     pub fn new(seed: u64) -> Self {
         let index = TopicIndex::new(seed);
         let filters = BTreeMap::new();
-        Self { index, filters, next: 1, seen: VecDeque::new(), bytes: 0 }
+        Self { index, filters, next: 1, seen: VecDeque::new(), bytes: 0, missed: BTreeMap::new() }
     }
 
     #[cold]
@@ -47,6 +49,7 @@ impl Taps {
         by.dedup();
         let bytes = message.charge();
         if by.is_empty() || self.seen.len() >= SEEN_MAX || self.bytes + bytes > SEEN_BYTES_MAX {
+            by.into_iter().for_each(|tap| *self.missed.entry(tap).or_default() += 1);
             return;
         }
         self.bytes += bytes;
@@ -67,6 +70,7 @@ impl Taps {
         if let Some(filter) = self.filters.remove(&tap) {
             self.index.remove(mqtt_levels(&filter), tap);
         }
+        self.missed.remove(&tap);
         if self.filters.is_empty() {
             self.seen.clear();
             self.bytes = 0;
@@ -78,6 +82,10 @@ impl Taps {
         let seen = self.seen.pop_front()?;
         self.bytes = self.bytes.saturating_sub(seen.message.charge());
         Some(seen)
+    }
+
+    pub fn take_missed(&mut self, tap: u32) -> usize {
+        self.missed.remove(&tap).unwrap_or(0)
     }
 
     /// Offers the taps a message that was published to the exchange that all protocols share.

@@ -41,9 +41,11 @@ struct Written<'a> {
     qos: u8,
     #[serde(default)]
     retain: Value,
-    /// Only from `tail`, as `encoding` is.
+    /// Only from `tail`, as `encoding` and `_missed` are.
     received_at_ms: Option<u64>,
     encoding: Option<String>,
+    #[serde(rename = "_missed")]
+    missed: Option<u64>,
     /// Only from `mosquitto_sub`, as `payloadlen` is.
     tst: Option<Value>,
     payloadlen: Option<usize>,
@@ -115,6 +117,11 @@ fn parse(line: &[u8]) -> Result<Recorded, String> {
         let what = text.rsplit_once(" at line ").map_or(&*text, |(what, _)| what);
         format!("{what} at column {}; {FORM}", error.column())
     })?;
+    if let Some(missed) = written.missed {
+        return Err(format!(
+            "tail has missed {missed} messages here; record again, or delete \"_missed\" to do without them"
+        ));
+    }
     TopicName::parse(&written.topic).map_err(|error| format!("topic: {error}"))?;
     let retain = match &written.retain {
         Value::Null => false,
@@ -194,5 +201,11 @@ mod tests {
             let message = parse(format!(r#"{{"topic":"a",{members}}}"#).as_bytes()).unwrap();
             assert_eq!((message.at, &message.body[..]), (Wall(AT), body), "{members}");
         }
+    }
+
+    #[test]
+    fn a_recording_with_a_gap_is_refused() {
+        let refusal = parse(br#"{"_missed":7,"topic":"a","tst":1799143200,"payload":1}"#).unwrap_err();
+        assert!(refusal.starts_with("tail has missed 7 messages"), "{refusal}");
     }
 }

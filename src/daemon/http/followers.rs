@@ -41,6 +41,7 @@ impl Followers {
         }
         let mut gateway = core.gateway_mut();
         followers.retain(|follower, (pieces, _)| {
+            pieces.count_missed(gateway.take_missed(*follower));
             if pieces.is_gone() {
                 gateway.unfollow(*follower);
             }

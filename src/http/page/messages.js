@@ -33,7 +33,7 @@ export function showFollowed() {
   if (startsNext) attempt(follow);
   byId("follow-button").textContent = followsInput() ? "Stop" : "Follow";
   const messages = followed.map(line => JSON.parse(line)).toReversed();
-  followTable.show(messages, following ? "Waiting for messages." : "Following takes no message away from subscribers. It leaves out those that come faster than the browser reads.");
+  followTable.show(messages, following ? "Waiting for messages." : "Following takes no message away from subscribers.");
 }
 
 /** @param {string} topic @param {AbortSignal} signal */
@@ -42,14 +42,14 @@ async function readFollowed(topic, signal) {
   let reader = await open();
   followed = [];
   for (let [rest, total] = ["", 0]; ; ) {
-    byId("follow-state").textContent = `${counted(total, "message")} seen on ${topic}`;
+    byId("follow-state").textContent = `${counted(total, "message")} on ${topic}`;
     const since = performance.now();
     const piece = await reader?.read().catch(() => null);
     if (signal.aborted) return;
     if (piece && !piece.done) {
       const lines = (rest + piece.value).split("\n");
       rest = lines.pop() ?? "";
-      total += lines.length;
+      total += lines.reduce((sum, line) => sum + 1 + (JSON.parse(line)._missed ?? 0), 0);
       followed = [...followed, ...lines].slice(-FOLLOWED_MAX);
     } else if (performance.now() - since >= IDLE_MS) {
       [reader, rest] = [await open(), ""];

@@ -302,7 +302,7 @@ const MESSAGES = [
       for (const topic of ["lamp/one", "lamp/two"]) {
         await vera.fill("#filter", topic);
         await vera.keyboard.press("Enter");
-        await see(vera, "#follow-state", `0 messages seen on ${topic}`);
+        await see(vera, "#follow-state", `0 messages on ${topic}`);
         await publish(topic);
         await see(vera, "#followed tbody", topic);
       }

@@ -136,3 +136,26 @@ fn few_large_messages_wait_for_a_follower_that_does_not_read() {
     }
     assert!((2..MESSAGES / 2).contains(&pictures), "{pictures} have waited, with those in the sockets");
 }
+
+#[test]
+fn a_follower_learns_how_many_messages_of_a_burst_it_has_missed() {
+    const MESSAGES: u64 = 6000;
+    let daemon = Daemon::started("http-burst-tail", "");
+    let targets = ["/api/v1/tail?topic=sensors/a", "/api/v1/collections/readings/tail"];
+    let tails = targets.map(|target| Request::get(target).open(daemon.http()));
+    let mut client = Client::new(&daemon);
+    for number in 0..MESSAGES {
+        client.send("sensors/a", format!(r#"{{"n":{number},"text":"{}"}}"#, "x".repeat(3000)), 1, false);
+    }
+    for mut tail in tails {
+        let (mut seen, mut missed) = (0, 0);
+        while seen + missed < MESSAGES {
+            for line in String::from_utf8(tail.next_chunk().unwrap()).unwrap().lines() {
+                seen += 1;
+                missed +=
+                    serde_json::from_str::<serde_json::Value>(line).unwrap()["_missed"].as_u64().unwrap_or(0);
+            }
+        }
+        assert!(seen + missed == MESSAGES && missed > 0, "{seen} seen, {missed} missed");
+    }
+}

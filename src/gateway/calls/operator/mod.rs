@@ -137,6 +137,11 @@ impl Gateway {
     pub fn poll_followed(&mut self) -> Option<Seen> {
         self.broker.poll_seen()
     }
+
+    /// The messages that a follower has missed since the last call, because too many came at once.
+    pub fn take_missed(&mut self, follower: u32) -> usize {
+        self.broker.take_missed(follower)
+    }
 }
 
 impl Listing<(Cleared, Ticket)> {
