@@ -1,16 +1,17 @@
-"""A site of air sensors, meters and pumps in one collection, with its readings as MQTT packets or line protocol."""
+"""A site of air sensors, meters, pumps and PLCs in one collection, with its readings as MQTT packets or line protocol."""
 
+import json
 import random
 import socket
 import sys
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import islice
+from itertools import count, islice
 from operator import add
 
 from servers import PATIENCE_S
+from varying_devices import MINUTE_MS, Fields, plc_changes, varint
 
-MINUTE_MS = 60_000
 HOUR_MS = 60 * MINUTE_MS
 DAY_MS = 24 * HOUR_MS
 INTERVAL_MS = 250_000
@@ -44,14 +45,15 @@ def topic_of(device: int) -> str:
 
 @dataclass
 class Site:
-    """`devices` is a multiple of ten. Each reports once in a round."""
+    """`devices` is a multiple of ten. Each reports once in a round, and so does each PLC, with the tags that have changed."""
 
     devices: int
     first_ms: int
     end_ms: int
+    plcs: int = 0
 
     def readings(self) -> int:
-        return (self.end_ms - self.first_ms) // INTERVAL_MS * self.devices
+        return (self.end_ms - self.first_ms) // INTERVAL_MS * (self.devices + self.plcs)
 
     def rounds(self, field_format: str) -> Iterator[tuple[list[bytes], list[int]]]:
         """The fields and the times of all devices. Fields are drawn from pools, because formatting each would cost more than storing it."""
@@ -79,11 +81,17 @@ class Site:
             starts_ms = dice.choices([start_ms + jitter for jitter in JITTER_MS], k=self.devices)
             yield fields, list(map(add, starts_ms, slots_ms))
 
+    def plc_rounds(self) -> Iterator[list[tuple[str, Fields, int]]]:
+        """The topic, the fields and the time of each PLC."""
+        plcs = [plc_changes(random.Random(plc), count()) for plc in range(self.plcs)]
+        for start_ms in count(self.first_ms, INTERVAL_MS):
+            yield [(f"sensors/plc/p{plc}", next(changes), start_ms + plc * SLOT_MS + 1) for plc, changes in enumerate(plcs)]
+
     def lines(self) -> Iterator[bytes]:
         """Each round as line protocol, with times in milliseconds."""
         formats = [f"readings,topic={topic_of(device)} %b %d\n".encode() for device in range(self.devices)]
-        for fields, times in self.rounds("%s=%s"):
-            yield b"".join(map(bytes.__mod__, formats, zip(fields, times, strict=True)))
+        for (fields, times), plcs in zip(self.rounds("%s=%s"), self.plc_rounds(), strict=False):
+            yield b"".join([*map(bytes.__mod__, formats, zip(fields, times, strict=True)), *(plc_line(*plc) for plc in plcs)])
 
     def requests(self, _server: str, /) -> Iterator[bytes]:
         rounds = self.lines()
@@ -93,9 +101,12 @@ class Site:
     def packets(self) -> Iterator[list[bytes]]:
         """Each round as JSON."""
         formats: list[bytes] = []
-        for fields, times in self.rounds('"%s":%s'):
+        for (fields, times), plcs in zip(self.rounds('"%s":%s'), self.plc_rounds(), strict=False):
             formats = formats or list(map(packet_format, range(self.devices), fields, times))
-            yield list(map(bytes.__mod__, formats, zip(fields, times, strict=True)))
+            yield [
+                *map(bytes.__mod__, formats, zip(fields, times, strict=True)),
+                *(plc_packet(self.devices + number, *plc) for number, plc in enumerate(plcs)),
+            ]
 
     def publish(self, port: int) -> None:
         publish(port, self.packets())
@@ -121,3 +132,14 @@ def packet_format(device: int, fields: bytes, time_ms: int) -> bytes:
     header = len(topic).to_bytes(2, "big") + topic + (device % IN_FLIGHT + 1).to_bytes(2, "big")
     length = len(header) + len(payload % (fields, time_ms))
     return (bytes([0x32, length]) + header).replace(b"%", b"%%") + payload
+
+
+def plc_line(topic: str, fields: Fields, time_ms: int) -> bytes:
+    values = ",".join(f"{name}={value}" for name, value in fields.items())
+    return f"readings,topic={topic} {values} {time_ms}\n".encode()
+
+
+def plc_packet(device: int, topic: str, fields: Fields, time_ms: int) -> bytes:
+    header = len(topic).to_bytes(2, "big") + topic.encode() + (device % IN_FLIGHT + 1).to_bytes(2, "big")
+    body = header + json.dumps(fields | {"ts": time_ms}, separators=(",", ":")).encode()
+    return b"\x32" + varint(len(body)) + body

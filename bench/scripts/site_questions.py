@@ -82,7 +82,7 @@ def numbers(row: dict[str, Any]) -> Iterator[float]:
     for name, value in row.items():
         if isinstance(value, dict):
             yield from numbers(value)
-        elif isinstance(value, int | float) and name not in ("time", "ts", "last(ts)") and not name.startswith("_"):
+        elif isinstance(value, int | float) and name not in ("time", "ts", "last(ts)", "last_ts") and not name.startswith("_"):
             yield value
 
 
@@ -205,7 +205,8 @@ def questions(site: Site) -> dict[str, list[Query]]:
             month,
             "SELECT last(*) FROM readings GROUP BY topic",
             f'last_over_time({{__name__=~"readings_.+"}}{back})',
-            own_target=native(agg="last", by="topic"),
+            # A bare `last` takes at most 64 fields.
+            own_target="" if site.plcs else native(agg="last", by="topic"),
         ),
         "last-kw": Query(month, "SELECT last(kw) FROM readings GROUP BY topic", f"last_over_time(readings_kw{back})"),
         "last-absent": Query(month, 'SELECT last("value"::string) FROM readings GROUP BY topic', f"last_over_time(readings_value{back})"),
@@ -232,6 +233,8 @@ def questions(site: Site) -> dict[str, list[Query]]:
             month, f"SELECT temp, topic {where} AND temp > 40", "max_over_time(readings_temp[1h]) > 40", HOUR_MS, compares_times=False
         ),
     }
+    if site.plcs:
+        single["mean-plc-tag"] = site_curve(month, "mean", "tag007", HOUR_MS)
     fields = "temp", "hum", "volt", "rssi", "kw", "flow"
     return {name: [query] for name, query in single.items()} | {
         "panels": panels(week),

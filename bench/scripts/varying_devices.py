@@ -13,13 +13,12 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from mixed_site import MINUTE_MS
-
 Fields = dict[str, Any]
 # The documents of one device, given its dice and the time of each reading.
 Documents = Callable[[random.Random, Iterator[int]], Iterator[Fields]]
 TAGS = [f"tag{number:03}" for number in range(200)]
 SAMPLE_MS = 1000
+MINUTE_MS = 60_000
 
 
 def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -55,6 +54,10 @@ def walks(names: list[str], share: float, dice: random.Random, times: Iterator[i
             hundredths[name] += dice.choice((-1, 1)) * dice.randint(1, 10)
         yield {name: hundredths[name] / 100 for name in changed}
         changed = [name for name in names if dice.random() < share] or [dice.choice(names)]
+
+
+def plc_changes(dice: random.Random, times: Iterator[int]) -> Iterator[Fields]:
+    return walks(TAGS, 0.05, dice, times)
 
 
 def with_nulls(dice: random.Random, times: Iterator[int]) -> Iterator[Fields]:
@@ -176,15 +179,14 @@ def real_uplinks(file: Path, _dice: random.Random, _times: Iterator[int]) -> Ite
 
 
 def shapes(house: Path | None = None, uplinks: Path | None = None) -> dict[str, Shape]:
-    plc = partial(walks, TAGS, 0.05)
     sensor = ["temp", "hum", "co2", "voc", "lux", "noise", "volt", "rssi"]
     return {
-        "plc": Shape(plc, "tag007"),
+        "plc": Shape(plc_changes, "tag007"),
         "sensor": Shape(partial(walks, sensor, 0.3), "temp"),
         "house": Shape(partial(real_house, house) if house else generated_house, "T1", interval_ms=10 * MINUTE_MS),
         "nulls": Shape(with_nulls, "tag007"),
         "lorawan": Shape(partial(real_uplinks, uplinks) if uplinks else generated_uplinks, "fCnt", interval_ms=MINUTE_MS),
-        "sparkplug": Shape(plc, "tag007", is_sparkplug=True),
+        "sparkplug": Shape(plc_changes, "tag007", is_sparkplug=True),
         "zigbee": Shape(zigbee_plug, "linkquality"),
         "shuffled": Shape(shuffled, "tag007"),
         "named-values": Shape(named_values, "tag007", "values[name=tag007].value", points=named_points),
