@@ -7,12 +7,14 @@ import argparse
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 import tomllib
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
@@ -34,13 +36,14 @@ class CannotRun(Exception):
 class Verdict(StrEnum):
     PASSED = "passed"
     RETRIED = "passed on a retry"
+    RESTORED = "passed with the restoring lines"
     LISTED = "listed"
     DIFFERENT = "DIFFERENT"
     BROKEN = "FAILED WITH BOTH PROGRAMS"
     STALE = "STALE ENTRY"
 
 
-ACCEPTED = {Verdict.PASSED, Verdict.RETRIED, Verdict.LISTED}
+ACCEPTED = {Verdict.PASSED, Verdict.RETRIED, Verdict.RESTORED, Verdict.LISTED}
 
 
 @dataclass
@@ -188,6 +191,26 @@ class PythonSuite(Suite):
         return results
 
 
+def with_restoring_lines(tree: Path, program: str) -> str:
+    """Returns a script that runs the program, after it has given a test's configuration the release's defaults."""
+    restore = [sys.executable, "-IS", str(ROOT / "tests/previous/restore.py"), str(tree / "target/tmp")]
+    script = tree / "target/restored/gatewayd"
+    script.parent.mkdir(parents=True, exist_ok=True)
+    script.write_text(f'#!/bin/sh\n{shlex.join(restore)} "$@"\nexec {shlex.quote(program)} "$@"\n')
+    script.chmod(0o755)
+    return str(script)
+
+
+def judge_restored(suite: Suite, restored: str, test: str, entry: Difference | None) -> Verdict | None:
+    """Repeats a failed test with the restoring lines. Returns None if that does not explain the failure."""
+    if suite.name == "crash":
+        return None
+    log = suite.log(f"restored.{test}")
+    if suite.run(restored, log, test, exact=True).get(test):
+        return Verdict.STALE if entry else Verdict.RESTORED
+    return Verdict.LISTED if entry and entry.output in log.read_text(errors="replace") else None
+
+
 def judge_failure(suite: Suite, program: str, test: str, entry: Difference | None) -> Verdict:
     """Repeats a failed test alone, since it may have failed for lack of time."""
     log = suite.log(test)
@@ -210,10 +233,15 @@ def compare(suite: Suite, program: str, pattern: str, differences: list[Differen
     if not results and not pattern:
         raise CannotRun(f"{suite.name} ran no test: see {suite.log('all')}")
     entries = {entry.test: entry for entry in differences if entry.suite == suite.name}
+    restored = with_restoring_lines(suite.tree, program)
+    failed = [test for test, has_passed in results.items() if not has_passed]
+    with ThreadPoolExecutor(suite.threads) as pool:
+        judged = pool.map(lambda test: judge_restored(suite, restored, test, entries.get(test)), failed)
+        explained = dict(zip(failed, judged, strict=True))
     verdicts: Counter[Verdict] = Counter()
     for test in sorted(results.keys() | {name for name in entries if pattern in name}):
         if results.get(test) is False:
-            verdict = judge_failure(suite, program, test, entries.get(test))
+            verdict = explained[test] or judge_failure(suite, program, test, entries.get(test))
         else:
             verdict = Verdict.STALE if test in entries else Verdict.PASSED
         verdicts[verdict] += 1

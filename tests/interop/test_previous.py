@@ -25,12 +25,16 @@ RELEASE = {
         #[test] #[ignore] fn long() {}
     """,
     "tests/interop/pytest.ini": "[pytest]\naddopts = --disable-plugin-autoload -p xdist\n",
-    "tests/interop/test_a.py": """import os, subprocess, pytest
+    "tests/interop/test_a.py": """import os, pathlib, subprocess, tempfile, pytest
 assert "UNLOADABLE" not in os.environ
 @pytest.mark.parametrize("case", ["a.b - c"])
 def test_answer(case, subtests):
     if "SKIPPED" in os.environ: pytest.skip()
-    output = subprocess.getoutput(os.environ["GATEWAYD_PROGRAM"])
+    scratch = pathlib.Path(os.environ["CARGO_TARGET_DIR"], os.environ.get("SCRATCH", "tmp"))
+    scratch.mkdir(parents=True, exist_ok=True)
+    config = pathlib.Path(tempfile.mkdtemp(dir=scratch), "gateway.toml")
+    config.write_text(os.environ.get("CONFIG", ""))
+    output = subprocess.getoutput(f"{os.environ['GATEWAYD_PROGRAM']} --config {config}")
     with subtests.test():
         assert output == "old", "got " + output
     with subtests.test():
@@ -38,13 +42,14 @@ def test_answer(case, subtests):
 """,
     "tests/previous/commit": "HEAD\n",
 }
+TOOLS = ["scripts/previous.py", "tests/previous/restore.py", "tests/previous/restoring.toml"]
 TESTS = {"crash": "answer", "interop": "test_a.py::test_answer[a.b - c]"}
 
 
 @pytest.fixture(scope="module")
 def previous(tmp_path_factory):
     folder = tmp_path_factory.mktemp("previous")
-    for name, text in (RELEASE | {"scripts/previous.py": (ROOT / "scripts/previous.py").read_text()}).items():
+    for name, text in (RELEASE | {name: (ROOT / name).read_text() for name in TOOLS}).items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
     commit = "git -c user.name=test -c user.email=test@example.org commit --allow-empty -qm release"
@@ -99,9 +104,17 @@ def test_an_entry_is_stale_if_its_test_passes_or_never_runs(previous):
 
 
 def test_a_failure_is_retried_and_compared_with_the_release(previous, tmp_path):
-    assert "passed on a retry" in previous(0, f"mkdir {tmp_path}/once 2>/dev/null || printf old", "--suite interop")
+    assert "passed on a retry" in previous(0, f"printf x >>{tmp_path}/runs; grep -q xxx {tmp_path}/runs && printf old", "--suite interop")
     assert "DIFFERENT: answer" in previous(1, f"mkdir {tmp_path}/lost || printf old", "--suite crash")
     assert "BOTH PROGRAMS: answer" in previous(1, "printf new", RELEASED="broken")
+
+
+def test_a_failure_is_repeated_with_the_restoring_lines_that_its_configuration_lacks(previous):
+    needs_line = 'grep -qs viewer "$(dirname "$2")"/gateway.d/* && printf old || printf new'
+    assert "1 passed with the restoring lines" in previous(0, needs_line, "--suite interop")
+    assert "STALE ENTRY" in previous(1, needs_line, "--suite interop", entry("interop", TESTS["interop"]))
+    assert "DIFFERENT" in previous(1, needs_line, "--suite interop", CONFIG="auth.default_role = 'none'")
+    assert "DIFFERENT" in previous(1, needs_line, "--suite interop", SCRATCH="elsewhere")
 
 
 def test_a_run_that_proves_nothing_fails(previous):

@@ -1,5 +1,6 @@
 """The previous release refuses this version's state and leaves it untouched. A site goes back with its backup, by the changelog's
-section "Rolling back to VERSION". An upgrade must wake nobody at a sound site."""
+section "Rolling back to VERSION". An upgrade must wake nobody at a sound site, and the files that its commands
+wrote must load."""
 
 import itertools
 import json
@@ -9,6 +10,7 @@ import re
 import shlex
 import subprocess
 import time
+import tomllib
 from os import EX_CONFIG
 from pathlib import Path
 
@@ -19,6 +21,7 @@ from helpers.gateway import HOST, PROGRAM, PROGRAMS, ROOT, run, until, unused_po
 from helpers.state import checksums, copy_state, folder_format
 from pika import PlainCredentials
 from test_alarms import webhook
+from test_changed_defaults import RESTORE
 from test_mixed_versions import TRANSFER_PASSWORD, previous_program, publish  # noqa: F401
 from test_setup_commands import set_up
 
@@ -253,3 +256,83 @@ def test_a_sound_site_hears_nothing_of_its_upgrade(gateway, previous_program, da
         until_all_hear(services, {"cellar": changes})
         assert [service.heard() for service in services.values()] == [{"cellar": changes}] * 2
     assert ask(gateway, "status")["problems"] == ask(gateway, "alarm ls") == []
+
+
+def set_up_everything(gateway):
+    server, secret = f"{HOST}:1", "--no-test --password-stdin"
+    set_up(gateway)
+    for line in [
+        "device add boiler",
+        "device add radio --topic tele --bridge",
+        "cert device pump",
+        "topic store zigbee2mqtt/+",
+        "worker add billing",
+        "worker add archive --no-keep-transient",
+        "user add meter --password-stdin",
+        "user add carl --role operator --password-stdin",
+        f"uplink add cloud amqps://north@{server} {secret}",
+        f"uplink add other amqps://north@{server} --protocol amqp10 {secret}",
+        f"uplink add central mqtts://north@{server} --metered --report 1h {secret}",
+        f"uplink add old mqtts://north@{server} --protocol mqtt311 {secret}",
+        f"notify add ntfy --server https://{server} --audience none {secret}",
+        f"notify add pagerduty --server https://{server} --escalate-after 15m {secret}",
+        f"notify add telegram --server https://{server} --chat 1 {secret}",
+        f"notify add mail --server smtp://{server} --user gateway@example.org --to anna@example.org {secret}",
+    ]:
+        gateway.verb(line, input="123456:ABC-DEF" if "telegram" in line else "a-password")
+    gateway.verb(f"notify add pushover --server https://{server} {secret}", input="token\nuser\n")
+    for service in ["slack", "teams", "discord", "heartbeat"]:
+        gateway.verb(f"notify add {service} {secret}", input=f"https://{server}/secret")
+    gateway.start().verb("""publish sensors/boiler '{"temp":4}'""")
+    gateway.verb("point set --topic sensors/boiler --field temp --name Boiler --high 8")
+    gateway.stop()
+
+
+def import_mosquitto(gateway):
+    gateway.users("ann").rules(ann="topic readwrite #", **{"bridge.cloud": "topic write commands/#"})
+    files = "".join(f"{key} {gateway.tables['auth'].pop(key)}\n" for key in ["password_file", "acl_file"])
+    gateway.write()
+    bridge = f"connection cloud\naddress {HOST}:1\ntopic sensors/# out 1\ntopic state/# out 0\ntopic commands/# in 1\n"
+    (gateway.folder / "mosquitto.conf").write_text(f"{files}persistence true\nmax_queued_messages 5000\n{bridge}")
+    gateway.verb("import mosquitto --source mosquitto.conf --output gateway.d/10-mosquitto.toml")
+
+
+def import_rabbitmq(gateway):
+    def queue(name, **arguments):
+        return {"name": name, "vhost": "/", "durable": True, "auto_delete": False, "arguments": arguments}
+
+    definitions = {
+        "users": [{"name": "ann", "password": "ann", "tags": ["administrator"]}],
+        "vhosts": [{"name": "/"}],
+        "permissions": [{"user": "ann", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
+        "queues": [queue("billing"), queue("short", **{"x-max-length": 10}), queue("safe", **{"x-queue-type": "quorum"})],
+        "bindings": [
+            {"source": "amq.topic", "vhost": "/", "destination": "billing", "destination_type": "queue", "routing_key": "sensors.#"}
+        ],
+    }
+    (gateway.folder / "definitions.json").write_text(json.dumps(definitions))
+    gateway.verb("import rabbitmq definitions.json --output gateway.d/10-rabbitmq.toml")
+
+
+@pytest.mark.parametrize("write_files", [set_up_everything, import_mosquitto, import_rabbitmq])
+def test_the_files_of_the_previous_release_load_and_the_lines_restore_every_setting(gateway, previous_program, write_files):  # noqa: F811
+    def warnings():
+        return {line for line in gateway.verb("check-config").splitlines() if not line.startswith("ok")}
+
+    def settings():
+        return dict(RESTORE["flatten"](tomllib.loads(run(*gateway.command("check-config --show-effective")))))
+
+    (gateway.folder / "gateway.d").mkdir()
+    use(gateway, previous_program).write()
+    write_files(gateway)
+    old_warnings, old_settings = warnings(), settings()
+
+    use(gateway, PROGRAM)
+    assert warnings() - old_warnings == set()
+    gateway.start().stop()
+    RESTORE["restore"](gateway.folder / "gateway.toml")
+    assert warnings() - old_warnings == set()
+    new_settings = settings()
+    changes = {(key[-1], value, new_settings.get(key)) for key, value in old_settings.items() if new_settings.get(key) != value}
+    # These are other words for the same behaviour, except in a quorum queue, which the changelog mentions.
+    assert changes <= {("keep_transient", "", False), ("loopback_admin", "warn", "allow")}
