@@ -1,6 +1,7 @@
 //! Report by exception: a reading passes when it differs enough from the last one that was sent. Comparing
 //! with that one, and not with the previous reading, lets a slow drift through.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gatewayd_base::freshness::Freshness;
@@ -10,12 +11,15 @@ use gatewayd_config::rules::{Rule, RuleKind};
 use gatewayd_series::condition::{Arithmetic, Expression};
 use gatewayd_series::{FieldRef, Item, Path, Value};
 
+use crate::Rules;
 use crate::alarm::Doubt;
 use crate::memo::{put_signed, read_signed};
 use crate::newest::Newest;
 use crate::plan::{Plan, millis, text_of};
+use crate::rule::Machine;
 use crate::step::{Delivery, Step};
 use crate::table::{Row, Table};
+use crate::uncomputed::{commanding_rule, device_of};
 
 /// From here on a double does not hold every integer, so digits in quotes are a code.
 const EXACT_MAX: f64 = (1u64 << 53) as f64;
@@ -136,11 +140,13 @@ pub(crate) struct Deadband {
     bands: Vec<(Watched, f64)>,
     /// The samples of the present reading. The buffer is kept, so that a quiet reading allocates nothing.
     samples: Vec<Sample>,
+    /// The devices that have not got its last command, such as `supply/3`. Their next reading passes.
+    unserved: BTreeSet<String>,
 }
 
 impl Deadband {
     pub const fn new(table: Table<Sent>) -> Self {
-        Self { table, bands: Vec::new(), samples: Vec::new() }
+        Self { table, bands: Vec::new(), samples: Vec::new(), unserved: BTreeSet::new() }
     }
 
     pub fn configure(&mut self, plan: &Plan) {
@@ -178,7 +184,9 @@ impl Deadband {
             }
             return;
         }
-        if let Some(sent) = sent {
+        let is_owed = !self.unserved.is_empty()
+            && device_of(step.plan, item.origin).is_some_and(|device| self.unserved.remove(&device));
+        if let Some(sent) = sent.filter(|_| !is_owed) {
             let mut pairs = self.samples.iter().zip(&sent.samples).zip(&self.bands);
             let has_moved = pairs.any(|((sample, sent), (_, band))| sample.has_moved(*sent, *band));
             if !has_moved && !is_stale(sent, step.plan, step.moment.listened_ms) {
@@ -252,6 +260,16 @@ impl Deadband {
 pub(crate) fn deadband_expire(config: &Config, name: &str, rule: &Rule) -> Option<Duration> {
     let user = (rule.kind() == RuleKind::Deadband).then(|| format!("rule.{name}"))?;
     config.setpoints.values().filter(|one| one.users.contains(&user)).map(|one| one.expire).min()
+}
+
+/// Tells the rule behind `sender` that its command has not reached a device.
+pub fn note_unsent_command(rules: &mut Rules, sender: &str, device: &str) {
+    if let Some(rule) = commanding_rule(rules, sender)
+        && let Machine::Deadband(deadband) = &mut rule.machine
+        && deadband.unserved.len() < rule.plan.series_max
+    {
+        deadband.unserved.insert(device.to_owned());
+    }
 }
 
 /// Whether the next reading passes whatever its values are.

@@ -75,6 +75,7 @@ pub use alarm::{Doubt, SameDevice, alarm_expire, commanding_limits, implied_no_d
 pub use archives::ArchiveRule;
 use clock::Uptime;
 pub use conditions::OpenAlarm;
+pub use deadband::note_unsent_command;
 use history::History;
 pub use job::{Job, JobResult, run_job};
 use limits::LimitPlans;

@@ -8,6 +8,7 @@ use gatewayd_series::Origin;
 use crate::Rules;
 use crate::observation::READINGS_MIN;
 use crate::plan::Plan;
+use crate::rule::Rule;
 
 /// The most devices for which one rule counts at once.
 const DEVICES_MAX: usize = 1024;
@@ -53,7 +54,7 @@ impl UncomputedCommands {
     }
 }
 
-fn device_of(plan: &Plan, origin: &Origin) -> Option<String> {
+pub(crate) fn device_of(plan: &Plan, origin: &Origin) -> Option<String> {
     let topic = plan.sends_commands.then(|| plan.topic_for(origin))?.ok()?;
     topic.strip_prefix(COMMAND_PREFIX).filter(|name| name.len() <= NAME_BYTES_MAX).map(str::to_owned)
 }
@@ -76,13 +77,16 @@ pub fn next_uncomputed_command(rules: &mut Rules) -> Option<UncomputedCommand> {
     })
 }
 
+/// The rule whose commands come from `sender`, which is `rule.NAME`.
+pub(crate) fn commanding_rule<'r>(rules: &'r mut Rules, sender: &str) -> Option<&'r mut Rule> {
+    let name = sender.strip_prefix("rule.")?;
+    let mut all = rules.readers.iter_mut().flat_map(|reader| &mut reader.rules);
+    all.find(|rule| rule.plan.sends_commands && name == &*rule.plan.name)
+}
+
 /// Has a rule report its next value for a device as a recovery. False if no such rule sends commands.
 pub fn resume_uncomputed_command(rules: &mut Rules, sender: &str, device: &str) -> bool {
-    let name = sender.strip_prefix("rule.");
-    let mut all = rules.readers.iter_mut().flat_map(|reader| &mut reader.rules);
-    let Some(rule) = all.find(|rule| rule.plan.sends_commands && name == Some(&*rule.plan.name)) else {
-        return false;
-    };
+    let Some(rule) = commanding_rule(rules, sender) else { return false };
     let count = rule.counters.uncomputed.counts.entry(device.to_owned()).or_default();
     *count = READINGS_MIN.max(*count);
     true

@@ -206,6 +206,33 @@ fn a_deadband_holds_back_no_reading_for_one_whose_age_has_stopped_its_command() 
     }
 }
 
+#[test]
+fn a_deadband_commands_again_until_the_device_has_got_a_command() {
+    for (protocol, cuts_power) in PROTOCOLS.into_iter().flat_map(|one| [(one, false), (one, true)]) {
+        let plan = Plan::of(protocol);
+        let config = plan.config().replace("users = [", "users = ['rule.other', ");
+        let rule = "topics = ['sensors/well']\nfields.value = 'on'\ndeadband = { value = 0 }\npublish = 'cmd/set/pump/1'";
+        let mut site = Site::new(plan, &format!("{config}[rule.other]\n{rule}"));
+        let report = |site: &mut Site| {
+            site.publish("sensors/well", &json!({ "on": 1 }));
+            site.pass(12);
+        };
+        site.set_linked(false);
+        site.pass(1);
+        report(&mut site);
+        assert!(site.problems().contains("rule.other"), "{protocol:?}: {:?}", site.results);
+        if cuts_power {
+            site.cut_power();
+        }
+
+        site.set_linked(true);
+        site.pass(65);
+        (0..3).for_each(|_| report(&mut site));
+        let seen = (&site.tanks[0].writes[..], site.results.len(), &*site.problems());
+        assert_eq!(seen, (&[1][..], 2, ""), "{protocol:?}, {cuts_power}: {:?}", site.results);
+    }
+}
+
 /// The rule `low`, on the well and on an alarm of the well.
 const LOW_ALARMS: [&str; 2] = [
     "[rule.low]\ntopics = ['sensors/well']\nraise = 'cm < 20'",

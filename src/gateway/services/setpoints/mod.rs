@@ -44,7 +44,9 @@ use gatewayd_config::setpoints::{COMMAND_PREFIX, Setpoint};
 use gatewayd_documents::Problem;
 use gatewayd_drivers::Drivers;
 use gatewayd_modbus::Buses;
-use gatewayd_rules::{UncomputedCommand, next_uncomputed_command, resume_uncomputed_command};
+use gatewayd_rules::{
+    UncomputedCommand, next_uncomputed_command, note_unsent_command, resume_uncomputed_command,
+};
 use gatewayd_uplink::Uplinks;
 
 use super::buses::publish_readings;
@@ -102,6 +104,8 @@ pub struct Setpoints {
     pub(crate) devices: Devices,
     /// From then on, a rule's command has these two forget what is old.
     tidy_at: Mono,
+    /// The rules that have yet to hear that a command was not sent, each with the device.
+    unsent: Vec<(String, String)>,
     /// The attempts of the last run that have no result.
     interrupted: Vec<(WriteId, Record)>,
     /// By table and result.
@@ -120,6 +124,7 @@ impl Service for Setpoints {
             drivers_on_trial: Vec::new(),
             started_at: setup.now.mono,
             is_stopping: false,
+            unsent: Vec::new(),
             pending: BTreeMap::new(),
             recording: VecDeque::new(),
             wake_at: None,
@@ -289,6 +294,9 @@ impl Services {
         };
         let result = call(&mut run);
         run.advance();
+        for (sender, device) in self.setpoints.unsent.drain(..) {
+            note_unsent_command(&mut self.rules.rules, &sender, &device);
+        }
         // A write advances its bus, which may finish the visit of a poll.
         publish_readings(&mut self.buses, context);
         result
@@ -302,17 +310,20 @@ impl Services {
     ) {
         if settings.uplinks == UplinkMode::Connect {
             self.with_setpoints(context, |run| run.configure(settings));
-            self.resume_uncomputed_commands(context);
+            self.resume_failed_commands(context);
         }
     }
 
     /// A problem is on flash, but its rule counts in memory. A rule that starts anew has to learn of it, or would not
-    /// report its recovery. If the rule is gone, so is the cause.
-    fn resume_uncomputed_commands(&mut self, context: &mut ServiceContext<'_>) {
+    /// report its recovery or command again. If the rule is gone, so is the cause.
+    fn resume_failed_commands(&mut self, context: &mut ServiceContext<'_>) {
         let mut ended = Vec::new();
         for (name, device) in &self.setpoints.devices.by_name {
-            if let Some(sender) =
-                device.problem.as_ref().and_then(|(_, text)| problems::uncomputing_rule(text))
+            let Some((_, text)) = &device.problem else { continue };
+            if let Some(sender) = problems::refused_rule(text) {
+                note_unsent_command(&mut self.rules.rules, sender, name);
+            }
+            if let Some(sender) = problems::uncomputing_rule(text)
                 && !resume_uncomputed_command(&mut self.rules.rules, sender, name)
             {
                 ended.push((name.clone(), sender.to_owned()));

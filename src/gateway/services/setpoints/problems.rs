@@ -22,6 +22,7 @@ pub(super) const PROBLEMS_MAX: usize = 256;
 const SHARE_PERCENT: u64 = 75;
 /// Stands between the text of a problem and a rule's failure that has followed it.
 const SINCE_THEN: &str = "; since then, ";
+const COMMAND_OF: &str = "a command of ";
 const UNCOMPUTED: &str = "could not compute its command";
 
 pub(super) fn describe(name: &str, kind: ProblemKind, reason: &str) -> Problem {
@@ -63,9 +64,17 @@ pub(super) fn describe_conflict(name: &str, reason: &str, setpoint: &Setpoint) -
 
 /// The rule that cannot compute its command, if the text of a problem names one.
 pub(super) fn uncomputing_rule(text: &str) -> Option<&str> {
-    let failure = text.split_once(SINCE_THEN).map_or(text, |(_, failure)| failure);
-    let (rule, rest) = failure.split_once(' ')?;
+    let (rule, rest) = last_failure(text).split_once(' ')?;
     rest.starts_with(UNCOMPUTED).then_some(rule)
+}
+
+/// The rule whose command was refused or has expired, if the text of a problem names one.
+pub(super) fn refused_rule(text: &str) -> Option<&str> {
+    last_failure(text).strip_prefix(COMMAND_OF)?.split(' ').next()
+}
+
+fn last_failure(text: &str) -> &str {
+    text.split_once(SINCE_THEN).map_or(text, |(_, failure)| failure)
 }
 
 impl Run<'_, '_> {
@@ -127,10 +136,11 @@ impl Run<'_, '_> {
         result: WriteResult,
         reason: &str,
     ) {
+        self.state.unsent.push((rule.to_owned(), name.to_owned()));
         let outcome = if result == WriteResult::Expired { "has expired" } else { "was refused" };
         let problem = self.state.devices.by_name.get(name).and_then(|device| device.problem.as_ref());
         if !matches!(problem, Some((SetpointLimit, text)) if text == reason) {
-            self.add_failure(name, id, rule, format!("a command of {rule} {outcome}: {reason}"));
+            self.add_failure(name, id, rule, format!("{COMMAND_OF}{rule} {outcome}: {reason}"));
         }
     }
 
