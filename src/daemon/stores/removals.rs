@@ -38,6 +38,8 @@ struct ProposedCollection {
     is_default_retention: bool,
     #[serde(default)]
     is_default_bytes_max: bool,
+    #[serde(default)]
+    is_archive: bool,
 }
 
 impl ProposedLimits {
@@ -49,6 +51,7 @@ impl ProposedLimits {
                 bytes_max: rules.bytes_max,
                 is_default_retention: defaults.retention.contains(&name),
                 is_default_bytes_max: defaults.bytes_max.contains(&name),
+                is_archive: defaults.archives.contains(&name),
             };
             (name, collection)
         };
@@ -64,6 +67,7 @@ impl ProposedLimits {
         for (name, proposed) in self.collections {
             defaults.retention.extend(proposed.is_default_retention.then(|| name.clone()));
             defaults.bytes_max.extend(proposed.is_default_bytes_max.then(|| name.clone()));
+            defaults.archives.extend(proposed.is_archive.then(|| name.clone()));
             let ProposedCollection { retention_ms, bytes_max, .. } = proposed;
             rules.insert(name, Rules { retention_ms, bytes_max, ..Rules::default() });
         }

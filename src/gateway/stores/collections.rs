@@ -100,7 +100,8 @@ pub fn default_limits(config: &Config) -> DefaultLimits {
     let mut defaults =
         DefaultLimits { spared_disk_bytes: config.storage.backlog_bytes_max, ..DefaultLimits::default() };
     for (name, collection) in &config.collections {
-        defaults.retention.extend((!collection.retention.is_written).then(|| name.as_str().into()));
+        let is_chosen = collection.retention.is_written || collection.is_archive;
+        defaults.retention.extend((!is_chosen).then(|| name.as_str().into()));
         defaults.bytes_max.extend((!collection.bytes_max.is_written).then(|| name.as_str().into()));
         defaults.archives.extend(collection.is_archive.then(|| name.as_str().into()));
     }

@@ -267,3 +267,15 @@ fn a_revision_that_a_replay_interrupts_is_finished_after_it() {
     });
     assert_eq!(site.stored("kept")[0]["revision"], 3);
 }
+
+#[test]
+fn a_lower_keep_shortens_the_archive_a_day_later() {
+    let mut site = Site::new(ARCHIVE);
+    site.publish("sensors/a", "1");
+    site.world.pass(5 * 24 * HOUR);
+    site.reload(&ARCHIVE.replace("10y", "2d"));
+    site.world.pass(23 * HOUR);
+    assert_eq!(site.stored("kept").len(), 1);
+    site.world.pass(12 * HOUR);
+    assert_eq!(site.stored("kept"), Vec::<Value>::new());
+}

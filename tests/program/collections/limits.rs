@@ -92,3 +92,19 @@ fn usage_and_doctor_say_how_long_a_history_fits() {
         assert!(findings.contains(expected), "{expected}\nis not in\n{findings}");
     }
 }
+
+#[test]
+fn a_lower_keep_is_announced_under_its_own_name() {
+    let daemon = Daemon::started("limits-keep", "[rule.hourly]\nevery = '1h'\nkeep = '10y'\n");
+    assert_eq!(write(&daemon, "readings", &format!("m v=1 {}", now_ms(&daemon) - 9 * DAY_MS)).status, 204);
+    assert_eq!(run(&daemon, &["rule", "replay", "hourly", "--since", "10d"]).0, Some(0));
+    assert_eq!(rows(&daemon, &["query", "hourly", "--agg", "count"]), [json!({"count": 1})]);
+
+    let file = daemon.folder().join("gateway.toml");
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("'10y'", "'2d'")).unwrap();
+    for verb in ["check-config", "reload"] {
+        let (_, out, err) = run(&daemon, &[verb]);
+        let printed = out + &err;
+        assert!(printed.contains("rule.hourly.keep will remove 1 stored readings"), "{verb}: {printed}");
+    }
+}

@@ -28,7 +28,7 @@ pub const EXTRA_RETENTION_MS: i64 = 400 * DAY_MS;
 pub struct DefaultLimits {
     pub retention: BTreeSet<Box<str>>,
     pub bytes_max: BTreeSet<Box<str>>,
-    /// Those whose retention is chosen by a rule's `keep`. They get no extra time.
+    /// Those whose retention is the `keep` of a rule, which a warning has to name.
     pub archives: BTreeSet<Box<str>>,
     /// Extra readings grow only while the disk has this many free bytes beyond its reserve.
     pub spared_disk_bytes: u64,
@@ -167,11 +167,10 @@ impl Limits {
     /// The bounds that the configuration alone gives a collection.
     pub fn configured_bounds(&self, name: &str) -> Bounds {
         let Rules { retention_ms, bytes_max, .. } = self.configured.get(name).copied().unwrap_or_default();
-        let DefaultLimits { retention, archives, .. } = &self.defaults;
         Bounds {
             retention_ms,
             bytes_max,
-            has_extra_time: retention.contains(name) && !archives.contains(name),
+            has_extra_time: self.defaults.retention.contains(name),
             has_extra_bytes: self.defaults.bytes_max.contains(name),
         }
     }

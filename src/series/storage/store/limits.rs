@@ -68,7 +68,7 @@ impl SeriesStore {
         let preview = |(name, wanted): (Box<str>, Bounds)| {
             let record = limits.records.get(&name).copied();
             let in_force = record.map_or(Bounds::NONE, |record| record.in_force);
-            let (key, readings) = self.overdue(&name, in_force, wanted, at_ms)?;
+            let (key, readings) = self.overdue(&limits.defaults, &name, in_force, wanted, at_ms)?;
             let waiting = record.and_then(|record| record.waiting).filter(|(bounds, _)| *bounds == wanted);
             let when = match waiting {
                 Some((_, until_ms)) => moment(until_ms),
@@ -161,7 +161,7 @@ impl SeriesStore {
             return waits;
         }
         let Some((key, readings)) =
-            self.overdue(name, in_force, wanted, now_ms.or(self.retention.reached_ms))
+            self.overdue(&self.limits.defaults, name, in_force, wanted, now_ms.or(self.retention.reached_ms))
         else {
             if now_ms.is_some() || in_force.outer().retention_ms == wanted.outer().retention_ms {
                 return settled;
@@ -170,7 +170,7 @@ impl SeriesStore {
             self.limits.overdue.insert(name.into(), 0);
             return waits;
         };
-        let cure = if key.ends_with("retention") { "make it longer" } else { "raise it" };
+        let cure = if key.ends_with("bytes_max") { "raise it" } else { "make it longer" };
         let verb = if name == FILE { "restart" } else { "reload" };
         let when = moment(until_ms);
         self.warnings.push(format!(
@@ -208,6 +208,7 @@ impl SeriesStore {
     /// The key that removes the most readings when `wanted` follows `in_force`, and how many.
     fn overdue(
         &self,
+        defaults: &DefaultLimits,
         name: &str,
         in_force: Bounds,
         wanted: Bounds,
@@ -225,8 +226,9 @@ impl SeriesStore {
             if wanted.bytes_max < in_force.bytes_max { self.count_above(name, wanted.bytes_max) } else { 0 };
         let key = match name {
             FILE => "storage.series_bytes_max".to_owned(),
-            _ if by_age >= by_size => format!("collection.{name}.retention"),
-            _ => format!("collection.{name}.bytes_max"),
+            _ if by_age < by_size => format!("collection.{name}.bytes_max"),
+            _ if defaults.archives.contains(name) => format!("rule.{name}.keep"),
+            _ => format!("collection.{name}.retention"),
         };
         Some((key, by_age.max(by_size))).filter(|(_, readings)| *readings > 0)
     }
