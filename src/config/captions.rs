@@ -57,6 +57,8 @@ table! {
         counters: Vec<String> = Vec::new(), List(FIELD);
         /// Fields of which each reading is the amount of its own interval, such as rainfall. Their days are sums.
         amounts: Vec<String> = Vec::new(), List(FIELD);
+        /// Fields that are levels, although their unit or name suggests a counter, such as a tank's content in m³.
+        gauges: Vec<String> = Vec::new(), List(FIELD);
         /// The most that counters can count in a time, in their own unit: `{ kwh = "22/h" }`. `increase` and `rate`
         /// leave out a larger rise.
         rate_max: BTreeMap<String, RateMax> = BTreeMap::new(), RATES;
@@ -355,6 +357,8 @@ fn mistake_in(declared: &DeclaredCaption) -> Option<(&'static str, &'static str)
         ("topic", "has wildcards, but points, replaces and since are about one sensor")
     } else if declared.amounts.iter().any(|field| declared.counters.contains(field)) {
         ("amounts", "has a field that is in counters too; a field is a running total or an amount, not both")
+    } else if declared.counters.iter().chain(&declared.amounts).any(|field| declared.gauges.contains(field)) {
+        ("gauges", "has a field that is in counters or amounts too; a field has one kind")
     } else if is_pattern(topic) && !declared.meter_changes.is_empty() {
         ("topic", "has wildcards, but meter_changes is about one meter")
     } else if declared.meter_changes.iter().any(|change| change.at.is_none()) {

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::Wall;
 use gatewayd_config::Setting;
+use gatewayd_documents::{Caption, FieldCaption};
+use gatewayd_gateway::caption_as_toml;
 use gatewayd_test_support::disk::SimDisk;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
@@ -159,6 +161,26 @@ fn a_field_is_a_counter_or_an_amount_by_its_most_specific_caption() {
         assert!(edit(&mut site.world, "captions?tile=P&counter=yes&amount=yes").is_err());
     }
     assert!(parse_config(&format!("{all}counters = ['v']\namounts = ['v']")).is_err());
+}
+
+#[test]
+fn an_exported_gauge_stays_a_gauge() {
+    let kind = |tables: &str| {
+        let mut site = site(tables);
+        send_hourly(&mut site, "sensors/a", &[100.0, 110.0, 120.0, 130.0]);
+        record(&site, "Tank")["kind"].clone()
+    };
+    for (counter, expected) in [(None, "counter"), (Some(false), "gauge")] {
+        let field = FieldCaption { unit: Some("m³".into()), counter, ..FieldCaption::default() };
+        let mut caption =
+            Caption { topic: "sensors/a".into(), name: Some("Tank".into()), ..Caption::default() };
+        caption.fields.insert("v".into(), field);
+        let exported = caption_as_toml(caption);
+        assert_eq!(kind(&exported), expected, "{exported}");
+    }
+    let tank = "[caption.tank]\ntopic = 'sensors/a'\nname = 'Tank'\ngauges = ['v']\n";
+    assert_eq!(kind(&format!("{tank}[caption.all]\ntopic = 'sensors/#'\namounts = ['v']")), "gauge");
+    assert!(parse_config(&format!("{tank}counters = ['v']")).is_err());
 }
 
 #[test]

@@ -40,6 +40,10 @@ pub(super) fn caption_of(declared: &DeclaredCaption) -> Caption {
     for field in &declared.amounts {
         caption.fields.entry(field.clone()).or_default().amount = Some(true);
     }
+    for key in &declared.gauges {
+        let field = caption.fields.entry(key.clone()).or_default();
+        (field.counter, field.amount) = (Some(false), Some(false));
+    }
     add_points(&mut caption, declared);
     add_meters(&mut caption, declared);
 
@@ -131,6 +135,8 @@ pub(super) fn declared_of(caption: Caption) -> DeclaredCaption {
         declared.decimals.extend(field.decimals.map(|decimals| (key.clone(), decimals)));
         declared.counters.extend((field.counter == Some(true)).then(|| key.clone()));
         declared.amounts.extend((field.amount == Some(true)).then(|| key.clone()));
+        let is_gauge = field.counter == Some(false) && field.amount != Some(true);
+        declared.gauges.extend(is_gauge.then(|| key.clone()));
         let rate = field.rate_max.and_then(|text| RateMax::parse(&text).ok());
         declared.rate_max.extend(rate.map(|rate| (key.clone(), rate)));
         declared.states.extend((!field.states.is_empty()).then(|| (key.clone(), field.states)));
@@ -156,13 +162,13 @@ pub fn caption_as_toml(caption: Caption) -> String {
     }
     text.push_str("]\n");
 
-    if caption.hidden == Some(false) || caption.fields.values().any(|field| field.counter == Some(false)) {
-        text.push_str("# Left out, since no key says it: --tile-hidden no, or --counter no.\n");
+    if caption.hidden == Some(false) {
+        text.push_str("# Left out, since no key says it: --tile-hidden no.\n");
     }
     if caption.exempt == Some(false) || caption.fields.values().any(|field| field.exempt == Some(false)) {
         text.push_str("# Left out, since no key says it: --exempt no.\n");
     }
-    if caption.fields.values().any(|field| field.amount == Some(false)) {
+    if caption.fields.values().any(|field| (field.counter, field.amount) == (None, Some(false))) {
         text.push_str("# Left out, since no key says it: --amount no.\n");
     }
     let keys = entries(&declared_of(caption)).into_iter().zip(entries(&DeclaredCaption::default()));
