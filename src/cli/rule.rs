@@ -56,7 +56,7 @@ pub(super) const RULE: Verb = group(
             .examples(&["gatewayd rule test warm --since 7d"]),
         ask("replay", Rule(Replay), TextInZone(run_text))
             .with(&[NAME])
-            .examples(&["gatewayd rule replay hourly --since 29d"]),
+            .examples(&["gatewayd rule replay hourly --since 400d"]),
         ask("forget", Rule(Forget), Count("forgotten", "# series forgotten"))
             .with(&[NAME])
             .examples(&["gatewayd rule forget warm --topic sensors/old/temp"]),

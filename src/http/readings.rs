@@ -7,7 +7,7 @@ use super::routes::{
 };
 
 pub(super) const SINCE: Parameter =
-    text("since", "Start time: 1h (ago), 2026-11-29T10:00:00Z, yesterday (UTC), or Unix time");
+    text("since", "Start time: 1h (ago), 2026-11-29T10:00:00Z, yesterday, or Unix time");
 pub(super) const UNTIL: Parameter = text("until", "End time, exclusive");
 const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter such as sensors/+/temp");
 const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
