@@ -330,6 +330,12 @@ pub(super) fn pack_parts(
             spared = (spared * 2).min(8);
             continue;
         }
+        // The reader bounds what a chunk may expand to, and only the reader knows those bounds. A single reading
+        // does not expand.
+        if count > 1 && !decodes(chunk.start, &chunk.bytes) {
+            count /= 2;
+            continue;
+        }
         packed.push(chunk);
         spared = 1;
         found_bytes_max = if capacity == expected { 0 } else { capacity.payload_bytes_max() };
@@ -349,6 +355,11 @@ pub(crate) fn peek(bytes: &[u8]) -> Option<Summary> {
 /// The summary in a chunk's header; `None` when the bytes are no chunk, or damaged.
 pub(crate) fn summary(bytes: &[u8]) -> Option<Summary> {
     peek(verified(bytes)?)
+}
+
+/// Whether the checksum is right and all columns can be read. Those of format 1 can only once it is migrated.
+pub(crate) fn decodes(start: i64, bytes: &[u8]) -> bool {
+    if is_old(bytes) { summary(bytes).is_some() } else { Chunk::read(start, bytes).is_some() }
 }
 
 /// The skeleton of a stored chunk that has only one, without decoding its columns.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use gatewayd_base::random::Random;
 
 use super::*;
+use crate::encoding::column::TEXT_BYTES_MAX;
 use crate::terms::value::Field;
 
 fn row(time: i64, payload: &str) -> Row {
@@ -94,6 +95,23 @@ fn any_readings_come_back_byte_for_byte() {
         }
         assert_eq!(back, rows);
     }
+}
+
+fn assert_come_back(rows: &[Row]) {
+    let read = |packed: Packed| Chunk::read(packed.start, &packed.bytes).expect("it was just packed").rows();
+    assert!(pack(rows, None).into_iter().flat_map(read).eq(rows.iter().cloned()));
+}
+
+#[test]
+fn one_padded_payload_leaves_its_neighbours_readable() {
+    let mut rows: Vec<Row> = (0..4000).map(|time| row(time, r#"{"a":1}"#)).collect();
+    rows[0] = row(0, &format!(r#"{{"b":1,{}"a":1}}"#, " ".repeat(6000)));
+    assert_come_back(&rows);
+}
+
+#[test]
+fn a_reading_beyond_the_bound_of_texts_comes_back() {
+    assert_come_back(&[Row { payload: vec![0xff; TEXT_BYTES_MAX + 1].into(), ..Row::default() }]);
 }
 
 #[test]

@@ -31,7 +31,8 @@ impl<'b> Unstamped<'b> {
         let count = summary.readings;
         let stored_times = reader;
         integers::skip(&mut reader, count)?;
-        let mut text_bytes_left = TEXT_BYTES_MAX;
+        // One reading may be larger than the bound, but its text then stands in the chunk.
+        let mut text_bytes_left = TEXT_BYTES_MAX.max(bytes.len());
         let is_last = flags & (IDENTITIES | FRACTIONS | REVISIONS) == 0;
         let payloads = Fragments::read(&mut reader, count, needed, is_last, &mut text_bytes_left)?;
         let identities = if flags & IDENTITIES != 0 {

@@ -210,17 +210,6 @@ impl<'p> Draft<'p> {
         Ok(number)
     }
 
-    /// The text of each node, for each of its rows. That may far exceed the payloads, since a member's separator also
-    /// counts where the member comes first.
-    pub fn part_bytes(&self) -> usize {
-        let bytes = |node: &Node<'_>| {
-            let Member { separator, name, .. } = self.members[node.member];
-            let texts = [separator.unwrap_or_default(), name, node.text, node.closing.unwrap_or_default()];
-            node.rows.len().saturating_mul(texts.iter().map(|text| text.len()).sum())
-        };
-        self.nodes.iter().map(bytes).fold(0, usize::saturating_add)
-    }
-
     /// The nodes that have rows, each followed by those within it. Members precede their followers, so payloads that agree
     /// on an order need no record of it, even if none of them has all members.
     pub fn nodes_in_order(&self) -> Vec<usize> {

@@ -25,8 +25,7 @@ pub(super) use stored::{capacity, only_skeleton};
 
 /// The fragments of one chunk. A payload that needs more is stored whole.
 const FRAGMENTS_MAX: usize = 8192;
-/// The skeletons and labels of all readings together. It bounds a damaged chunk's memory, so payloads that would exceed
-/// it are stored whole.
+/// The skeletons and labels of all readings together. It bounds a damaged chunk's memory.
 const PART_BYTES_MAX: usize = 16 << 20;
 
 /// The payloads of a chunk.

@@ -8,7 +8,7 @@ use gatewayd_base::message::record::put_integer;
 
 use super::draft::{Draft, Leaf};
 use super::row_set::RowSets;
-use super::{Fragment, Fragments, PART_BYTES_MAX};
+use super::{Fragment, Fragments};
 use crate::encoding::column::{Column, Texts};
 use crate::encoding::needed::{Columns, Needed};
 use crate::terms::document::{NUMBER, WHOLE, slot_kinds, split_for_chunk};
@@ -58,7 +58,7 @@ impl Fragments {
         for ((skeleton, first_value), payload) in split.payloads.iter().zip(payloads) {
             draft.add(&split.skeletons[skeleton.clone()], &split.values[*first_value..], payload);
         }
-        if are_names_data(&draft) || draft.part_bytes() > PART_BYTES_MAX {
+        if are_names_data(&draft) {
             draft = Draft::new();
             payloads.iter().for_each(|payload| draft.add(&[WHOLE], &[payload], payload));
         }

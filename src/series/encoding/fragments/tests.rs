@@ -296,13 +296,6 @@ fn payloads_beyond_the_most_fragments_come_back() {
 }
 
 #[test]
-fn one_padded_payload_leaves_its_neighbours_readable() {
-    let mut payloads = vec![r#"{"a":1}"#.to_owned(); 4000];
-    payloads[0] = format!(r#"{{"b":1,{}"a":1}}"#, " ".repeat(6000));
-    assert_come_back(&read(&stored(&payloads), payloads.len(), Needed::All).unwrap(), &payloads);
-}
-
-#[test]
 fn the_outlines_of_a_long_array_grow_with_its_length() {
     let payloads = [2000, 2001].map(|count| format!("[{}]", vec!["{}"; count].join(",")));
     let mut bytes = 0;
