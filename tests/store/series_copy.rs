@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use gatewayd_base::ids::RowKey;
 use gatewayd_series::copy::{Restoring, SeriesEntry, compact, for_each, verify};
-use gatewayd_series::{FlushTo, Origin, Reading, Rules, SeriesOptions, SeriesStore, Start};
+use gatewayd_series::{FlushTo, Origin, Reading, Rules, SeriesOptions, SeriesStore, Start, repair};
 use gatewayd_store::{Disk, StoreError};
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
@@ -173,4 +173,31 @@ fn damage_is_told_with_its_place() {
     assert!(
         damage[0].starts_with("series.redb: a chunk of series ") && damage[0].contains("does not verify")
     );
+}
+
+#[test]
+fn a_chunk_with_a_right_checksum_that_does_not_decode_is_damage() {
+    let (disk, mut life, mut random) = (SimDisk::new(4), Life::default(), Random::new(4));
+    let mut store = open(&disk.disk());
+    for _ in 0..30 {
+        life.step(&mut store, &mut random);
+    }
+    store.close().unwrap();
+    let mut all = entries(&disk);
+    let chunk = all.iter_mut().rfind(|(key, _)| key[0] == 4).unwrap().1.as_mut().unwrap();
+    chunk.pop();
+    let crc = crc32fast::hash(&chunk[5..]);
+    chunk[1..5].copy_from_slice(&crc.to_le_bytes());
+    let disk = SimDisk::new(5).disk();
+    let mut file = Restoring::new(&disk, 64 << 20, 0).unwrap();
+    file.take(&all).unwrap();
+    file.finish().unwrap();
+
+    let (_, damage) = verify(&disk, 10_000).unwrap();
+    assert!(damage.iter().any(|what| what.contains("a chunk of series ")), "{damage:?}");
+    assert_ne!(repair(&disk, 0, NOW).unwrap(), Vec::<String>::new());
+    assert_eq!(verify(&disk, 10_000).unwrap().1, Vec::<String>::new());
+    let mut store = open(&disk);
+    assert_eq!(store.gaps().len(), 1);
+    assert!(store.take_losses().iter().any(|lost| lost.gap.readings > 0));
 }

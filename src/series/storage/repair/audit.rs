@@ -10,7 +10,7 @@ use gatewayd_store::StoreError;
 use gatewayd_store::disk::PAGE_BYTES;
 use gatewayd_store::pages::DamagedRange;
 
-use crate::encoding::chunk::{self, Chunk, Summary};
+use crate::encoding::chunk::{self, Summary};
 use crate::storage::contents::staging::Census;
 use crate::storage::file::database::{Marker, Rows, SeriesFile, first_entry, get, put, remove};
 use crate::storage::file::mirrors;
@@ -290,7 +290,7 @@ impl Recount {
         };
         // A reader that could not decode a chunk has named its very key.
         let is_accused = ranges.0.iter().any(|range| range.keys.through.as_ref() == Some(&key));
-        let decodes = || chunk::is_old(&bytes) || Chunk::read(start_of(&key), &bytes).is_some();
+        let decodes = || chunk::decodes(start_of(&key), &bytes);
         let Some(summary) = chunk::summary(&bytes).filter(|_| !is_accused || decodes()) else {
             remove(rows, &key)?;
             put(rows, &keys::damaged(&key), &bytes)?;

@@ -86,7 +86,7 @@ impl Copying {
             page.damaged.extend(view.has_skipped().then(|| keys::UNAUDITED.to_vec()));
             Ok(())
         })?;
-        for (key, _) in page.entries.extract_if(.., |entry| !verifies(entry)) {
+        for (key, _) in page.entries.extract_if(.., |entry| !is_readable(entry)) {
             if keys::read_chunk(&key).is_some() {
                 file.note_damaged_chunk(&key);
             }
@@ -131,7 +131,15 @@ pub fn last_page(store: &mut SeriesStore) -> Result<(CopyPage, Vec<String>), Sto
     Ok((page, store.describe_skipped()))
 }
 
-/// True when an entry is what its key says: a chunk that reads as one, a name, an extent.
+/// As [`verifies`], but a chunk is decoded too, since a right checksum does not prove that its readings come back.
+fn is_readable(entry: &SeriesEntry) -> bool {
+    match (keys::read_chunk(&entry.0), &entry.1) {
+        (Some((_, start, _)), Some(bytes)) => chunk::decodes(start, bytes),
+        _ => verifies(entry),
+    }
+}
+
+/// True when an entry is what its key says: a chunk with its checksum, a name, an extent.
 #[must_use]
 pub fn verifies((key, value): &SeriesEntry) -> bool {
     let Some(value) = value else { return true };

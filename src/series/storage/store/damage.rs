@@ -216,7 +216,7 @@ fn scrub_file(disk: &dyn Disk, file: &SeriesFile, slice: &ScrubSlice) -> Option<
     let mut scrub = Scrub::resume(&slice.from);
     let step = scrub.step_showing(pages.file(), slice.bytes_max, &mut |key, value| {
         // Earlier versions may have copied a damaged chunk under a fresh checksum of its page.
-        if keys::read_chunk(key).is_some() && chunk::summary(value).is_none() {
+        if keys::read_chunk(key).is_some_and(|(_, start, _)| !chunk::decodes(start, value)) {
             file.note_damaged_chunk(key);
         }
     });
