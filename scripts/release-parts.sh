@@ -42,20 +42,25 @@ part_long-stories() {
 # The long runs. The number after `fresh` is each test's time, as a multiple of TEST_SECONDS.
 
 part_seeds() {
+    # One failing group must not hide what the others find in the remaining hour.
+    local status=0
     fresh 1 simulate core backlog::model::queues_ rules::model::alarms_are histories::tile no_time_is_false \
-        outputs_equal_the_model readings_are_there_once_whatever every_edit_takes_effect each_long_time_off
+        outputs_equal_the_model readings_are_there_once_whatever every_edit_takes_effect each_long_time_off || status=$?
     fresh 1 simulate store chunks_survive_power_cuts what_is_persisted_survives a_query_sees_every_reading_once \
-        every_path_gives_the_answer
-    fresh 10 simulate sim fresh_seeds_hold
+        every_path_gives_the_answer every_last_value_is_found old_and_new_chunks_answer || status=$?
+    fresh 10 simulate sim fresh_seeds_hold || status=$?
     fresh 1 simulate sim redis_clients_get readers_see_no_gap readers_of_a_declared bad_flash::damage_costs \
         modbus::seeds:: the_registers_of_one_value commands_among_mishaps each_fault_is_named pumps_stop_or_are_named \
         acknowledged_readings_are_stored_or seeds_hold_and_repeat_themselves the_centre_pages under_seeded_ \
-        after_seeded_outages on_seeded_lines the_problems_of_any_outage only_a_late_renewal whatever_the_server_would
-    SITE_EFFORT_MAX=3000 fresh 5 simulate site fresh_stories_hold
-    SITE_EFFORT_MIN=3001 SITE_EFFORT_MAX=100000 fresh 5 simulate site fresh_stories_hold
+        after_seeded_outages on_seeded_lines the_problems_of_any_outage only_a_late_renewal whatever_the_server_would \
+        restarts_its_numbers || status=$?
+    SITE_EFFORT_MAX=3000 fresh 5 simulate site fresh_stories_hold || status=$?
+    SITE_EFFORT_MIN=3001 SITE_EFFORT_MAX=100000 fresh 5 simulate site fresh_stories_hold || status=$?
     fresh 1 simulate site paging::disturbances paging::limits_page failing_card::alarms a_new_pager_hears \
         backfill::the_remote_broker origins::the_centre a_point_in_trouble a_limit_and_its_rule_agree \
-        reports_promise_only a_reading_leaves_with unvisited::a_year phone::a_person phone::a_pager fleet::each_cause
+        reports_promise_only a_reading_leaves_with unvisited::a_year phone::a_person phone::a_pager fleet::each_cause \
+        every_fault_reaches_each || status=$?
+    return "$status"
 }
 
 part_daemon-seeds() {

@@ -90,6 +90,12 @@ def test_a_pass_holds_until_its_sources_change(repository):
     assert "crates not recorded" in repository.tier("crates", 3)
 
 
+def test_the_seeds_go_on_after_a_failing_group(repository):
+    repository.tier("seeds", 1, ON="--test store", DO="exit 1")
+    assert "fleet::each_cause" in repository.calls
+    repository.tier("--status seeds", 1)
+
+
 def test_parts_are_chosen_by_name(repository):
     assert "fuzz" not in repository.tier("--status --without fuzz", 1)
     repository.tier("unknown", 2)
