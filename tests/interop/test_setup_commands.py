@@ -1,8 +1,8 @@
 """`device add` and `worker add` on the files of `setup`, of an import and of a board. Their test commands run as printed."""
 
 import json
+import os
 import re
-import shlex
 import subprocess
 from pathlib import Path
 
@@ -65,7 +65,7 @@ def test_the_printed_commands_send_and_take_a_reading(gateway, prepare, monkeypa
     run("sh", "-c", publish)
     assert run("sh", "-c", consume) == '{"value": 21.5}'
     until(lambda: "21.5" in gateway.verb("query readings"), "the stored reading")
-    assert shlex.split(publish)[shlex.split(publish).index("-P") + 1] not in gateway.log()
+    assert re.search("'-P (.*?)'", publish)[1] not in gateway.log()
 
     # The command for a chosen password reads that password from its input.
     publish = add(gateway, "device", "pump", "--password-stdin", input="it's $mine\n")
@@ -73,6 +73,26 @@ def test_the_printed_commands_send_and_take_a_reading(gateway, prepare, monkeypa
     run("sh", "-c", publish, input="it's $mine\n")
     assert run("sh", "-c", consume) == '{"value": 21.5}'
     gateway.verb("status --check")
+
+
+def test_the_printed_commands_give_no_program_the_password_as_an_argument(gateway, monkeypatch):
+    monkeypatch.delenv("SUDO_USER", raising=False)
+    set_up(gateway)
+    gateway.start()
+    programs, temporary = Path("programs").resolve(), Path("temporary").resolve()
+    for folder in [programs, temporary]:
+        folder.mkdir()
+    for program in ["mosquitto_pub", "mosquitto_sub", "amqp-consume", "printf"]:
+        (programs / program).write_text('#!/bin/sh\necho "$@" >&2\n')
+        (programs / program).chmod(0o755)
+    environment = {"PATH": f"{programs}:{os.environ['PATH']}", "TMPDIR": str(temporary)}
+    for kind, name, *options in [("device", "boiler"), ("device", "radio", "--bridge"), ("worker", "billing")]:
+        printed = gateway.verb(" ".join([kind, "add", name, *options]))
+        password = re.search(r"^password +(\S+)", printed, re.M)[1]
+        (command,) = (line for line in printed.splitlines() if line.startswith("  ") and password in line)
+        arguments = subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True).stderr
+        assert name in arguments and password not in arguments, command
+    assert not list(temporary.iterdir())
 
 
 def shown(gateway, name):

@@ -361,10 +361,10 @@ fn instructions(
     lines.extend(topics.iter().map(|topic| format!("topic     {topic}")));
 
     let Some(endpoint) = endpoint else { return lines };
-    let (preparation, ca) = endpoint.tls_arguments("--cafile");
+    let (preparation, ca) = endpoint.tls_arguments();
     let (password, hint) = match &login.generated {
-        Some(password) => (shell_word(password), ""),
-        None => ("\"$(head -n 1)\"".to_owned(), "; the command waits for you to type the password"),
+        Some(password) => (shell_word(&format!("-P {password}")), ""),
+        None => ("\"-P $(head -n 1)\"".to_owned(), "; the command waits for you to type the password"),
     };
     let address = shell_command(&["-h", &endpoint.local_host, "-p", &endpoint.port.to_string()]);
     let (purpose, program, action) = match test_topic {
@@ -375,8 +375,11 @@ fn instructions(
         None => ("Test the login", "mosquitto_sub", shell_command(&["-t", &topics[0], "-E"])),
     };
     lines.extend([String::new(), format!("{purpose} from this machine{hint}:")]);
+    // Every local user can see a program's arguments, so the shell itself writes the password to an option file.
+    let options =
+        format!(r#"d=$(mktemp -d); trap 'rm -r "$d"' EXIT; printf '%s\n' {password} >"$d/{program}""#);
     lines.push(format!(
-        "  {preparation}{program} {address}{ca} -u {} -P {password} {action}",
+        "  {preparation}({options}; XDG_CONFIG_HOME=$d {program} {address}{ca} -u {} {action})",
         shell_word(name)
     ));
     lines

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::Change;
 use crate::target::runs_under_sudo;
 use gatewayd_base::text::shell_word;
-use gatewayd_config::{Bind, ClientCert, ListenerProtocol, TlsFiles};
+use gatewayd_config::{Bind, ClientCert, Listener, ListenerProtocol, TlsFiles};
 use gatewayd_host::ca::machine;
 use gatewayd_host::named_files::normal;
 use gatewayd_host::tls::listed::Listed;
@@ -29,7 +29,19 @@ impl Endpoint {
     /// Finds the best listener of `protocol` that accepts a password. A listener on the network is preferred
     /// to a local listener, and then a listener with TLS.
     pub fn find(change: &Change<'_>, protocol: ListenerProtocol) -> Option<Self> {
-        let listeners = change.config.enabled_listeners();
+        Self::find_among(change, protocol, change.config.enabled_listeners())
+    }
+
+    /// As [`Endpoint::find`], among the listeners without TLS.
+    pub fn find_plain(change: &Change<'_>, protocol: ListenerProtocol) -> Option<Self> {
+        Self::find_among(change, protocol, change.config.enabled_listeners().filter(|one| one.tls.is_none()))
+    }
+
+    fn find_among<'c>(
+        change: &Change<'_>,
+        protocol: ListenerProtocol,
+        listeners: impl Iterator<Item = &'c Listener>,
+    ) -> Option<Self> {
         let usable =
             listeners.filter(|one| one.protocol == protocol && one.client_cert != ClientCert::Required);
         let on_tcp = usable
@@ -74,16 +86,16 @@ impl Endpoint {
     }
 
     /// Returns the two pieces that a printed test command needs for TLS: a prefix that copies the CA file if
-    /// that is necessary, and `option` followed by the CA file. Both are empty without TLS.
-    pub fn tls_arguments(&self, option: &str) -> (String, String) {
+    /// that is necessary, and the option that names the CA file. Both are empty without TLS.
+    pub fn tls_arguments(&self) -> (String, String) {
         let Some(file) = self.ca.as_ref().map(|file| shell_word(&file.to_string_lossy())) else {
             return Default::default();
         };
         // The caller of sudo cannot read the CA's folder. The test itself must not run under sudo, which logs its arguments.
         if runs_under_sudo() {
-            return (format!("sudo cat {file} >gateway-ca.pem && "), format!(" {option} gateway-ca.pem"));
+            return (format!("sudo cat {file} >gateway-ca.pem && "), " --cafile gateway-ca.pem".to_owned());
         }
-        (String::new(), format!(" {option} {file}"))
+        (String::new(), format!(" --cafile {file}"))
     }
 }
 

@@ -12,7 +12,7 @@ use gatewayd_auth::{Identity, Resource, Right};
 use gatewayd_base::glob;
 use gatewayd_base::message::swap_separators;
 use gatewayd_base::percent::encoded;
-use gatewayd_base::text::shell_word;
+use gatewayd_base::text::{shell_command, shell_word};
 use gatewayd_config::form::quoted;
 use gatewayd_config::table::{Entry, entries};
 use gatewayd_config::{Config, ListenerProtocol, key_path};
@@ -369,19 +369,26 @@ fn instructions(change: &Change<'_>, name: &str, login: &Login) -> Vec<String> {
     };
     let scheme = if endpoint.ca.is_some() { "amqps" } else { "amqp" };
     let password = login.generated.as_deref().unwrap_or("PASSWORD");
-    let url =
-        |host| format!("{scheme}://{}:{password}@{}", encoded(name), authority_of_url(host, endpoint.port));
-    let mut lines = [
-        vec![String::new(), format!("URL       {}", url(&endpoint.host))],
-        endpoint.security_lines(),
-        account.into(),
-    ]
-    .concat();
-    if login.generated.is_some() {
-        let (preparation, ca) = endpoint.tls_arguments("--cacert");
-        let [url, queue] = [&url(&endpoint.local_host), name].map(shell_word);
+    let url = format!(
+        "{scheme}://{}:{password}@{}",
+        encoded(name),
+        authority_of_url(&endpoint.host, endpoint.port)
+    );
+    let mut lines =
+        [vec![String::new(), format!("URL       {url}")], endpoint.security_lines(), account.into()].concat();
+    // Every local user can see a program's arguments, so the login goes through a pipe. `amqp-consume` then takes no
+    // URL, and without a URL it can use neither TLS nor an IPv6 address.
+    if login.generated.is_some()
+        && let Some(plain) = Endpoint::find_plain(change, ListenerProtocol::Amqp)
+        && !plain.local_host.contains(':')
+    {
+        let account = shell_command(&[&format!("username:{name}"), &format!("password:{password}")]);
+        let server = shell_command(&["--server", &plain.local_host, "--port", &plain.port.to_string()]);
         lines.extend([String::new(), "Take one message from the queue, on this machine:".to_owned()]);
-        lines.push(format!("  {preparation}amqp-consume --url {url}{ca} --queue {queue} --count 1 cat"));
+        lines.push(format!(
+            "  printf '%s\\n' {account} | amqp-consume --authfile /dev/stdin {server} --queue {} --count 1 cat",
+            shell_word(name)
+        ));
     }
     lines
 }

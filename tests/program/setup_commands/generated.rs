@@ -116,6 +116,7 @@ pub(super) fn site(random: &mut Random) -> (Daemon, Vec<Option<&'static str>>) {
 /// The arguments that a shell passes to the printed test command.
 fn test_arguments(printed: &str, program: &str) -> Vec<String> {
     let line = printed.lines().find_map(|line| line.split_once(&format!(" {program} "))).unwrap().1;
+    let line = line.strip_suffix(')').unwrap_or(line);
     let output = Command::new("sh").args(["-c", &format!("printf '%s\\n' {line}")]).output().unwrap();
     String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
 }
@@ -139,10 +140,8 @@ fn check_new_login(daemon: &Daemon, is_running: bool, [kind, name]: [&str; 2], p
         assert!(!access.has_acl() || !access.allows(Some(name), "queue", "read", "other"));
     } else {
         let (topic, arguments) = (field(printed, "topic"), test_arguments(printed, "mosquitto_pub"));
-        assert!(
-            [["-u", name], ["-P", password], ["-t", topic]].iter().all(|pair| has(&arguments, *pair)),
-            "{printed}"
-        );
+        assert!([["-u", name], ["-t", topic]].iter().all(|pair| has(&arguments, *pair)), "{printed}");
+        assert!(printed.contains(&format!("'-P {password}'")), "{printed}");
         assert_eq!(
             access.allows(Some(name), "topic", "write", topic),
             !notes.contains("does not let"),
