@@ -3,7 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use gatewayd_base::topic::{filters_overlap, is_related};
 use gatewayd_ingest::route::{PayloadFormat, Route};
+use gatewayd_series::DATABASE_TOPICS;
 use toml::de::DeValue;
 
 use super::findings::{Findings, key_path};
@@ -84,13 +86,23 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
             continue;
         }
         // A rewrite must follow its point, and data of Sparkplug their birth.
-        if (is_influxql || has_births) && !findings.is_written(&key("drain")) {
+        let has_rewrites = uplink.filters().any(|filter| may_be_rewritten(&config.routes, filter));
+        if (is_influxql || has_births || has_rewrites) && !findings.is_written(&key("drain")) {
             uplink.drain = Drain::Fifo;
         }
         for url in &mut uplink.urls {
             url.path = without_precision(&url.path);
         }
     }
+}
+
+/// Whether a message of these topics can overwrite a point: by a route with `replace`, as a revised summary does, or as
+/// a write to a database.
+fn may_be_rewritten(routes: &[Route], filter: &str) -> bool {
+    let mut replacing = routes.iter().filter(|route| route.replace).flat_map(|route| &route.filters);
+    filter == "#"
+        || filter.starts_with(DATABASE_TOPICS)
+        || replacing.any(|taken| is_related(filters_overlap, &taken.plain, filter))
 }
 
 /// The times of the lines are nanoseconds, which is the default of every server.

@@ -162,7 +162,8 @@ uplink_tables! {
         /// What happens at the limit: the oldest messages are dropped, or new ones are rejected.
         overflow: Overflow = Overflow::DropOldest,
             Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
-        /// Sending order after an outage. For e-mail and a webhook with `json`, the default is `"fifo"`.
+        /// Sending order after an outage. For e-mail, a webhook with `json`, and line protocol whose points may be
+        /// overwritten, the default is `"fifo"`.
         drain: Drain = Drain::Interleave,
             Words(&[("fifo", Drain::Fifo), ("interleave", Drain::Interleave), ("newest_first", Drain::NewestFirst)]);
         /// With `drain = "interleave"`, the share of the traffic that goes to the backlog (messages left from an

@@ -119,6 +119,35 @@ fn data_of_sparkplug_go_by_the_birth_before_them_after_repeats_and_restarts() {
 }
 
 #[test]
+fn a_revision_after_an_outage_arrives_after_the_point_that_it_overwrites() {
+    let route = "[ingest.r]\ntopics = 'r/+'\ntime = 'ts'\nreplace = true\n";
+    for (keys, topic, arrives_last) in [
+        ("source = 'r/#'", "r/a", "v=2"),
+        ("source = 'influx/d'", "influx/d", "v=2"),
+        ("source = '#'", "influx/d", "v=2"),
+        // New readings still go first where nothing is overwritten, or the file says so.
+        ("source = 'other'", "other", "v=1"),
+        ("source = 'r/#'\ndrain = 'interleave'", "r/a", "v=1"),
+    ] {
+        let mut site = Site::offline(
+            HTTP,
+            &format!("body = 'line-protocol'\nrate = 1\nbatch.messages = 1\n{keys}\n{route}"),
+        );
+        let body = |value: u8| match topic {
+            "influx/d" => format!("m v={value} 1772000000000000000"),
+            _ => format!(r#"{{"ts":1772000000,"v":{value}}}"#),
+        };
+        publish(&mut site, topic, vec![body(1); 10]);
+        site.pass(60);
+        site.go_online();
+        publish(&mut site, topic, [body(2)]);
+        site.pass(30);
+        let lines = untimed(&mut site);
+        assert!(lines.len() == 11 && lines[10].ends_with(arrives_last), "{keys}: {lines:?}");
+    }
+}
+
+#[test]
 fn released_names_stay_until_the_far_end_has_another_type() {
     let mut site = site("");
     publish(&mut site, "a", ["2", "on"]);
