@@ -97,3 +97,21 @@ fn a_ping_for_a_check_that_was_deleted_is_refused() {
         wait_until("the problem ends", || !is_refused());
     }
 }
+
+#[test]
+fn a_web_page_confirms_no_ping_and_a_word_declared_as_html_does() {
+    for (body, confirms) in [(PAGE, false), ("OK", true)] {
+        let (url, _) = serve(move |_| answer("length", "text/html", body));
+        let keys =
+            format!("[uplink.beat]\nurl = '{url}/checks'\nsource = []\nreport = '1s'\njson.site = 'north'");
+        let edge = Daemon::started("page-ping", &keys);
+        let tested = verb(&edge, "uplink test beat --send");
+        assert_eq!(tested.is_ok(), confirms, "{tested:?}");
+        if !confirms {
+            assert!(tested.unwrap_err().contains("web page"));
+            wait_until("the refusal is a problem", || {
+                get(&edge, "/api/v1/status").json()["problems"].to_string().contains("web page")
+            });
+        }
+    }
+}

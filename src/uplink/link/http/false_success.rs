@@ -27,17 +27,22 @@ pub(super) fn find(
     let text = content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(content).trim_ascii().to_ascii_lowercase();
     if uplink.is_heartbeat() {
         // These are the words of healthchecks.io.
-        return match &text[..] {
-            b"ok (not found)" => Some((400, "the service does not know this check")),
+        match &text[..] {
+            b"ok (not found)" => return Some((400, "the service does not know this check")),
             b"ok (rate limited)" | b"ok (rate-limited)" => {
-                Some((429, "the service ignored the ping because of its rate limit"))
+                return Some((429, "the service ignored the ping because of its rate limit"));
             }
-            _ => None,
-        };
+            _ => {}
+        }
     }
     // Many frameworks declare HTML for any body, also for an empty one or a plain "OK".
     let may_have_markup = text.contains(&b'<') || is_cut || content.len() == JUDGED_BYTES;
     let is_page =
         head.is_html && may_have_markup || text.starts_with(b"<!doctype html") || text.starts_with(b"<html");
-    is_page.then_some((404, "the answer is a web page, so nothing was written"))
+    let why = if uplink.is_heartbeat() {
+        "the answer is a web page, so this is not the URL for pings"
+    } else {
+        "the answer is a web page, so nothing was written"
+    };
+    is_page.then_some((404, why))
 }
