@@ -161,7 +161,7 @@ fn a_field_of_one_full_report_is_kept_among_many_changes() {
     let mut store = open(&SimDisk::new(1), Some(HOUR));
     keep(&mut store, &["a"]);
     let tags: Vec<String> = (0..80).map(|tag| format!(r#""t{tag}":7"#)).collect();
-    store.add(reading(NOW, "a", &format!("{{{}}}", tags.join(","))));
+    store.add(reading(NOW, "a", format!("{{{}}}", tags.join(","))));
     for at in 1..70 {
         store.add(reading(NOW + at, "a", r#"{"kw":1}"#));
     }

@@ -88,7 +88,7 @@ impl Aggregate {
         let (mut text, mut rest, mut calls) = (String::new(), &*calculation.text, calls.iter());
         while let Some(next) = rest.chars().next() {
             let call = if begins_term(&text, next) { calls.next() } else { None };
-            let (own, after) = rest.split_at(call.map_or(next.len_utf8(), |_| call_bytes(rest)));
+            let (own, after) = rest.split_at(if call.is_some() { call_bytes(rest) } else { next.len_utf8() });
             text.push_str(call.map_or(own, String::as_str));
             rest = after;
         }

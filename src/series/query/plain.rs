@@ -110,7 +110,8 @@ impl<'c> PlainChunk<'c> {
     fn within_piece(&self, sparse: &SparseNumbers<'c>) -> impl Iterator<Item = (usize, f64)> {
         let own = self.piece.rows.clone();
         let all = sparse.rows.iter().zip(sparse.numbers);
-        all.filter_map(move |(row, number)| own.contains(row).then(|| (row - own.start, *number)))
+        let start = own.start;
+        all.filter(move |(row, _)| own.contains(row)).map(move |(row, number)| (row - start, *number))
     }
 
     /// True if one range of the condition rules out all readings.

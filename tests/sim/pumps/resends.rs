@@ -104,7 +104,7 @@ struct Unacknowledged {
 fn a_client_that_restarts_its_numbers_has_each_new_command_run_and_no_overruled_one_again() {
     Seeds::new(0..effort(12, 100)).run(|seed| {
         let (random, mut pump) = (&mut Random::new(seed), Pump::new(""));
-        let (client, clean) = [("hmi", 1), ("hmi", 0), (r#""""#, 1)][seed as usize % 3];
+        let (client, clean) = [("hmi", 1), ("hmi", 0), (r#""""#, 1)][usize::try_from(seed % 3).unwrap()];
         let connect = format!("CONNECT client={client} clean={clean} keep_alive=0 user=ann password=secret");
         let (mut open, mut identifier, mut count) = (Vec::<Unacknowledged>::new(), 0, 0);
         for connection in 0..20 {
@@ -125,7 +125,7 @@ fn a_client_that_restarts_its_numbers_has_each_new_command_run_and_no_overruled_
             }
             // If no copy of a command that has run gets through, nothing tells this connection from a restart.
             let least = usize::from(open.first().is_some_and(|first| first.place.is_some()));
-            let arriving = (random.below(open.len() as u64 + 1) as usize).max(least);
+            let arriving = usize::try_from(random.below(open.len() as u64 + 1)).unwrap().max(least);
             for (at, command) in open.iter_mut().enumerate().take(arriving) {
                 let has_run = pump.send(&name, command.identifier, command.value, at < resent);
                 match command.place {
@@ -137,7 +137,7 @@ fn a_client_that_restarts_its_numbers_has_each_new_command_run_and_no_overruled_
                     Some(place) => assert!(!has_run || place == count, "a repeat has run on {name}"),
                 }
             }
-            open.drain(..random.below(arriving as u64 + 1) as usize);
+            open.drain(..usize::try_from(random.below(arriving as u64 + 1)).unwrap());
 
             pump.world.pass(Duration::from_secs(5));
             if random.below(5) == 0 {

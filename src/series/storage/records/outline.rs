@@ -103,7 +103,7 @@ fn each_path(text: &[u8], is_skeleton: bool, each: &mut EachPath<'_>) {
                 (is_listed, is_name_due) = (container.is_listed, container.position.is_none());
                 if let Some(position) = container.position {
                     // The catalogue does not tell apart the numbers in an unlisted name.
-                    let _ = write!(name, "[{}]", position.min(ELEMENTS_MAX));
+                    write!(name, "[{}]", position.min(ELEMENTS_MAX)).expect("a string takes any text");
                     is_listed &= position < ELEMENTS_MAX;
                 }
                 continue;
