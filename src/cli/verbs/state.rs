@@ -16,7 +16,7 @@ pub(super) const STORAGE: Verb = group(
         routed("usage", Operation::Collections, collection::usage)
             .with(&[option("collection", Kind::Text, "Show each series of this collection"), ZONE])
             .examples(&["gatewayd storage usage", "gatewayd storage usage --collection readings"]),
-        local("verify", "Verify all checksums, changing nothing", storage)
+        local("verify", "Verify all checksums and readings, changing nothing", storage)
             .examples(&["gatewayd storage verify"]),
         local("repair", "Salvage a stopped gateway's damaged files", storage)
             .examples(&["gatewayd storage repair"]),
