@@ -23,6 +23,9 @@ use crate::uncomputed::{commanding_rule, device_of};
 
 /// From here on a double does not hold every integer, so digits in quotes are a code.
 const EXACT_MAX: f64 = (1u64 << 53) as f64;
+/// The least time before a failed command is repeated. A rejected write does not count towards `per_day_max`, so
+/// nothing else spares a device that rejects them all.
+const RETRY_MS: i64 = 60_000;
 
 /// The type of a field. A field whose type differs from before has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -140,7 +143,7 @@ pub(crate) struct Deadband {
     bands: Vec<(Watched, f64)>,
     /// The samples of the present reading. The buffer is kept, so that a quiet reading allocates nothing.
     samples: Vec<Sample>,
-    /// The devices that have not got its last command, such as `supply/3`. Their next reading passes.
+    /// The devices that have not got its last command, such as `supply/3`. It is sent again after [`RETRY_MS`].
     unserved: BTreeSet<String>,
 }
 
@@ -184,9 +187,11 @@ impl Deadband {
             }
             return;
         }
-        let is_owed = !self.unserved.is_empty()
-            && device_of(step.plan, item.origin).is_some_and(|device| self.unserved.remove(&device));
-        if let Some(sent) = sent.filter(|_| !is_owed) {
+        let owed = if self.unserved.is_empty() { None } else { device_of(step.plan, item.origin) };
+        let owed = owed.filter(|device| self.unserved.contains(device));
+        if let Some(sent) = sent
+            && (owed.is_none() || step.moment.listened_ms.saturating_sub(sent.listened_ms) < RETRY_MS)
+        {
             let mut pairs = self.samples.iter().zip(&sent.samples).zip(&self.bands);
             let has_moved = pairs.any(|((sample, sent), (_, band))| sample.has_moved(*sent, *band));
             if !has_moved && !is_stale(sent, step.plan, step.moment.listened_ms) {
@@ -199,6 +204,9 @@ impl Deadband {
             }
         }
         if step.pass_on(item, delivery, Freshness::Live) {
+            if let Some(device) = owed {
+                self.unserved.remove(&device);
+            }
             // A set-point may refuse this command, so the next reading must pass even if it is equal.
             let is_in_doubt = delivery.doubt.is_some() || delivery.has_timestamp && !step.moment.is_trusted;
             let may_be_refused =

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::site::{PROTOCOLS, Plan, Protocol, Site};
+use super::site::{Behaviour, PROTOCOLS, Plan, Protocol, Site};
 
 const WITHOUT_TIME_SERVER: Plan = Plan { is_clock_trusted: false, every_s: 3600, ..Plan::of(Protocol::Mqtt) };
 
@@ -230,6 +230,25 @@ fn a_deadband_commands_again_until_the_device_has_got_a_command() {
         (0..3).for_each(|_| report(&mut site));
         let seen = (&site.tanks[0].writes[..], site.results.len(), &*site.problems());
         assert_eq!(seen, (&[1][..], 2, ""), "{protocol:?}, {cuts_power}: {:?}", site.results);
+    }
+}
+
+#[test]
+fn a_deadband_repeats_a_rejected_command_once_a_minute_also_between_other_messages() {
+    let plan = Plan::of(Protocol::Modbus);
+    let config = plan.config().replace("users = [", "users = ['rule.other', ");
+    let rule = "topics = ['sensors/well']\nfields.value = 'on'\ndeadband = { value = 0 }\npublish = 'cmd/set/pump/1'";
+    for has_other_messages in [false, true] {
+        let mut site = Site::new(plan, &format!("{config}[rule.other]\n{rule}"));
+        site.tanks[0].behaviour = Behaviour::Rejects;
+        for _ in 0..30 {
+            site.publish("sensors/well", &json!({ "on": 1 }));
+            site.pass(5);
+            if has_other_messages {
+                site.publish("sensors/well", &json!({ "battery": 90 }));
+            }
+        }
+        assert_eq!(site.tanks[0].writes, [1; 3], "{has_other_messages}: {:?}", site.results);
     }
 }
 
