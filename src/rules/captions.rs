@@ -66,6 +66,18 @@ impl Rules {
             self.due = Some(Mono::ZERO);
         }
     }
+
+    /// The rules that read the sensor `old`, and would not read `new` in its place. Alarms and `inputs` follow it.
+    #[must_use]
+    pub fn left_behind(&self, collection: &str, old: &Origin, new: &Origin) -> Vec<&str> {
+        let plans = self.rules().map(|(_, rule)| &*rule.plan);
+        plans
+            .filter(|plan| plan.settings.collection == collection)
+            .filter(|plan| plan.kind != RuleKind::Alarm && !plan.is_computed() && !plan.is_limits())
+            .filter(|plan| plan.selects(old) && !plan.selects(new))
+            .map(|plan| plan.name.as_str())
+            .collect()
+    }
 }
 
 impl Plan {

@@ -62,7 +62,7 @@ pub(super) fn replace(known: &Known<'_>, tile: &str, with: &str, at_ms: Option<i
         return invalid("at: the new sensor was still in another place at that time");
     }
 
-    let warning = warnings::about_replacement(known, &new, &caption, sensors.new);
+    let warning = warnings::about_replacement(known, &old, &new, &caption, sensors.new);
     Ok(Change::new(caption, Outcome::of_replacement(warning)))
 }
 

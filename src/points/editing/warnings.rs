@@ -144,13 +144,25 @@ pub(super) fn about_namesake(other: &Entry, topic: &str) -> String {
     )
 }
 
-/// What the limits that `caption` hands to a new sensor will make of its last values.
+/// The rules that stay with the old sensor, and what the limits that `caption` hands to the new one will make of its
+/// last values.
 pub(super) fn about_replacement(
     known: &Known<'_>,
+    old: &Entry,
     new: &Entry,
     caption: &Caption,
     sent: &[SentField],
 ) -> Option<String> {
+    let rules = known.gateway.rules().left_behind(&old.collection, &old.origin, &new.origin);
+    let about_rules = (!rules.is_empty()).then(|| {
+        format!(
+            "the new sensor is not read by rule.{}: change `topics` or `where` in the configuration to match {}, \
+             and reload",
+            rules.join(", rule."),
+            new.origin.topic
+        )
+    });
+
     let captions = [SeriesCaption::default(), known.gateway.captions().with(caption, &[]).of(&new.origin)];
     let limited = captions[1].limits().into_iter().map(|(key, _)| key);
     let missing: Vec<String> = limited.filter(|key| sent.iter().all(|field| field.key != *key)).collect();
@@ -163,7 +175,8 @@ pub(super) fn about_replacement(
 
     let mut findings = Findings::default();
     findings.note_values(&known.gateway.zone().rules, new, &captions, sent, &|_| true);
-    let all: Vec<String> = about_missing.into_iter().chain(findings.into_warnings()).collect();
+    let all: Vec<String> =
+        about_rules.into_iter().chain(about_missing).chain(findings.into_warnings()).collect();
     (!all.is_empty()).then(|| all.join("; "))
 }
 

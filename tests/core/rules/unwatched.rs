@@ -512,3 +512,21 @@ fn a_device_without_the_field_or_without_a_battery_level_is_not_unreadable() {
     }
     assert_eq!(unreadable(&site), NOTHING);
 }
+
+#[test]
+fn a_replacement_names_the_rules_that_stay_with_the_old_sensor() {
+    let mut site = Site::new(
+        "[rule.copy]\ntopics = ['sensors/a']\n\
+         [rule.hourly]\ntopics = ['sensors/a', 'sensors/x']\nevery = '1h'\n\
+         [rule.pump]\ntopics = ['sensors/a/#']\ndeadband = { value = 1 }\n\
+         [rule.all]\ntopics = ['sensors/+']\n\
+         [rule.other]\ntopics = ['sensors/x']\n\
+         [rule.warm]\ntopics = ['sensors/a']\nraise = 'value > 5'\n\
+         [rule.double]\ninputs.a.topic = 'sensors/a'\nfields.value = '2 * a'\npublish = 'double'",
+    );
+    site.publish("sensors/a", "1");
+    site.caption("topic=sensors/a&name=Fish");
+    let warning = replace(&mut site, "sensors/b", "1");
+    assert!(warning.contains("is not read by rule.copy, rule.hourly, rule.pump: "), "{warning}");
+    assert_eq!(replace(&mut site, "sensors/c", "1"), "");
+}
