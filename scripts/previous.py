@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
+from typing import ClassVar
 from xml.etree import ElementTree
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -70,8 +71,13 @@ def read_differences(commit: str) -> list[Difference]:
     form = "an entry is [[COMMIT]] with the texts suite, test, output and reason"
     try:
         tables = tomllib.loads(DIFFERENCES.read_text())
-        entries = [(release, Difference(**row)) for release, rows in tables.items() for row in rows]
-    except (tomllib.TOMLDecodeError, TypeError) as error:
+        entries = [
+            (release, Difference(**row | {"test": test}))
+            for release, rows in tables.items()
+            for row in rows
+            for test in (row["test"] if isinstance(row["test"], list) else [row["test"]])
+        ]
+    except (tomllib.TOMLDecodeError, TypeError, KeyError) as error:
         raise CannotRun(f"{DIFFERENCES}: {error}; {form}") from None
     for _, entry in entries:
         if not all(isinstance(text, str) and text.strip() for text in vars(entry).values()):
@@ -127,6 +133,8 @@ class Suite:
     name: str
     tree: Path
     threads: int
+    # Matches the line before a failed test's output, and captures the test's name.
+    HEADING: ClassVar[str]
 
     def run(self, program: str, log: Path, pattern: str, *, exact: bool) -> Results:
         """Runs the tests whose names contain `pattern`, or the one test of that name."""
@@ -136,6 +144,14 @@ class Suite:
         folder = self.tree / "logs" / self.name
         folder.mkdir(parents=True, exist_ok=True)
         return folder / (re.sub(r"[^\w.]+", "-", name, flags=re.ASCII)[:240] + ".log")
+
+    def first_output(self, test: str) -> str:
+        """What a failed test has printed in the run of the whole suite."""
+        parts = re.split(self.HEADING, self.log("all").read_text(errors="replace"), flags=re.M)
+        name = test.split(".py::")[-1]
+        # The heading of a subtest has further words.
+        sections = zip(parts[1::2], parts[2::2], strict=True)
+        return "".join(text for heading, text in sections if f"{heading} ".startswith(f"{name} "))
 
     def execute(self, command: list[str], program: str, log: Path) -> int:
         limited = ["timeout", "--foreground", os.environ.get("TEST_TIMEOUT", "1h"), *command]
@@ -149,6 +165,7 @@ class Suite:
 @dataclass
 class RustSuite(Suite):
     executable: str
+    HEADING = r"^---- (\S+) stdout ----$"
 
     def run(self, program: str, log: Path, pattern: str, *, exact: bool) -> Results:
         command = [self.executable, pattern, "--exact" if exact else f"--test-threads={self.threads}"]
@@ -166,6 +183,8 @@ class RustSuite(Suite):
 
 
 class PythonSuite(Suite):
+    HEADING = r"^_+ (test.*?) _+$"
+
     def run(self, program: str, log: Path, pattern: str, *, exact: bool) -> Results:
         command = [sys.executable, "-m", "pytest", "-c", "tests/interop/pytest.ini", "--verbose", "--tb=short"]
         command += [f"tests/interop/{pattern}"] if exact else ["tests/interop", "-k", pattern, "-n", str(self.threads)]
@@ -201,8 +220,10 @@ def with_restoring_lines(tree: Path, program: str) -> str:
     return str(script)
 
 
-def judge_restored(suite: Suite, restored: str, test: str, entry: Difference | None) -> Verdict | None:
-    """Repeats a failed test with the restoring lines. Returns None if that does not explain the failure."""
+def explain(suite: Suite, restored: str, test: str, entry: Difference | None) -> Verdict | None:
+    """Tries the entry of a failed test, and then the restoring lines. Returns None if neither explains the failure."""
+    if entry and entry.output in suite.first_output(test):
+        return Verdict.LISTED
     if suite.name == "crash":
         return None
     log = suite.log(f"restored.{test}")
@@ -236,7 +257,7 @@ def compare(suite: Suite, program: str, pattern: str, differences: list[Differen
     restored = with_restoring_lines(suite.tree, program)
     failed = [test for test, has_passed in results.items() if not has_passed]
     with ThreadPoolExecutor(suite.threads) as pool:
-        judged = pool.map(lambda test: judge_restored(suite, restored, test, entries.get(test)), failed)
+        judged = pool.map(lambda test: explain(suite, restored, test, entries.get(test)), failed)
         explained = dict(zip(failed, judged, strict=True))
     verdicts: Counter[Verdict] = Counter()
     for test in sorted(results.keys() | {name for name in entries if pattern in name}):

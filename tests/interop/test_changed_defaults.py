@@ -11,6 +11,7 @@ RESTORE = runpy.run_path(str(ROOT / "tests/previous/restore.py"))
 RESTORING = dict(RESTORE["flatten"](tomllib.loads((ROOT / "tests/previous/restoring.toml").read_text())))
 # The lines that restoring.toml leaves out suit only some sites. These are their tables.
 OTHER_TABLES = {
+    "drain": "uplink.cloud",
     "health.off_after": "",
     "ingest.readings.topics": "",
     "no_data": "caption.cellar",

@@ -87,9 +87,15 @@ def test_the_old_tests_find_the_history_of_their_release(previous):
 
 
 @pytest.mark.parametrize(("suite", "test"), TESTS.items())
-def test_a_difference_must_be_listed(previous, suite, test):
+def test_a_difference_must_be_listed_and_is_then_not_repeated(previous, suite, test, tmp_path):
     assert f"DIFFERENT: {test}" in previous(1, "printf new", f"--suite {suite}")
-    assert f"listed: {test}" in previous(0, "printf new", f"--suite {suite}", entry(suite, test))
+    assert f"listed: {test}" in previous(0, f"printf new | tee -a {tmp_path}/runs", f"--suite {suite}", entry(suite, test))
+    assert (tmp_path / "runs").read_text() == "new"
+
+
+def test_an_entry_can_list_several_tests(previous):
+    output = previous(1, "printf new", listed=entry().replace('"answer"', '["version", "answer"]'))
+    assert "listed: answer" in output and "STALE ENTRY: version" in output
 
 
 def test_an_entry_excuses_only_its_own_failure_and_release(previous):
@@ -112,7 +118,8 @@ def test_a_failure_is_retried_and_compared_with_the_release(previous, tmp_path):
 def test_a_failure_is_repeated_with_the_restoring_lines_that_its_configuration_lacks(previous):
     needs_line = 'grep -qs viewer "$(dirname "$2")"/gateway.d/* && printf old || printf new'
     assert "1 passed with the restoring lines" in previous(0, needs_line, "--suite interop")
-    assert "STALE ENTRY" in previous(1, needs_line, "--suite interop", entry("interop", TESTS["interop"]))
+    differs_later = needs_line.replace("printf old || printf new", "printf new || printf refused")
+    assert "1 listed" in previous(0, differs_later, "--suite interop", entry("interop", TESTS["interop"]))
     assert "DIFFERENT" in previous(1, needs_line, "--suite interop", CONFIG="auth.default_role = 'none'")
     assert "DIFFERENT" in previous(1, needs_line, "--suite interop", SCRATCH="elsewhere")
 
