@@ -48,6 +48,16 @@ fn a_shorter_retention_warns_and_waits_for_a_day_however_often_the_gateway_start
 }
 
 #[test]
+fn old_readings_get_their_day_although_their_chunk_has_a_younger_one() {
+    let mut store = open(&SimDisk::new(1), Some(3650 * DAY));
+    [9, 8, 1].into_iter().for_each(|days| store.add(reading(NOW - days * DAY, "a", days)));
+    assert_eq!(kept_after(&mut store, 0), 3);
+    store.change_rules(options(Some(25 * HOUR)).collections);
+    assert_eq!(store.overdue_of("readings"), 2);
+    assert_eq!([2, 23, 24].map(|hours| kept_after(&mut store, hours)), [3, 3, 0]);
+}
+
+#[test]
 fn a_retention_that_is_taken_back_in_time_removes_nothing() {
     let mut store = open(&history(), Some(25 * DAY));
     assert_eq!(kept_after(&mut store, 0), 10);

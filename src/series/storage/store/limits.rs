@@ -6,7 +6,8 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::calendar;
 use gatewayd_store::StoreError;
 
-use crate::encoding::chunk;
+use crate::encoding::chunk::{self, Chunk};
+use crate::encoding::needed::Needed;
 use crate::storage::contents::limits::{Bounds, DefaultLimits, FILE, Limits, Record};
 use crate::storage::records::keys;
 use crate::storage::records::options::{Rules, usable_bytes};
@@ -122,7 +123,7 @@ impl SeriesStore {
             // Retention may have been some flushes behind.
             let stopped_ms = self.retention.reached_ms.map(|reached_ms| reached_ms.saturating_sub(HOUR_MS));
             if let Some((at_ms, kept_ms)) = stopped_ms.zip(in_force.outer().retention_ms)
-                && self.count_before(&name, at_ms.saturating_sub(kept_ms)) > 0
+                && self.count_before(&name, at_ms.saturating_sub(kept_ms), 0) > 0
             {
                 in_force.retention_ms = None;
             }
@@ -217,8 +218,9 @@ impl SeriesStore {
         let (in_force, wanted) = (in_force.outer(), wanted.outer());
         let beyond = |bounds: Bounds| {
             let cutoff = bounds.retention_ms.zip(now_ms).map(|(kept, now_ms)| now_ms.saturating_sub(kept));
-            cutoff
-                .map_or(0, |cutoff| self.count_before(name, cutoff) + self.count_pending_before(name, cutoff))
+            cutoff.map_or(0, |cutoff| {
+                self.count_before(name, cutoff, DAY_MS) + self.count_pending_before(name, cutoff)
+            })
         };
         let is_shorter = in_force.or_wider(wanted).retention_ms != wanted.retention_ms;
         let by_age = if is_shorter { beyond(wanted).saturating_sub(beyond(in_force)) } else { 0 };
@@ -242,12 +244,13 @@ impl SeriesStore {
         u64::try_from(above).unwrap_or(u64::MAX)
     }
 
-    /// The readings of a collection that retention removes at this cutoff.
-    fn count_before(&self, name: &str, cutoff_ms: i64) -> u64 {
+    /// The readings of a collection that retention removes at this cutoff. It removes whole chunks, so the old readings
+    /// of a chunk that the cutoff divides count only if that chunk ends within `ahead_ms`.
+    fn count_before(&self, name: &str, cutoff_ms: i64, ahead_ms: i64) -> u64 {
         let count = |(id, series): (SeriesId, &Series)| {
             let has_old = series.extent.chunks > 0 && series.extent.first < cutoff_ms;
             // Retention cannot remove what cannot be read, and reports that failure itself.
-            let packed = if has_old { self.count_in_chunks(id, cutoff_ms).unwrap_or(0) } else { 0 };
+            let packed = if has_old { self.count_in_chunks(id, cutoff_ms, ahead_ms).unwrap_or(0) } else { 0 };
             let staged = series.staged.records().take_while(|_| series.staged.times.0 < cutoff_ms);
             packed
                 + staged.filter(|record| record.time < cutoff_ms && record.estimated.is_none()).count() as u64
@@ -260,7 +263,7 @@ impl SeriesStore {
         pending.filter(|pending| pending.row.time < cutoff_ms && pending.estimated.is_none()).count() as u64
     }
 
-    fn count_in_chunks(&self, id: SeriesId, cutoff_ms: i64) -> Result<u64, StoreError> {
+    fn count_in_chunks(&self, id: SeriesId, cutoff_ms: i64, ahead_ms: i64) -> Result<u64, StoreError> {
         let file = self.file().ok_or(StoreError::NotOpen)?;
         let mut readings = 0;
         file.read(|view| {
@@ -271,9 +274,14 @@ impl SeriesStore {
                 if summary.estimated.is_some() {
                     return Ok(true);
                 }
-                let is_beyond = start.saturating_add(summary.span) < cutoff_ms;
+                let end_ms = start.saturating_add(summary.span);
+                let is_beyond = end_ms < cutoff_ms;
                 if is_beyond {
                     readings += summary.readings as u64;
+                } else if end_ms < cutoff_ms.saturating_add(ahead_ms)
+                    && let Some(chunk) = Chunk::read_needed(start, bytes, Needed::NONE)
+                {
+                    readings += chunk.times.partition_point(|time| *time < cutoff_ms) as u64;
                 }
                 Ok(is_beyond)
             })
