@@ -49,7 +49,7 @@ async function readFollowed(topic, signal) {
     if (piece && !piece.done) {
       const lines = (rest + piece.value).split("\n");
       rest = lines.pop() ?? "";
-      total += lines.reduce((sum, line) => sum + 1 + (JSON.parse(line)._missed ?? 0), 0);
+      total += lines.reduce((sum, line) => sum + 1 + (JSON.parse(line)["_missed"] ?? 0), 0);
       followed = [...followed, ...lines].slice(-FOLLOWED_MAX);
     } else if (performance.now() - since >= IDLE_MS) {
       [reader, rest] = [await open(), ""];
