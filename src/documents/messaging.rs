@@ -229,7 +229,7 @@ documents! {
         pub kept: bool,
         /// A subscriber, session, queue, collection or uplink has received it; null for a message with a delay.
         pub received: Option<bool>,
-        /// It is the topic's retained message now, which a limit on those can prevent. Left out without `retain`, and for an empty payload.
+        /// It is the topic's retained message now, which a limit on those can prevent. Left out if `retain` was not set, or the payload is empty.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub retained: Option<bool>,
     }

@@ -356,7 +356,7 @@ documents! {
         pub action: String,
         /// The queue, session, uplink, site or tile that it is done to.
         pub name: String,
-        /// The parameter `mark` that keeps an acknowledgement from covering newer losses. Left out for other actions.
+        /// The parameter `mark` that keeps an acknowledgement from covering newer losses. Left out if the action is another.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub mark: Option<u64>,
     }
