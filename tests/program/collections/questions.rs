@@ -309,9 +309,9 @@ fn the_value_of_a_replaced_sensor_ends_when_its_successor_reports() {
         let payload = json!({"ts": T0 + hour * 3_600_000, "value": value}).to_string();
         assert_eq!(publish(&daemon, &format!("topic=sensors/{sensor}"), &payload).status, 200);
     }
-    for topic in ["sensors/old", "sensors/new"] {
-        done(&daemon, &["caption", "set", "--topic", topic, "--name", "Fish"]);
-    }
+    done(&daemon, &["caption", "set", "--topic", "sensors/old", "--name", "Fish"]);
+    let replaced_ms = (T0 + 4 * 3_600_000).to_string();
+    done(&daemon, &["point", "replace", "Fish", "--with", "sensors/new", "--at", &replaced_ms]);
     for (hours, expected) in [([1, 5], 10), ([5, 9], -20)] {
         let [since, until] = hours.map(|hour| (T0 + hour * 3_600_000).to_string());
         let query = [

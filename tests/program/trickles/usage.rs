@@ -66,7 +66,7 @@ fn a_meter_has_its_consumption_and_a_pump_its_run_hours() {
     // A boolean needs no declaration.
     has(
         record("--field running"),
-        &["true false other or unknown\n", "-10 144 - 6 h, 1 start 18 h, 1 start 0 h\n"],
+        &["yes no other or unknown\n", "-10 144 - 6 h, 1 start 18 h, 1 start 0 h\n"],
     );
 
     declare(&daemon, "sensors/ps1");
