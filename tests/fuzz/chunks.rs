@@ -14,9 +14,10 @@ const CHUNK_KIND: u8 = 4;
 pub const CHUNK_VERSION: u8 = 4;
 /// That of formats 2 and 3.
 pub const OLD_CHUNK_VERSION: u8 = 2;
-/// The content of such a chunk with three skeletons, as release 0.12.0 has written it.
+/// The content of such a chunk with three skeletons, as release 0.12.0 has written it. Its first offset is moved to
+/// that of the chunk which it replaces, since a query passes over later ones.
 pub const OLD_EXAMPLE: &[u8] = b"\
-    \x80\xb0\x92\x9f\xfa\xf3\xa2\x03\x80\xa8\x01\x13\0\x01\xcc\xe4\xc7\xfe\xdch\x03\x02e\x0c\x04\0\
+    \x80\x80\x80\xad\xf9\xe7\x8b\x03\x80\xa8\x01\x13\0\x01\xcc\xe4\xc7\xfe\xdch\x03\x02e\x0c\x04\0\
     \0\0\x04\x02\0\0\x06\x88'\x01\0\0\xd0\x0f\x03\x13{\"t\":\x01,\"v\"\
     :\x01,\"s\":\x02}\x13{\"t\":\x01,\"v\":\x01,\"w\"\
     :\x01}\x0f{\"t\":\x01,\"o\":[\x03]}\0\x02\0$\x09\0\0\
