@@ -97,6 +97,7 @@ const FORM_ROWS = [
 
       await api("captions?topic=sensors/loft/%2B&field=temperature&counter=yes", "POST");
       await edit(otto, "Pigeons");
+      await input(otto, "Kind").waitFor();
       assert.deepEqual(await input(otto, "Kind").locator("option").allTextContents(), ["Gauge", "Counter", "Amount"]);
     },
   },
