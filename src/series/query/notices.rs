@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use gatewayd_base::sort::CollectTree;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_documents::{CounterJump, ReadingsNotice, ReadingsNotices};
 
 use crate::query::Query;
@@ -134,9 +134,14 @@ impl Notice {
 
 /// A document that covers all notices and fits into an HTTP header.
 pub(super) fn document(notices: &[Notice]) -> Option<ReadingsNotices> {
+    // The order in which series are read depends on the free memory, and must not show in an answer.
+    let mut sorted: Vec<&Notice> = notices.iter().collect();
+    for named in sorted.split_mut(|notice| notice.origin.is_none()) {
+        named.compact_sort_by(|one, other| (&one.origin, one.kind).cmp(&(&other.origin, other.kind)));
+    }
     let mut shown = Vec::new();
     let mut bytes = 0;
-    for mut notice in notices.iter().cloned() {
+    for mut notice in sorted.into_iter().cloned() {
         bytes += ReadingsNotices { notices: vec![notice.document()] }.to_header().len();
         notice.origin.take_if(|_| bytes > NAMED_BYTES_MAX);
         notice.merge_into(&mut shown);
