@@ -97,7 +97,14 @@ fn come_to_rest(world: &mut World, present: &[usize]) -> Check {
         }
         quiet += 1;
         if quiet > QUIET_ROUNDS {
-            return Ok(());
+            let queues = world.machine.gateway.broker().queue_status();
+            if world.now.wall_trusted || queues.into_iter().all(|queue| queue.ready == 0) {
+                return Ok(());
+            }
+            // A message that may have expired waits for the clock, for longer than these rounds last.
+            world.tell_time(world.now.mono, true);
+            world.machine.gateway.refresh_rates(world.now);
+            quiet = 0;
         }
         world.advance(400_000);
     }
