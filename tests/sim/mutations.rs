@@ -129,6 +129,6 @@ mutations! {
     forgetting_that_a_message_came_back_is_found => ForgetReturned by 18 with "came again and does not say so"
     delivering_to_two_consumers_is_found => DeliverTwice by 170 with "gets it while"
     keeping_what_has_expired_is_found => KeepExpired by 207 with "before it could be handed over"
-    forgetting_that_messages_were_purged_is_found => ForgetPurge by 77 with "it was purged"
-    telling_of_an_empty_queue_though_rows_wait_is_found => EmptyWithRows by 259 with "said to be empty"
+    forgetting_that_messages_were_purged_is_found => ForgetPurge by 407 with "it was purged"
+    telling_of_an_empty_queue_though_rows_wait_is_found => EmptyWithRows by 269 with "said to be empty"
 }
