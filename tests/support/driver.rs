@@ -14,6 +14,7 @@ use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::RecoverySummary;
 use gatewayd_config::{Config, ListenerProtocol};
 use gatewayd_gateway::{Accept, CloseReason, Gateway, GatewayOutput, LoginCheck, StoreAnswer, Ticket};
+use gatewayd_store::StoreError;
 
 use super::disk::{Fault, SimDisk};
 use super::packet;
@@ -377,7 +378,9 @@ impl World {
             self.settle();
         }
         for closed in self.workers.close(&self.gateway) {
-            assert!(closed.is_ok() || self.setup.expects_damage, "the disk fails: {closed:?}");
+            // Without room for its mark of a clean stop, a file is as after a power cut.
+            let is_full = matches!(closed, Err(StoreError::Full(_)));
+            assert!(closed.is_ok() || is_full || self.setup.expects_damage, "the disk fails: {closed:?}");
         }
     }
 
