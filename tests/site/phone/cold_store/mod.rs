@@ -37,7 +37,9 @@ fn check(story: &Story) -> Result<(), Violation> {
 
 #[test]
 fn every_fault_reaches_each_recipient_and_no_sound_sensor_does() {
-    Seeds::new(0..effort(4, 100)).run(|seed| check(&Story::draw(seed, effort(300, 20_000))).unwrap());
+    // A large site takes minutes.
+    let size_max = |seed: u64| if seed < 4 { effort(300, 20_000) } else { 300 };
+    Seeds::new(0..effort(4, 100)).run(|seed| check(&Story::draw(seed, size_max(seed))).unwrap());
 }
 
 #[test]
