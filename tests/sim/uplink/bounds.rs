@@ -12,6 +12,8 @@ use super::site::{AMQP, Site, parse};
 
 const HOUR_S: u64 = 3600;
 const DAY_S: u64 = 24 * HOUR_S;
+/// The default of `storage.reserve_free`.
+const RESERVE_BYTES: u64 = 64 << 20;
 
 fn queue(name: &str, key: &str) -> String {
     format!("[queue.{name}]\nbind = [{{ exchange = 'amq.topic', key = '{key}' }}]\n")
@@ -21,6 +23,7 @@ impl Site {
     fn with_backlog(config: &str, backlog_bytes_max: u64) -> Self {
         let mut setup = Setup::of(parse(config).unwrap());
         setup.store.backlog_bytes_max = backlog_bytes_max;
+        setup.store.reserve_free = RESERVE_BYTES;
         Self::of(World::new(setup))
     }
 
@@ -65,7 +68,8 @@ fn the_books_balance_with_a_full_backlog_or_a_small_disk_and_two_abandoned_queue
         let config = format!("{AMQP}{}{}", queue("first", "sensors.#"), queue("second", "jobs.#"));
         let has_small_disk = seed % 2 == 1;
         let mut site = Site::with_backlog(&config, if has_small_disk { 512 << 20 } else { 8 << 20 });
-        let capacity = if has_small_disk { site.world.disk.used_bytes() + (8 << 20) } else { u64::MAX };
+        let capacity =
+            if has_small_disk { site.world.disk.used_bytes() + RESERVE_BYTES + (8 << 20) } else { u64::MAX };
         let mut sent = [0, 0];
         while sent[0] < 900 {
             site.world.disk.set_capacity(capacity);
