@@ -106,8 +106,10 @@ fn alarm(device: usize, state: &str) -> String {
 fn play(seed: u64) -> [usize; 2] {
     let mut random = Random::new(seed);
     let table = TABLES[usize::try_from(seed % 7).unwrap()];
-    let settings =
-        |after_s| format!("{}remind = '7m'", config(table, &format!("escalate_after = '{after_s}s'")));
+    // The oracle expects every end. A person's mail leaves out one that the next alarm has overtaken.
+    let audience = if table == MAIL { "audience = ''" } else { "" };
+    let keys = |after_s| format!("escalate_after = '{after_s}s'\n{audience}");
+    let settings = |after_s| format!("{}remind = '7m'", config(table, &keys(after_s)));
     let mut after_s = 900;
     let mut site = Site::online(&settings(after_s), "");
     let has_clock = !seed.is_multiple_of(3);
