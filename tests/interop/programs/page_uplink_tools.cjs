@@ -16,8 +16,8 @@ async function publish(topic, count = 1) {
   return payloads;
 }
 
-/** Waits until an uplink has failed, and will not try again by itself. */
-const rests = () => until(async () => (await uplink()).next_try_in_ms > 60_000);
+/** Waits until an uplink has failed, and will not try again by itself. The pause is random, so a further try replaces a short one. */
+const rests = () => until(async () => (await uplink()).next_try_in_ms > 60_000 || void (await order("flush")));
 
 /** The last step on a device's page, which must be the gateway's verdict. */
 async function seeForwarded(page, name, state, text) {
