@@ -14,7 +14,7 @@ use gatewayd_base::freshness::Freshness;
 use gatewayd_base::hash_map::Map;
 use gatewayd_series::{FlushTo, Note, NoteChange, Origin, Reading, SeriesStore, has_reading};
 
-use super::collector::Taken;
+use super::collector::{Collector, Taken};
 
 /// The tag of a series that was parted from another. Its value is the ID of the first gateway of its readings.
 pub const SITE_TAG: &str = "from_site";
@@ -42,12 +42,40 @@ struct Writers {
     local_ms: Option<i64>,
 }
 
+/// The gateways that have a series of their own beside a shared one.
+#[derive(Debug, Default)]
+pub struct Parted(Map<(u64, u64), ()>);
+
+impl Parted {
+    /// Adds what [`take_parted`] has returned.
+    pub fn extend(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
+    /// Gives a reading of this first gateway the tag that the store gives it.
+    pub fn tag(&self, reading: &mut Reading, site: &str) {
+        if let Some(at) = place_of_tag(&reading.origin)
+            && self.0.contains_key(&(series_key(&reading.collection, &reading.origin), stable_hash([site])))
+        {
+            reading.origin.tags.insert(at, (SITE_TAG.into(), site.into()));
+        }
+    }
+}
+
+/// The gateways that the collector has parted since the last call. The first call also has those of earlier runs.
+pub fn take_parted(collector: &mut Collector) -> Option<Parted> {
+    let unreported = &mut collector.sites.unreported;
+    (!unreported.0.is_empty()).then(|| std::mem::take(unreported))
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Sites {
     /// By [`series_key`].
     watched: Map<u64, Writers>,
     /// The series keys and gateways that are parted.
     parted: Map<(u64, u64), ()>,
+    /// Those of them that [`take_parted`] has not returned yet.
+    unreported: Parted,
     /// The series whose notes are outdated, each with the collection and the sequence of a message that has changed it.
     unsaved: BTreeMap<u64, Option<(Arc<str>, u64)>>,
     has_read_store: bool,
@@ -55,7 +83,7 @@ pub(super) struct Sites {
 
 impl Sites {
     /// Goes on from the notes of an earlier start.
-    pub fn restore(&mut self, notes: &[Note]) {
+    pub fn restore(&mut self, notes: &[Note], store: &SeriesStore) {
         for (name, content) in notes {
             let Some(Ok(series)) = name.strip_prefix(NOTE_PREFIX).map(<[u8; 8]>::try_from) else { continue };
             let Some((count, pairs)) = content.split_first_chunk::<8>() else { continue };
@@ -66,6 +94,10 @@ impl Sites {
             let gateways = pairs.by_ref().take(count).collect();
             let writers = Writers { gateways, newest_ms: pairs.collect(), local_ms: None };
             self.watched.insert(u64::from_le_bytes(series), writers);
+        }
+        // An uplink may send the parted sites' messages from its spool before a new one arrives.
+        if !self.watched.is_empty() {
+            self.read_store(store);
         }
     }
 
@@ -91,12 +123,17 @@ impl Sites {
         self.unsaved.retain(|_, cause| !is_flushed(cause.as_ref(), parts));
     }
 
-    /// Finds the series that earlier runs have parted, before the first forwarded message.
+    /// Is called before each message.
     #[inline]
     pub fn prepare(&mut self, message: &Taken, store: &SeriesStore) {
-        if message.gateway.is_none() || std::mem::replace(&mut self.has_read_store, true) {
-            return;
+        if message.gateway.is_some() && !self.has_read_store {
+            self.read_store(store);
         }
+    }
+
+    /// Finds the series that earlier runs have parted.
+    fn read_store(&mut self, store: &SeriesStore) {
+        self.has_read_store = true;
         let mut unused: BTreeSet<u64> = self
             .watched
             .iter()
@@ -108,7 +145,7 @@ impl Sites {
             if let Some(site) = origin.tag(SITE_TAG) {
                 let mut shared = Origin::clone(origin);
                 shared.tags.retain(|(name, _)| **name != *SITE_TAG);
-                self.parted.insert((series_key(&series.collection, &shared), stable_hash([site])), ());
+                self.add_parted(series_key(&series.collection, &shared), stable_hash([site]));
             } else if !unused.is_empty() {
                 unused.remove(&series_key(&series.collection, origin));
             }
@@ -135,9 +172,7 @@ impl Sites {
             }
             return;
         };
-        let Err(at) = reading.origin.tags.binary_search_by(|(name, _)| (**name).cmp(SITE_TAG)) else {
-            return;
-        };
+        let Some(at) = place_of_tag(&reading.origin) else { return };
         let (series, gateway) = (series_key(&reading.collection, &reading.origin), stable_hash([site]));
         if !self.parted.contains_key(&(series, gateway)) {
             if is_evidence {
@@ -209,6 +244,7 @@ impl Sites {
     fn add_parted(&mut self, series: u64, gateway: u64) {
         if self.parted.len() < 4 * WATCHED_MAX {
             self.parted.insert((series, gateway), ());
+            self.unreported.0.insert((series, gateway), ());
         }
     }
 
@@ -224,6 +260,11 @@ impl Sites {
             !gateways.is_empty() || !newest_ms.is_empty()
         });
     }
+}
+
+/// Where [`SITE_TAG`] belongs among the sorted tags. `None` if it is there already.
+fn place_of_tag(origin: &Origin) -> Option<usize> {
+    origin.tags.binary_search_by(|(name, _)| (**name).cmp(SITE_TAG)).err()
 }
 
 /// Whether the series of a reading has it, also under the time that takes the place of a wrong clock's.

@@ -235,6 +235,7 @@ impl SeriesAnswer {
             Self::Repeated { collection, messages } => {
                 gateway.broker.note_repeats(now, &collection, messages)
             }
+            Self::Parted(parted) => gateway.services.uplinks.note_parted(parted),
             Self::Deleted(collection) => _ = gateway.broker.note_deletion(now, &collection),
             Self::Removed(removals) => gateway.report_removals(now, &removals),
         }

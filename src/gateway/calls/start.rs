@@ -154,6 +154,10 @@ pub fn start(
         Downtime::resume(began, &mut gateway.broker, restore_mark(&store), is_last_note);
     gateway.insight.health.downtime.last_write_ms = host.last_write_ms;
     gateway.replay_readings(began, &mut series.worker);
+    // An uplink may send before the worker's first answers arrive.
+    if let Some(parted) = series.worker.take_parted() {
+        gateway.services.uplinks.note_parted(parted);
+    }
     gateway.begin(began, settings.acl.cloned());
     gateway.set_facts(Facts { recovery_ms, last_stop, ..Facts::default() });
     if let Some(error) = &write_error {

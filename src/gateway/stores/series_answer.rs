@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use gatewayd_base::time::Wall;
+use gatewayd_ingest::sites::Parted;
 use gatewayd_series::{ReadingsLost, Removal};
 use gatewayd_store::scrub::Scrubbed;
 
@@ -35,6 +36,8 @@ pub enum SeriesAnswer {
         collection: Arc<str>,
         messages: u64,
     },
+    /// These sites have got series of their own.
+    Parted(Parted),
     /// Readings of this collection were deleted on request.
     Deleted(Box<str>),
     /// Bytes that went to the flash since the last such answer.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use gatewayd_base::time::{Mono, Wall};
 use gatewayd_base::units::DAY;
 use gatewayd_config::Config;
+use gatewayd_ingest::sites::{self, Parted};
 use gatewayd_ingest::{Collector, Route, Taken, clocks, take_unstored};
 use gatewayd_series::{
     DefaultLimits, FlushTo, KeepPolicy, Origin, Query, QueryError, Reading, Rules, SeriesCounters,
@@ -391,7 +392,11 @@ impl SeriesWorker {
 
     /// The next answer for the gateway.
     pub fn poll_answer(&mut self) -> Option<SeriesAnswer> {
-        self.answers.pop_front()
+        self.answers.pop_front().or_else(|| self.take_parted().map(SeriesAnswer::Parted))
+    }
+
+    pub(crate) fn take_parted(&mut self) -> Option<Parted> {
+        sites::take_parted(&mut self.collector)
     }
 
     /// The lines for the log since the last call.

@@ -370,7 +370,7 @@ fn remark(fate: Fate) -> String {
 /// Goes on from what an earlier start has noted in a store that has just been opened.
 pub fn restore(collector: &mut Collector, store: &mut SeriesStore) {
     let notes = store.take_notes();
-    collector.sites.restore(&notes);
+    collector.sites.restore(&notes, store);
     collector.clocks.lists = watchlist::restore(notes);
 }
 

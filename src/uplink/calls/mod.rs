@@ -13,6 +13,7 @@ pub(crate) mod sockets;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
 use gatewayd_config::Config;
+use gatewayd_ingest::sites::Parted;
 
 use crate::Uplinks;
 use crate::context::Context;
@@ -24,6 +25,11 @@ impl Uplinks {
     pub(crate) fn prepare_lines(&mut self, context: &mut Context<'_>, config: &Config, take: Take) {
         let find = |name: &str| self.entries.get(name).map(|entry| (&entry.config, entry.spool));
         self.shared.lines.configure(context, config, take, &find);
+    }
+
+    /// Has line protocol keep apart the sites that the collections have parted.
+    pub fn note_parted(&mut self, parted: Parted) {
+        self.shared.lines.parted.extend(parted);
     }
 
     /// Notes the alarms that have entered the spools. The gateway calls this before it closes their batch.

@@ -91,6 +91,41 @@ fn a_site_that_takes_turns_with_another_gets_its_own_series_and_alarm() {
 }
 
 #[test]
+fn line_protocol_keeps_apart_the_sites_that_the_centre_has_parted() {
+    let influx =
+        "[uplink.influx]\nurl = 'http://influx.test/write?db=d'\nbody = 'line-protocol'\nloss_topic = ''";
+    Seeds::new(0..effort(3, 100)).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut network = Network::new(influx);
+        let ids = ["north", "south", "west"];
+        let sites = ids.map(|id| network.add(id, CENTRE, PROTOCOLS[usize::try_from(seed % 3).unwrap()], ""));
+        // After these turns, the centre knows that the three are different sites.
+        for at in [0, 1, 2, 0, 1, 2] {
+            network.sense(sites[at], -1, 1, 70_000);
+        }
+        network.webhooks.take("influx");
+
+        let mut expected = BTreeSet::new();
+        for value in 0..20 {
+            let at = usize::try_from(random.below(3)).unwrap();
+            let tag = if at == 0 { String::new() } else { format!(",from_site={}", ids[at]) };
+            expected.insert(format!("readings,topic=sensors/t{tag} value={value}"));
+            // The message may still be in the spool at the restart.
+            network.sense(sites[at], value, 1, [100, 5000][usize::try_from(random.below(2)).unwrap()]);
+            if random.below(4) == 0 {
+                network.restart(CENTRE, random.below(2) == 0);
+                network.pass(60_000);
+            }
+        }
+        network.pass(60_000);
+        let bodies = network.webhooks.take("influx");
+        let lines = bodies.iter().flat_map(|body| body.as_str().unwrap().lines());
+        let points: BTreeSet<_> = lines.map(|line| line.rsplit_once(' ').unwrap().0.to_owned()).collect();
+        assert_eq!(points, expected);
+    });
+}
+
+#[test]
 fn a_replay_of_a_parted_site_stores_nothing_twice() {
     Seeds::new(0..effort(3, 20)).run(|seed| {
         let mut random = Random::new(seed);

@@ -74,7 +74,7 @@ impl Webhooks {
     }
 }
 
-/// The idempotency key and the body.
+/// The idempotency key and the body. Line protocol is a string.
 pub fn whole_request(input: &[u8]) -> Option<(String, Value)> {
     let (head, body) = str::from_utf8(input).ok()?.split_once("\r\n\r\n")?;
     let header = |wanted: &str| {
@@ -82,5 +82,9 @@ pub fn whole_request(input: &[u8]) -> Option<(String, Value)> {
         headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).unwrap().1
     };
     let is_whole = header("content-length").parse() == Ok(body.len());
-    is_whole.then(|| (header("idempotency-key").to_owned(), serde_json::from_str(body).unwrap()))
+    is_whole.then(|| {
+        let is_lines = head.starts_with("POST /write");
+        let body = if is_lines { body.into() } else { serde_json::from_str(body).unwrap() };
+        (header("idempotency-key").to_owned(), body)
+    })
 }

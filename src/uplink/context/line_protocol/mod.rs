@@ -20,6 +20,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, SpoolIndex};
 use gatewayd_config::uplink::{Body, Uplink};
 use gatewayd_config::{Config, FieldNames};
+use gatewayd_ingest::sites::Parted;
 use gatewayd_ingest::{Collector, Points, Route, Taken, import};
 use gatewayd_series::{LinePoint, LineStyle, LineWriter, MEASUREMENT_TAG, Reading};
 
@@ -46,6 +47,8 @@ pub(crate) struct Lines {
     replay_collector: Collector,
     /// The routes of `collector`.
     pub routes: Vec<Route>,
+    /// Only the collections see all readings in their order, so they decide which sites share a series.
+    pub parted: Parted,
     take: Take,
     /// By the name of their uplink.
     far_ends: BTreeMap<String, FarEnd>,
@@ -74,6 +77,7 @@ impl Lines {
             collector: Collector::new(Vec::new()),
             replay_collector: Collector::new(Vec::new()),
             routes: Vec::new(),
+            parted: Parted::default(),
             take: take_plainly,
             far_ends: BTreeMap::new(),
         }
@@ -165,7 +169,7 @@ impl FarEnd {
 /// without a value.
 pub(crate) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<String> {
     let uplink = context.config.name.as_str();
-    let Lines { collector, replay_collector, routes, take, far_ends } = &mut context.shared.lines;
+    let Lines { collector, replay_collector, routes, parted, take, far_ends } = &mut context.shared.lines;
     let far_end = FarEnd::of(far_ends, context.config, context.broker);
     let takers_max = if far_end.writer.style == LineStyle::InfluxQl { usize::MAX } else { 1 };
     let mut text = String::new();
@@ -200,6 +204,9 @@ pub(crate) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
                     .points
                     .iter_mut()
                     .for_each(|point| rename_claimed_measurement(&mut point.reading, routes));
+            }
+            if let Some(site) = &taken.gateway {
+                points.points.iter_mut().for_each(|point| parted.tag(&mut point.reading, site));
             }
             all_points.push(points);
         }
