@@ -225,13 +225,16 @@ fn open_store(
     }
     match Store::open(Arc::clone(disk), options.clone()) {
         Ok((store, found)) => Ok((store, found, None)),
-        Err(error @ OpenError::Io(_)) => match Store::open_unwritable(Arc::clone(disk), options) {
-            Some((store, found)) => Ok((store, found, Some(error))),
-            None => Err(StartError::Open(error)),
-        },
+        // Opening a file after a power cut writes to it, for which a full disk may lack a block.
+        Err(error @ (OpenError::Io(_) | OpenError::Full(_))) => {
+            match Store::open_unwritable(Arc::clone(disk), options) {
+                Some((store, found)) => Ok((store, found, Some(error))),
+                None => Err(StartError::Open(error)),
+            }
+        }
         Err(error @ (OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. })) => {
             Err(unreadable(&error))
         }
-        Err(error @ (OpenError::Damaged { .. } | OpenError::Full(_))) => Err(StartError::Open(error)),
+        Err(error @ OpenError::Damaged { .. }) => Err(StartError::Open(error)),
     }
 }

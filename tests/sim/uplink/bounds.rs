@@ -92,6 +92,46 @@ fn the_books_balance_with_a_full_backlog_or_a_small_disk_and_two_abandoned_queue
     });
 }
 
+/// Fills the backlog, and restarts the gateway again and again while the disk has no free byte. Without a reserve
+/// the backlog takes the last bytes; with a reserve, another program does. True if a start could not write.
+fn restart_on_a_full_disk(seed: u64, reserve_bytes: u64) -> bool {
+    let mut random = Random::new(seed);
+    let mut setup = Setup::of(parse(&format!("{AMQP}{}", queue("first", "sensors.#"))).unwrap());
+    setup.expects_damage = true;
+    setup.store.backlog_bytes_max = 512 << 20;
+    setup.store.reserve_free = reserve_bytes;
+    let mut site = Site::of(World::new(setup));
+    let mut capacity = site.world.disk.used_bytes() + (2 * reserve_bytes).max(8 << 20);
+    let (mut sent, mut has_failed) = (0, false);
+    while sent < 1300 {
+        site.world.disk.set_capacity(capacity);
+        let count = 1 + random.below(120);
+        site.publish_sized("sensors/a", sent..sent + count, 8000);
+        sent += count;
+        site.pass([2, 60, 900][usize::try_from(random.below(3)).unwrap()]);
+        if reserve_bytes > 0 {
+            site.world.disk.set_capacity(site.world.disk.used_bytes());
+        }
+        site.restart([World::cut_power, World::stop][usize::try_from(random.below(2)).unwrap()]);
+        if site.world.workers.findings.write_error.is_some() {
+            // The gateway works from memory until somebody frees space.
+            (has_failed, capacity) = (true, u64::MAX);
+            site.world.disk.set_capacity(capacity);
+            site.pass(60);
+        }
+        for name in ["first", SPOOL] {
+            assert_eq!(site.held(name) + site.on_receipts(name), sent, "{name}");
+        }
+    }
+    has_failed
+}
+
+#[test]
+fn a_gateway_starts_on_a_disk_without_a_free_byte() {
+    Seeds::new(0..effort(1, 10)).run(|seed| restart_on_a_full_disk(seed, RESERVE_BYTES));
+    assert!(restart_on_a_full_disk(0, 0), "in this story, backlog.redb needs a new block to open");
+}
+
 #[test]
 fn a_configured_queue_outgrows_the_default_bound_and_gives_the_room_back_first() {
     let tables = [
