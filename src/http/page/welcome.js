@@ -28,30 +28,33 @@ function nearestListener(listeners) {
   return candidates.toSorted((a, b) => Number(a.isOutOfReach) - Number(b.isOutOfReach) || Number(a.tls) - Number(b.tls)).at(0);
 }
 
-/** @param {Api.Listener[]} listeners @param {boolean} hasLogins */
-function publishCommand(listeners, hasLogins) {
+/** @param {Api.Listener[]} listeners */
+function publishCommand(listeners) {
   const listener = nearestListener(listeners);
   if (listener) {
     const { host, port, tls } = listener;
-    const options = `${tls ? " --cafile ca.pem" : ""}${hasLogins ? " -u USER -P PASSWORD" : ""}`;
+    const options = tls ? " --cafile ca.pem" : "";
     return { host, tls, command: `mosquitto_pub -h ${host} -p ${port}${options} -q 1 -t ${TOPIC} -m ${PAYLOAD}` };
   }
 
   const url = new URL(`api/v1/publish?topic=${TOPIC}`, location.origin + location.pathname);
   const tls = url.protocol === "https:";
-  const options = `${tls ? " --cacert ca.pem" : ""}${hasLogins ? " -u USER:PASSWORD" : ""}`;
+  const options = tls ? " --cacert ca.pem" : "";
   return { host: withoutBrackets(url.hostname), tls, command: `curl${options} -d ${PAYLOAD} '${url}'` };
 }
 
 /** @param {Api.Listener[]} listeners */
 function deviceInstructions(listeners) {
-  const hasLogins = Boolean(token());
-  const { host, tls, command } = publishCommand(listeners, hasLogins);
-  const notes = [hasLogins && "Fill in the device's user and password.", tls && "`ca.pem` is the certificate of the gateway's CA."];
+  const addDevice = copyBlock("gatewayd device add boiler", "device command");
+  // The printed command keeps the password out of the list of processes.
+  if (token()) return [addDevice, element("p", {}, "It prints a command that sends a test reading with the new login.")];
+
+  const { host, tls, command } = publishCommand(listeners);
+  const caNote = tls ? " `ca.pem` is the certificate of the gateway's CA." : "";
   return [
     ...setupInstructions(),
-    copyBlock("gatewayd device add boiler", "device command"),
-    element("p", {}, prose([`To send a first reading by hand, run this${isLoopback(host) ? " on the gateway" : ""}.`, ...notes].filter(Boolean).join(" "))),
+    addDevice,
+    element("p", {}, prose(`To send a first reading by hand, run this${isLoopback(host) ? " on the gateway" : ""}.${caNote}`)),
     copyBlock(command, "command"),
   ];
 }

@@ -11,7 +11,7 @@ const { amqpAddress, charted, device, faults, go, inspect, MARKUP, open, press, 
 const addressed = page => new URLSearchParams(new URL(page.url()).hash.slice(1));
 
 async function firstReading(page, sensor) {
-  await see(page, "#welcome pre", "-u USER -P PASSWORD");
+  await see(page, "#welcome", "It prints a command that sends a test reading");
   await go(page, "Charts");
   await see(page, "#latest", "No readings yet");
   sensor.publish("sensors/0-first", 21.5);

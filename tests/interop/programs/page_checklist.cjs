@@ -26,8 +26,8 @@ async function main(browser) {
   await follow(page, "device add");
   // The gateway now requires a login, for which the page asks in its own form.
   await logIn(page, "admin", "long secret");
-  await see(page, "#welcome", "-u USER");
-  assert.doesNotMatch(await page.textContent("#welcome"), /gatewayd setup/);
+  await see(page, "#welcome", "It prints a command that sends a test reading");
+  assert.doesNotMatch(await page.textContent("#welcome"), /gatewayd setup|PASSWORD/);
 
   const sensor = await plant.persistentDevice(process.argv[3], "esp-boiler", "boiler", "long secret");
   sensor.publish("sensors/boiler", '{"value": 21.5}');
