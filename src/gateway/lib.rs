@@ -42,7 +42,7 @@ pub use calls::listings::topics::Inspector;
 pub use calls::listings::unstored::unstored_topics;
 pub use calls::operator::moves::{MoveRequest, PendingMove};
 pub use calls::operator::trace::trace_topic;
-pub use calls::operator::{PendingPeek, end_peek, followed_json, purge_awaits_rows};
+pub use calls::operator::{PendingPeek, Retired, end_peek, followed_json, purge_awaits_rows};
 pub use calls::readings::{ReadingsAudience, deliver_page, page_requests};
 pub use calls::reconfigure::apply_settings;
 pub use calls::start::{Findings, Host, StartError, Started, overdue_at_start, start};

@@ -301,7 +301,7 @@ static ROUTES: &[Route] = &[
         parameters: &[
             text("login", "Load only this user's password, role and access rules, also during a trial"),
             text("with_queue", "With login: also load the queue of that name").of(Kind::Flag),
-            text("retire_sessions", "With login: keep the sessions that the name has had from its next user")
+            text("retire_sessions", "With login: keep the sessions that the name has had from its next user, and remove its wall displays")
                 .of(Kind::Flag),
         ],
         answer: Answer::Json(documents::Reloaded::SHAPE),

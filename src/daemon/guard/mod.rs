@@ -21,7 +21,7 @@ use super::socket::active_listener::ActiveListener;
 use audit::{Actor, Audit, Event};
 use descriptors::Descriptors;
 use gatewayd_auth::{Acl, Identity, Shown};
-use gatewayd_config::Auth;
+use gatewayd_config::{Auth, ListenerProtocol};
 use gatewayd_host::settings::LoadedSettings;
 use gatewayd_series::Allowed;
 use socket_pool::SocketPool;
@@ -103,6 +103,13 @@ impl Guard {
     /// The listener of this number under the present settings. `None` when a reload has removed it.
     pub fn listener(&self, index: u16) -> Option<Rc<ActiveListener>> {
         self.listeners.borrow().iter().find(|active| active.index == index).cloned()
+    }
+
+    /// Whether a user can reach the HTTP API with a certificate, and so without an entry in the password file.
+    pub fn has_http_logins_by_certificate(&self) -> bool {
+        let listeners = self.listeners.borrow();
+        let mut of_http = listeners.iter().filter(|active| active.config.protocol == ListenerProtocol::Http);
+        of_http.any(|active| active.names_users_by_certificate())
     }
 
     /// Connections of MQTT and AMQP clients that the descriptors allow.

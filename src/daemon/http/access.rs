@@ -222,6 +222,14 @@ fn role_of(auth: &Auth, user: &str) -> Option<Role> {
     listed.map(|(_, role)| role).or_else(|| default_role(auth))
 }
 
+/// Whether a user could log in now, and would have a role. Nobody can list the users whom certificates name.
+pub(super) fn may_view(core: &Core, user: &str) -> bool {
+    let has_password = core.gateway().users().is_some_and(|users| users.entry(user).is_some());
+    (has_password || core.guard().has_http_logins_by_certificate())
+        && role_of(&core.guard().auth(), user).is_some()
+        && !core.gateway().bans().keep_out(core.now().mono, "", Some(user))
+}
+
 pub(super) fn default_role(auth: &Auth) -> Option<Role> {
     (auth.default_role.value == DefaultRole::Viewer).then_some(Role::Viewer)
 }

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use hyper::header::{self, HeaderMap, HeaderValue};
 
-use super::access::bearer_token;
+use super::access::{bearer_token, may_view};
 use super::caller::Caller;
 use super::error::ApiError;
 use super::response::{HttpResponse, ok, whole};
@@ -85,7 +85,7 @@ async fn choice_of(state: &HttpState, call: &Call, caller: &Caller) -> Result<Di
         created_ms: state.core().now().wall.0.cast_signed(),
         seen_ms: None,
     };
-    Ok(DisplayChoice { display, reads_all: caller.from_control })
+    Ok(DisplayChoice { display, reads_all: caller.from_control, creator: caller.user.clone() })
 }
 
 pub(super) async fn add(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
@@ -141,6 +141,14 @@ fn shorten(entries: &mut Vec<(ChosenTile, Option<Arc<Entry>>)>, has_alarm: impl 
     entries.truncate(TILES_MAX);
 }
 
+/// A challenge to use Basic would make the browser on the wall ask for a password.
+fn refusal(why: &str) -> HttpResponse {
+    let mut refusal = whole(Response::error(401, why));
+    let challenge = HeaderValue::from_static("Bearer realm=\"gatewayd\"");
+    refusal.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
+    refusal
+}
+
 /// Answers a display's key with its tiles, under the access rules of the user who chose them.
 pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpResponse, ApiError> {
     let core = state.core();
@@ -148,15 +156,12 @@ pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpR
     let opened = core.with_services(|services, context| {
         services.displays.open(key, context.now.wall.0.cast_signed()).cloned()
     });
-    let Some(DisplayChoice { display, reads_all }) = opened else {
-        // A challenge to use Basic would make the browser on the wall ask for a password.
-        let mut refusal =
-            whole(Response::error(401, "the key of the display is missing, unknown or revoked"));
-        refusal
-            .headers_mut()
-            .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"gatewayd\""));
-        return Ok(refusal);
+    let Some(DisplayChoice { display, reads_all, creator }) = opened else {
+        return Ok(refusal("the key of the display is missing, unknown or revoked"));
     };
+    if creator.is_some_and(|creator| !may_view(core, &creator)) {
+        return Ok(refusal("the user who created this display is banned, or has no login or no role"));
+    }
     let allowed = (!reads_all).then(|| core.guard().allowed(display.by.clone()));
     let has_chosen = |index: &Index| {
         display.tiles.iter().all(|chosen| index.with_id(&chosen.id).is_some_and(|entry| !entry.is_replaced))

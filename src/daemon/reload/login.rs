@@ -1,4 +1,4 @@
-//! Puts one user's login in force, also during a trial, and retires the sessions of a name's former user.
+//! Puts one user's login in force, also during a trial, and retires what a name's former user has left.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -8,6 +8,7 @@ use crate::core::Core;
 use crate::spawn::{spawn_blocking, spawn_local};
 use crate::uplink::PreparedUplinks;
 use gatewayd_base::text::{excerpt, shell_word};
+use gatewayd_gateway::Retired;
 use gatewayd_gateway::trial::StagedSource;
 use gatewayd_host::named_files::normal;
 use gatewayd_host::settings::{LoginChange, SavedLogin, noted_removals};
@@ -22,17 +23,17 @@ pub(super) fn with_login(uplinks: &PreparedUplinks, login: &SavedLogin) -> Rc<Pr
     Rc::new(uplinks)
 }
 
-/// At a start, retires the sessions of the users who were removed while the gateway was stopped.
+/// At a start, retires the users who were removed while the gateway was stopped.
 pub(crate) fn recover(core: &Rc<Core>, state_folder: &Path) {
     let (notes, users): (Vec<_>, Vec<_>) = noted_removals(state_folder).into_iter().unzip();
     if notes.is_empty() {
         return;
     }
-    let (_, mut ticket) = core.with_gateway(|gateway, now| gateway.retire_sessions(now, &users));
+    let (_, mut ticket) = core.with_gateway(|gateway, now| gateway.retire_users(now, &users));
     let core = Rc::clone(core);
     spawn_local(async move {
         while !core.wait_kept(ticket).await {
-            ticket = core.with_gateway(|gateway, now| gateway.retire_sessions(now, &[])).1;
+            ticket = core.with_gateway(|gateway, now| gateway.retire_users(now, &[])).1;
         }
         // A note that came back after a power cut would retire the sessions of the name's next user.
         let remove =
@@ -65,7 +66,7 @@ impl Reloader {
         // A name's former sessions are retired while nobody can log in under it.
         let mut notes = Vec::new();
         if login.password.is_some() {
-            notes = self.retire_sessions(&login.change).await;
+            notes = self.retire_user(&login.change).await;
         }
         let uplinks = with_login(&self.parts.dialer.in_force(), &login);
         let mut reloaded = if let Some((trial, wanted)) = trial.zip(wanted) {
@@ -90,21 +91,21 @@ impl Reloader {
             Box::pin(self.adopt(*settings, listeners, uplinks)).await
         };
         if login.password.is_none() {
-            notes = self.retire_sessions(&login.change).await;
+            notes = self.retire_user(&login.change).await;
         }
         reloaded.notes.extend(notes);
         Ok(reloaded)
     }
 
-    /// Returns what the operator should know about the sessions.
-    async fn retire_sessions(&self, change: &LoginChange) -> Vec<String> {
+    /// Returns what the operator should know about the sessions and the wall displays.
+    async fn retire_user(&self, change: &LoginChange) -> Vec<String> {
         if !change.retires_sessions {
             return Vec::new();
         }
         let users = std::slice::from_ref(&change.name);
-        let (mut retired, ticket) =
-            self.core.with_gateway(|gateway, now| gateway.retire_sessions(now, users));
-        let has_changed = !retired.is_empty();
+        let (Retired { sessions: mut retired, displays }, ticket) =
+            self.core.with_gateway(|gateway, now| gateway.retire_users(now, users));
+        let has_changed = !retired.is_empty() || !displays.is_empty();
         retired.retain(|(_, messages)| *messages > 0);
         let describe = |(client, messages): &(Box<str>, u64)| {
             let (user, client) = (excerpt(&change.name), shell_word(client));
@@ -117,8 +118,16 @@ impl Reloader {
         if retired.len() > NAMED_SESSIONS_MAX {
             notes.push(format!("the same holds for {} more sessions", retired.len() - NAMED_SESSIONS_MAX));
         }
+        notes.extend(displays.iter().map(|display| {
+            format!(
+                "the wall display {} is removed, because the former user {} knows its key; \
+                 `gatewayd display add` creates it with a new key",
+                shell_word(display),
+                excerpt(&change.name)
+            )
+        }));
         if has_changed && !self.core.wait_kept(ticket).await {
-            notes.push("the change of these sessions is not on flash yet".to_owned());
+            notes.push("the change of these sessions and displays is not on flash yet".to_owned());
         }
         notes
     }

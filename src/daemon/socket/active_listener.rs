@@ -18,17 +18,21 @@ pub(crate) struct ActiveListener {
 }
 
 impl ActiveListener {
+    /// Whether a client's certificate gives it a user name on this listener.
+    pub fn names_users_by_certificate(&self) -> bool {
+        self.config.client_cert != ClientCert::None
+            && self.config.username_from_cert != UsernameFromCert::None
+    }
+
     /// The user name that a client's certificate gives it on this listener.
     pub fn user_of(&self, chain: &[CertificateDer<'_>]) -> Result<Option<String>, &'static str> {
-        let Listener { client_cert, username_from_cert, .. } = self.config;
-        let asks = client_cert != ClientCert::None && username_from_cert != UsernameFromCert::None;
-        if !asks {
+        if !self.names_users_by_certificate() {
             return Ok(None);
         }
         let Some(certificate) = chain.first() else { return Ok(None) };
         let missing =
             "the client's certificate has no name that username_from_cert asks for: connection closed";
-        client_name(certificate, username_from_cert).map(Some).ok_or(missing)
+        client_name(certificate, self.config.username_from_cert).map(Some).ok_or(missing)
     }
 
     /// Whether a client that was admitted under these settings with `chain` may stay under `current`, as the

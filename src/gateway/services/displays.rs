@@ -5,7 +5,8 @@ use std::ops::RangeInclusive;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_broker::MemoGroup;
-use gatewayd_documents::{Display, Document};
+use gatewayd_documents::Display;
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::captions::{NotKept, free_memo, keep};
@@ -13,6 +14,8 @@ use super::{Service, ServiceContext, Setup};
 
 const MEMOS: RangeInclusive<u64> = MemoGroup::Displays.memos();
 const DISPLAYS_MAX: usize = 32;
+/// The member that a memo adds to the display's JSON. A memo without it names only the user who chose the tiles.
+const CREATOR: &str = "creator";
 
 /// What a display shows, and with whose rights.
 #[derive(Clone, PartialEq, Debug)]
@@ -20,6 +23,8 @@ pub struct DisplayChoice {
     pub display: Display,
     /// It was chosen through the control socket, so no access rule hides anything from it.
     pub reads_all: bool,
+    /// The user who was given the key. It stays the same when somebody else chooses other tiles.
+    pub creator: Option<String>,
 }
 
 #[derive(Debug)]
@@ -34,13 +39,19 @@ impl Kept {
     fn read(memo: u64, content: &[u8]) -> Option<Self> {
         let (digest, rest) = content.split_first_chunk()?;
         let (reads_all, json) = rest.split_first()?;
-        let choice =
-            DisplayChoice { display: serde_json::from_slice(json).ok()?, reads_all: *reads_all == 1 };
+        let display: Display = serde_json::from_slice(json).ok()?;
+        let creator = match serde_json::from_slice::<Value>(json).ok()?.get(CREATOR) {
+            Some(creator) => creator.as_str().map(str::to_owned),
+            None => display.by.clone(),
+        };
+        let choice = DisplayChoice { display, reads_all: *reads_all == 1, creator };
         Some(Self { memo, digest: *digest, choice })
     }
 
     fn write(&self, context: &mut ServiceContext<'_>) -> Result<(), NotKept> {
-        let json = Display { seen_ms: None, ..self.choice.display.clone() }.to_json();
+        let mut json = serde_json::json!(Display { seen_ms: None, ..self.choice.display.clone() });
+        json[CREATOR] = self.choice.creator.clone().into();
+        let json = json.to_string();
         keep(
             context,
             self.memo,
@@ -103,6 +114,7 @@ impl Displays {
         let Some(kept) = self.by_name.get_mut(&choice.display.name) else { return Ok(None) };
         choice.display.created_ms = kept.choice.display.created_ms;
         choice.display.seen_ms = kept.choice.display.seen_ms;
+        choice.creator.clone_from(&kept.choice.creator);
         let changed = Kept { choice, ..*kept };
         changed.write(context)?;
         *kept = changed;
@@ -114,6 +126,19 @@ impl Displays {
         let kept = self.by_name.remove(name)?;
         context.broker.put_memo(context.now, kept.memo, None);
         Some(kept.choice.display)
+    }
+
+    /// Removes the displays whose key one of these users was given. Returns their names.
+    pub fn remove_created_by(&mut self, context: &mut ServiceContext<'_>, users: &[String]) -> Vec<String> {
+        let is_theirs = |_: &String, kept: &mut Kept| {
+            kept.choice.creator.as_ref().is_some_and(|creator| users.contains(creator))
+        };
+        let mut names = Vec::new();
+        for (name, kept) in self.by_name.extract_if(.., is_theirs) {
+            context.broker.put_memo(context.now, kept.memo, None);
+            names.push(name);
+        }
+        names
     }
 
     /// What a key may read. Its use is noted in memory only.

@@ -105,7 +105,7 @@ fn patterns_and_displays_are_bounded() {
 fn choice(subject: u64, step: u64) -> DisplayChoice {
     let display =
         Display { name: format!("d{subject}"), groups: vec![step.to_string()], ..Display::default() };
-    DisplayChoice { display, reads_all: step.is_multiple_of(2) }
+    DisplayChoice { display, reads_all: step.is_multiple_of(2), creator: Some(format!("user{step}")) }
 }
 
 /// The name of each topic, and what each key that was ever made opens.

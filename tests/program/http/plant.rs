@@ -391,3 +391,54 @@ fn access_rules_hide_tiles_and_a_display_s_key_opens_its_values_alone() {
         !has_key(daemon.log().as_bytes()) && !contents(&daemon.state()).values().any(|file| has_key(file))
     );
 }
+
+#[test]
+fn the_key_of_a_display_ends_with_the_access_of_its_creator() {
+    let mut daemon = Daemon::new("display-creator", "");
+    let acl = "user ann\ntopic #\nuser bob\ntopic #\n";
+    let users = daemon.write_users(&["ann", "bob"], acl);
+    let with_operators = |names: &str| format!("{users}operators = [{names}]\n");
+    daemon.configure(&with_operators("'ann', 'bob'"));
+    daemon.start_listening();
+    let ask = |daemon: &Daemon, user: &str, method: &str, target: &str| {
+        Request::new(method, &format!("/api/v1/{target}")).login(&format!("{user}:secret")).send(daemon)
+    };
+    let publish = Request::new("POST", "/api/v1/publish?topic=sensors/a&qos=1").login("ann:secret");
+    assert_eq!(publish.body("1").send(&daemon).status, 200);
+    tiles(&daemon, 1);
+
+    let keys = [("ann", "Office"), ("bob", "Hall")].map(|(user, name)| {
+        let made = ask(&daemon, user, "POST", &format!("displays/{name}?tiles=sensors/a")).json();
+        format!("Authorization: Bearer {}", made["key"].as_str().unwrap())
+    });
+    // Each user changes the other's display, and still knows only the key of their own.
+    for (user, name) in [("ann", "Hall"), ("bob", "Office")] {
+        assert_eq!(ask(&daemon, user, "PUT", &format!("displays/{name}?tiles=sensors/a")).status, 200);
+    }
+    daemon.kill_and_restart();
+    let statuses = |daemon: &Daemon| {
+        keys.each_ref().map(|key| Request::get("/api/v1/wall").header(key).send(daemon).status)
+    };
+    assert_eq!(statuses(&daemon), [200, 200]);
+
+    verb(&daemon, "ban add --name bob --for 1h");
+    assert_eq!(statuses(&daemon), [200, 401]);
+    verb(&daemon, "ban rm --name bob");
+    for (logins, operators, status) in [
+        (&["ann"][..], "'ann', 'bob'", 401),
+        (&["ann", "bob"], "'ann'", 401),
+        (&["ann", "bob"], "'ann', 'bob'", 200),
+    ] {
+        daemon.write_users(logins, acl);
+        daemon.configure(&with_operators(operators));
+        verb(&daemon, "reload");
+        assert_eq!(statuses(&daemon), [200, status], "{logins:?}, {operators}");
+    }
+
+    let removal = daemon.command(&["user", "rm", "bob"]);
+    let said = String::from_utf8([removal.stdout, removal.stderr].concat()).unwrap();
+    assert!(said.contains("the wall display Hall is removed"), "{said}");
+    daemon.write_users(&["ann", "bob"], acl);
+    daemon.kill_and_restart();
+    assert_eq!(statuses(&daemon), [200, 401], "the next user of the name does not revive the key");
+}

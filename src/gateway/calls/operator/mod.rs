@@ -18,6 +18,15 @@ use crate::machine::Gateway;
 use crate::terms::{GatewayOutput, Ticket};
 use crate::view::kind_of;
 
+/// What removed users have left behind.
+#[derive(Debug)]
+pub struct Retired {
+    /// The client identifiers of their sessions, each with the number of its messages.
+    pub sessions: Vec<(Box<str>, u64)>,
+    /// The names of the wall displays that were removed with them.
+    pub displays: Vec<String>,
+}
+
 /// True when [`Gateway::purge`] should wait for dead letters that are being read from the backlog. The caller asks
 /// again later.
 pub fn purge_awaits_rows(gateway: &mut Gateway, now: Now, name: &str, kind: Option<&str>) -> bool {
@@ -78,12 +87,14 @@ impl Gateway {
         (answer, self.answer_behind(now, gate))
     }
 
-    /// Retires the sessions of a removed user, as [`gatewayd_broker::Broker::retire_sessions`] does. The ticket is
-    /// reported as [`crate::GatewayOutput::Kept`] when that is on flash.
-    pub fn retire_sessions(&mut self, now: Now, users: &[String]) -> (Vec<(Box<str>, u64)>, Ticket) {
-        let retired = users.iter().flat_map(|user| self.broker.retire_sessions(now, user)).collect();
+    /// Retires the sessions of removed users, as [`gatewayd_broker::Broker::retire_sessions`] does, and removes the wall
+    /// displays whose keys they know. The ticket is reported as [`crate::GatewayOutput::Kept`] when that is on flash.
+    pub fn retire_users(&mut self, now: Now, users: &[String]) -> (Retired, Ticket) {
+        let displays =
+            self.with_services(now, |services, context| services.displays.remove_created_by(context, users));
+        let sessions = users.iter().flat_map(|user| self.broker.retire_sessions(now, user)).collect();
         let gate = self.broker.commit(now);
-        (retired, self.answer_behind(now, gate))
+        (Retired { sessions, displays }, self.answer_behind(now, gate))
     }
 
     /// Frees a session from its user. The ticket is reported as [`crate::GatewayOutput::Kept`] when the change is on
