@@ -29,7 +29,10 @@ pub(crate) fn recover(core: &Rc<Core>, state_folder: &Path) {
     if notes.is_empty() {
         return;
     }
-    let (_, mut ticket) = core.with_gateway(|gateway, now| gateway.retire_users(now, &users));
+    let (retired, mut ticket) = core.with_gateway(|gateway, now| gateway.retire_users(now, &users));
+    for name in retired.displays {
+        tracing::warn!(name, "a wall display is removed, because a removed user knows its key");
+    }
     let core = Rc::clone(core);
     spawn_local(async move {
         while !core.wait_kept(ticket).await {
