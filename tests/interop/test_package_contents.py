@@ -162,3 +162,21 @@ def test_a_wrong_list_gives_no_sbom(tmp_path, notices):
     done = subprocess.run([ROOT / "packaging/sbom", tmp_path / "gatewayd", "1"], input=notices, capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr.startswith("sbom: ")
+
+
+def test_a_purge_deletes_the_logins_and_leaves_what_links_and_mounts_lead_to(tmp_path):
+    own = ["etc/gateway/passwd", "etc/gateway/certs/ca.key", "var/lib/gatewayd/gateway.redb"]
+    foreign = ["etc/letsencrypt/live/key.pem", "data/drop-ins/10-own.toml"]
+    for name in own + foreign:
+        write(tmp_path / name, "text")
+    (tmp_path / "etc/gateway.d").symlink_to("../data/drop-ins")
+    (tmp_path / "etc/gateway/link").symlink_to("../letsencrypt")
+    (tmp_path / "etc/gateway/mounted").mkdir()
+
+    script = 'mount --bind etc/letsencrypt etc/gateway/mounted && DPKG_ROOT=$PWD sh "$0" purge'
+    line = ["unshare", "-rm", "sh", "-c", script, ROOT / "packaging/debian/postrm"]
+    said = subprocess.run(line, cwd=tmp_path, capture_output=True, text=True, check=True).stderr
+    assert [name for name in own + foreign if (tmp_path / name).exists()] == foreign
+    assert [path.name for path in (tmp_path / "etc/gateway").iterdir()] == ["mounted"]
+    assert not (tmp_path / "etc/gateway.d").is_symlink() and not (tmp_path / "var/lib/gatewayd").exists()
+    assert "its files stay in" in said and "etc/gateway is not empty" in said
