@@ -139,7 +139,8 @@ impl Model {
             }
             (2, Some(known)) => {
                 change(site, |services, context| services.displays.change(context, chosen.clone())).unwrap();
-                *known = Some(chosen);
+                let creator = known.take().unwrap().creator;
+                *known = Some(DisplayChoice { creator, ..chosen });
             }
             (_, Some(known)) => {
                 change(site, |services, context| services.displays.remove(context, &name)).unwrap();
