@@ -66,10 +66,18 @@ impl Broker {
             .collect()
     }
 
-    /// The bytes that the backlog can take before it drops messages.
+    /// The bytes that the backlog can take before it drops messages, of a queue that is assured of `assured_bytes` more.
     #[must_use]
-    pub const fn backlog_room_bytes(&self) -> u64 {
-        self.backlog.quota.saturating_sub(self.backlog.bytes)
+    pub fn backlog_room_bytes(&self, assured_bytes: u64) -> u64 {
+        let (disk, bytes) = (&self.backlog.disk, self.backlog.bytes);
+        let as_assured = disk.fitting_assured_bytes(bytes).min(bytes.saturating_add(assured_bytes));
+        self.backlog.quota.min(as_assured.max(disk.fitting_surplus_bytes(bytes))).saturating_sub(bytes)
+    }
+
+    /// True when the disk runs short before the backlog is full, so that a larger backlog would keep nothing more.
+    #[must_use]
+    pub fn is_backlog_limited_by_disk(&self) -> bool {
+        self.backlog.disk.fitting_surplus_bytes(self.backlog.bytes) < self.backlog.quota
     }
 
     /// Bytes of live rows that the file may hold.

@@ -26,7 +26,7 @@ documents! {
         /// For `counter_jump`, the largest jump of the span. Left out if the notice names no series.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub jump: Option<CounterJump>,
-        /// For `no_value`, why results are null, for `other_type`, which types differ, for `not_archived`, why a condition has no answer, and for `omitted_fields`, a field that is left out, as part of a sentence.
+        /// For `no_value`, why results are null, for `other_type`, which types differ, for `not_archived`, why a condition has no answer, for `bytes_max`, the limit unless it is the collection's own, and for `omitted_fields`, a field that is left out, as part of a sentence.
         /// Left out if the notice is of another kind.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub reason: Option<String>,
@@ -95,7 +95,8 @@ impl ReadingsNotice {
                 format!("the counter of {series} was irregular {when}; only its plausible steps are counted")
             }
             Self::COUNTER_JUMP => self.describe_jump(&series, &when, show_time, command_time),
-            limit @ (Self::RETENTION | Self::BYTES_MAX) => {
+            kind @ (Self::RETENTION | Self::BYTES_MAX) => {
+                let limit = self.reason.as_deref().unwrap_or(kind);
                 format!(
                     "{limit} has removed readings of {series} {when}; the result covers those that are left"
                 )

@@ -22,6 +22,7 @@ pub mod metered;
 pub mod pages;
 mod read_guard;
 mod recovery;
+pub mod room;
 mod row;
 pub mod scrub;
 pub mod verify;

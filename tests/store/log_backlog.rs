@@ -364,8 +364,8 @@ fn change_of(row: RowSpan, add: std::ops::Range<u64>, remove: std::ops::Range<u6
     let plan = |number| ChunkPlan { number: ChunkNumber(number), summary: vec![7; 40], rows: vec![row] };
     BacklogChange {
         add: add.map(plan).collect(),
-        restate: Vec::new(),
         remove: remove.map(ChunkNumber).collect(),
+        ..BacklogChange::default()
     }
 }
 

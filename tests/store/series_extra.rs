@@ -7,6 +7,7 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_series::{
     Cause, DefaultLimits, FlushTo, Limit, Reading, Rules, SeriesOptions, SeriesStore, Timestamp,
 };
+use gatewayd_store::room::ReadingsRoom;
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
 
@@ -39,7 +40,7 @@ fn open_site(disk: &SimDisk, shortage: Shortage) -> SeriesStore {
     match shortage {
         Shortage::File => {}
         Shortage::OwnSize => defaults.bytes_max.clear(),
-        Shortage::Disk => (bytes_max, defaults.spared_disk_bytes) = (1024 * MIB, 100 * MIB),
+        Shortage::Disk => (bytes_max, defaults.room.headroom_bytes) = (1024 * MIB, 100 * MIB),
         Shortage::FileWithinRetention => {
             rules.retention_ms = Some(365 * DAY);
             defaults.retention.clear();
@@ -202,7 +203,7 @@ fn open_with_default(disk: &SimDisk) -> SeriesStore {
     let retention = ["readings".into()].into();
     store.set_default_limits(DefaultLimits {
         retention,
-        spared_disk_bytes: 100 * MIB,
+        room: ReadingsRoom { headroom_bytes: 100 * MIB, may_borrow: false },
         ..DefaultLimits::default()
     });
     store

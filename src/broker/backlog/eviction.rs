@@ -60,7 +60,8 @@ impl BacklogContext<'_> {
             self.unload_read_rows();
         }
         let needs_cleanup = self.context.backlog.pending_cleanups() > PENDING_CLEANUPS_MAX;
-        let is_needed = pressed || needs_cleanup || self.context.backlog.compacting;
+        let returns_space = self.context.backlog.compacting || self.context.backlog.release_after.is_some();
+        let is_needed = pressed || needs_cleanup || returns_space;
         if !is_needed && !aged {
             return;
         }
@@ -89,6 +90,7 @@ impl BacklogContext<'_> {
         if is_small {
             self.context.ledger.small_changes.take(now.mono);
         }
+        self.context.backlog.release_after.take_if(|_| change.releases);
         self.context.backlog.moving = moving;
         self.context.backlog.changing = Some(sent);
         self.context.backlog.requests.push_back(BacklogRequest::Change(change));
@@ -185,6 +187,9 @@ impl BacklogContext<'_> {
             }
             return;
         };
+        if let Some(space) = changed.space {
+            self.context.backlog.disk.note_backlog(space);
+        }
         self.context.backlog.refused = false;
         self.context.backlog.retry_at = None;
         if changed.compacting {

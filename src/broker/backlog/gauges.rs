@@ -49,7 +49,10 @@ impl Gauges<'_> {
             backlog.retry_at
         } else if self.is_pressed() {
             Some(if self.is_urgent() { Mono::ZERO } else { backlog.not_before })
-        } else if backlog.pending_cleanups() > PENDING_CLEANUPS_MAX || backlog.compacting {
+        } else if backlog.pending_cleanups() > PENDING_CLEANUPS_MAX
+            || backlog.compacting
+            || backlog.release_after.is_some()
+        {
             Some(backlog.not_before)
         } else if self.usage.ledger.has_live_messages() || backlog.pending_cleanups() > 0 || awaits_first_tick
         {

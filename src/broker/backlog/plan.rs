@@ -69,8 +69,9 @@ impl BacklogContext<'_> {
         let until = until.min(self.context.ledger.persisted());
         // A collection has the replayed readings too, so they must not push other messages out of the backlog.
         let backlog = &self.context.backlog;
+        let room_bytes = backlog.quota.min(backlog.disk.fitting_assured_bytes(backlog.bytes));
         let may_move =
-            |queue: &Queue| !queue.is_replay_queue() || backlog.bytes + queue.bytes < backlog.quota / 2;
+            |queue: &Queue| !queue.is_replay_queue() || backlog.bytes + queue.bytes < room_bytes / 2;
         let queues = || self.queues.iter().filter(|queue| queue.has_movable_rows() && may_move(queue));
         let levels = || queues().flat_map(|queue| queue.waiting.levels().map(move |level| (queue, level)));
         // One row must not push all others out of a very small backlog.

@@ -1,14 +1,16 @@
-//! Room for new chunks, in the backlog's quota and in memory, and which queues lose their oldest for it.
+//! Room for new chunks, in the backlog's quota, on the disk and in memory, and which queues lose their oldest for it.
 
 use std::collections::BinaryHeap;
 use std::rc::Rc;
 
 use gatewayd_store::chunk::CHUNK_BYTES;
+use gatewayd_store::room::{ReadingsRoom, SeriesSpace};
 
 use super::BacklogContext;
 use super::plan::rows_bytes;
 use super::pressure::RESERVE_SHARE;
 use crate::context::chunks::{Backlog, MovingChunk};
+use crate::ledger::Urgency;
 use crate::ledger::summary::{CHUNK_MEMORY_BYTES, Chunk, PART_MEMORY_BYTES};
 use crate::queue::Queue;
 use crate::queue::entry::Entry;
@@ -33,6 +35,9 @@ impl BacklogContext<'_> {
         let mut memory: u64 = moving.iter().map(|moving| moving.chunk.memory_bytes()).sum();
         // The last quarter is for the messages that are on their way to and from the backlog.
         let memory_max = self.context.policy.memory_max / 4 * 3;
+        if !moving.is_empty() {
+            self.keep_headroom(charge);
+        }
         self.drop_oldest_chunks(quota.saturating_sub(charge));
         let used = self.drop_oldest_parts(memory_max.saturating_sub(memory));
         while (self.context.backlog.bytes + charge > quota || used + memory > memory_max)
@@ -43,6 +48,36 @@ impl BacklogContext<'_> {
             self.context.backlog.refused |= moving.is_empty();
         }
         moving
+    }
+
+    /// Drops as much surplus as the disk lacks for chunks of `planned_bytes`.
+    fn keep_headroom(&mut self, planned_bytes: u64) {
+        let backlog = &mut *self.context.backlog;
+        let bytes_max =
+            backlog.disk.surplus_limit_bytes(backlog.bytes, planned_bytes).saturating_sub(planned_bytes);
+        if backlog.bytes > bytes_max {
+            self.drop_surplus_chunks(&mut self.survey_surplus(), bytes_max);
+        }
+    }
+
+    /// Takes the series store's report, and gives back the space that readings have taken of the headroom.
+    pub fn note_series_space(&mut self, space: SeriesSpace) {
+        let chunk_bytes = self.context.backlog.bytes;
+        if !self.context.backlog.disk.note_series(space, chunk_bytes) {
+            return;
+        }
+        self.keep_headroom(0);
+        self.context.backlog.request_release();
+        if self.context.backlog.release_after > Some(self.context.ledger.persisted()) {
+            self.context.ledger.request_commit(self.context.now.mono, Urgency::Now);
+        }
+    }
+
+    /// How far the next flush may grow `series.redb`.
+    pub fn room_for_readings(&self) -> ReadingsRoom {
+        let Backlog { disk, quota, bytes, .. } = &*self.context.backlog;
+        // The quota is three quarters of the file.
+        disk.for_readings(quota / 3 * 4, *bytes, || self.survey_surplus().bytes())
     }
 
     /// Adds those merges to a plan that cannot make the backlog pass its quota: no message is dropped for a

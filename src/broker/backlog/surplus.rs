@@ -41,6 +41,13 @@ struct Tally {
 }
 
 impl Surplus {
+    /// The bytes that dropping it would free, at least.
+    pub fn bytes(&self) -> u64 {
+        // Chains can share a chunk, so their sum would count it twice.
+        let of_chain = |tally: &Tally| tally.needless.iter().map(|chunk| chunk.charge).sum();
+        self.tallies.iter().map(of_chain).max().unwrap_or(0)
+    }
+
     /// The part of a queue's `bytes` in the backlog with which it competes for room.
     pub fn weight_of(&self, index: QueueIndex, bytes: u64) -> u64 {
         let tally = self.chain_of.get(&index).map(|at| &self.tallies[*at]).filter(|tally| tally.has_surplus);

@@ -2,6 +2,7 @@
 
 use gatewayd_base::time::Now;
 use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
+use gatewayd_store::room::{ReadingsRoom, SeriesSpace};
 
 use crate::Broker;
 use crate::backlog::peek::{Peek, Peeked};
@@ -30,6 +31,16 @@ impl Broker {
     pub fn backlog_changed(&mut self, now: Now, changed: Option<BacklogChanged>) {
         self.in_backlog(now, |backlog| backlog.backlog_changed(changed));
         self.backlog_context(now).use_room();
+    }
+
+    /// Takes the series store's measurement of its file and of the disk.
+    pub fn note_series_space(&mut self, now: Now, space: SeriesSpace) {
+        self.in_backlog(now, |backlog| backlog.note_series_space(space));
+    }
+
+    /// How far the next flush may grow `series.redb`.
+    pub fn room_for_readings(&mut self, now: Now) -> ReadingsRoom {
+        self.backlog_context(now).room_for_readings()
     }
 
     /// Takes the rows that the store has read; `None` when they cannot be read now.

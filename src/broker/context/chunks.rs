@@ -12,6 +12,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::time::Mono;
 use gatewayd_store::chunk::{BacklogChange, ChunkRead};
+use gatewayd_store::room::DiskRoom;
 
 use super::shared_bodies::SharedBodies;
 use crate::ledger::held::Held;
@@ -92,6 +93,10 @@ pub(crate) enum ReadPurpose {
 pub(crate) struct Backlog {
     /// Bytes that chunks may take; with 0 no row moves.
     pub quota: u64,
+    /// How much of the disk the chunks and the readings may take.
+    pub disk: DiskRoom,
+    /// The file is to release its unused blocks, once this batch is on flash and the dropped chunks can be removed.
+    pub release_after: Option<BatchNumber>,
     /// The highest number that was given out.
     pub last: ChunkNumber,
     /// Chunks up to this one count ...
@@ -195,8 +200,16 @@ impl Backlog {
             restate.push((*number, chunk.summary()));
             restated.push((*number, *by, self.done.get(number).cloned().unwrap_or_default()));
         }
-        let change = BacklogChange { add: Vec::new(), restate, remove: removed.clone() };
+        let releases = self.release_after.is_some_and(|batch| batch <= persisted);
+        let change = BacklogChange { add: Vec::new(), restate, remove: removed.clone(), releases };
         (change, SentChange { removed, restated })
+    }
+
+    /// Has the file release the blocks of the chunks that are dropped by now, and its other unused blocks.
+    pub fn request_release(&mut self) {
+        let has_unused = self.adopted.0 > 0 && self.disk.may_have_unused_blocks();
+        let last_drop = self.dead.values().max().copied();
+        self.release_after = self.release_after.max(last_drop).max(has_unused.then_some(BatchNumber(0)));
     }
 
     /// Chunks that wait to be removed or restated.

@@ -225,6 +225,7 @@ impl SeriesAnswer {
             Self::Unrepaired(is_damaged) => gateway.set_series_damaged(is_damaged),
             Self::Scrubbed(scrubbed) => gateway.scrubbed(now, ScrubTarget::Series, scrubbed),
             Self::Written(bytes) => gateway.flash_written(now, bytes),
+            Self::Space(space) => gateway.broker.note_series_space(now, space),
             Self::Waiting { deadline_ms } => gateway.services.readings.end_waits_at(now, deadline_ms),
             Self::Newest { collection, sequences, stream_end } => {
                 gateway.services.readings.take_newest(now, &collection, sequences, stream_end);

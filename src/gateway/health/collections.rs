@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use gatewayd_base::text::{replace_controls, shell_command, shortened};
 use gatewayd_documents::{Collection, Problem};
 use gatewayd_ingest::overview;
-use gatewayd_series::KeptValues;
+use gatewayd_series::{KeptValues, Limit};
 
 use crate::stores::series_worker::SeriesWorker;
 use crate::terms::ProblemKind;
@@ -14,8 +14,8 @@ use crate::terms::ProblemKind;
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct CollectionHealth {
     pub(crate) problems: Vec<Problem>,
-    /// For each collection, the key of the configuration that bounds its size first.
-    pub(crate) size_keys: BTreeMap<String, String>,
+    /// The limit on the size of each collection that is near one.
+    pub(crate) size_limits: BTreeMap<String, Limit>,
 }
 
 impl SeriesWorker {
@@ -24,7 +24,7 @@ impl SeriesWorker {
     pub fn health(&self, collections: &[Collection]) -> CollectionHealth {
         let mut health = CollectionHealth::default();
         let Some(store) = self.store() else { return health };
-        for Collection { name, overdue, bytes, .. } in collections {
+        for Collection { name, overdue, .. } in collections {
             if *overdue > 0 {
                 let what = format!(
                     "collection {name}: {overdue} stored readings are beyond its new limits and will be deleted within a day"
@@ -60,14 +60,7 @@ impl SeriesWorker {
                 health.problems.push(ProblemKind::PayloadCharset.about(route, what, &advice));
             }
             health.problems.extend(super::device_clocks::problem(self.collector(), store, name));
-            // Room is made by whole chunks, so a collection at its own bound may be well below it.
-            let is_at_own_bound = store.bytes_max_of(name) / 2 <= bytes + CHUNK_BYTES;
-            let key = if is_at_own_bound {
-                format!("collection.{name}.bytes_max")
-            } else {
-                "storage.series_bytes_max, or free the disk".to_owned()
-            };
-            health.size_keys.insert(name.clone(), key);
+            health.size_limits.extend(store.size_limit(name).map(|limit| (name.clone(), limit)));
         }
         health
     }
@@ -75,5 +68,3 @@ impl SeriesWorker {
 
 /// The characters of a topic that a problem repeats.
 const TOPIC_CHARS_MAX: usize = 200;
-/// About the size of a full chunk.
-const CHUNK_BYTES: u64 = 4096;

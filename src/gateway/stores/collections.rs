@@ -9,6 +9,7 @@ use gatewayd_broker::{Assured, Broker, CollectionPlan, Exceptions, Overflow, Que
 use gatewayd_config::{Config, OnCorrupt};
 use gatewayd_ingest::route::{Durability, Route};
 use gatewayd_series::{self as series, DefaultLimits, Rules, SeriesOptions, Start};
+use gatewayd_store::room::DiskRoom;
 
 use crate::terms::keep_intervals;
 
@@ -97,8 +98,9 @@ pub fn collection_rules(config: &Config) -> BTreeMap<Box<str>, Rules> {
 /// The limits of collections that the configuration leaves to their defaults.
 #[must_use]
 pub fn default_limits(config: &Config) -> DefaultLimits {
-    let mut defaults =
-        DefaultLimits { spared_disk_bytes: config.storage.backlog_bytes_max, ..DefaultLimits::default() };
+    // Each flush brings a room that is measured.
+    let room = DiskRoom::default().for_readings(config.storage.backlog_bytes_max, 0, || 0);
+    let mut defaults = DefaultLimits { room, ..DefaultLimits::default() };
     for (name, collection) in &config.collections {
         let is_chosen = collection.retention.is_written || collection.is_archive;
         defaults.retention.extend((!is_chosen).then(|| name.as_str().into()));

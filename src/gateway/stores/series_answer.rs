@@ -6,6 +6,7 @@ use std::sync::Arc;
 use gatewayd_base::time::Wall;
 use gatewayd_ingest::sites::Parted;
 use gatewayd_series::{ReadingsLost, Removal};
+use gatewayd_store::room::SeriesSpace;
 use gatewayd_store::scrub::Scrubbed;
 
 /// What the series worker reports to the gateway.
@@ -42,6 +43,8 @@ pub enum SeriesAnswer {
     Deleted(Box<str>),
     /// Bytes that went to the flash since the last such answer.
     Written(u64),
+    /// The size of the file and the free space of the disk, after the start or a write.
+    Space(SeriesSpace),
     /// Readings wait for the next message of their series. [`crate::SeriesRequest::EndWaits`] is due after this deadline.
     Waiting {
         deadline_ms: i64,

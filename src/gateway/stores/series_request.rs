@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use gatewayd_ingest::Taken;
 use gatewayd_series::{FlushTo, KeepPolicy};
+use gatewayd_store::room::ReadingsRoom;
 
 /// A request to the owner of the series store. Requests are carried out in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +30,7 @@ pub enum SeriesRequest {
         parts: Vec<FlushTo>,
         /// The wall clock, if it is trusted.
         now_ms: Option<i64>,
+        room: ReadingsRoom,
     },
     /// Which series keep their last values when the following requests remove readings.
     Keep(KeepPolicy),

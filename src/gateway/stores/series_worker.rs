@@ -21,6 +21,7 @@ use gatewayd_series::{
     SeriesStore, StreamPage, StreamStart,
 };
 use gatewayd_store::StoreError;
+use gatewayd_store::room::ReadingsRoom;
 use gatewayd_store::scrub::{ScrubSlice, Scrubbed};
 
 use super::collections::{collection_rules, default_limits};
@@ -115,6 +116,7 @@ impl SeriesWorker {
             answers: VecDeque::new(),
             notices: Vec::new(),
         };
+        worker.answers.extend(worker.store().and_then(SeriesStore::space).map(SeriesAnswer::Space));
         worker.restore_clocks();
         worker.correct_times();
         worker.report_losses();
@@ -231,7 +233,7 @@ impl SeriesWorker {
             (SeriesRequest::Keep(policy), SeriesState::Standby(standby)) => {
                 standby.keep_policy = Some(policy)
             }
-            (SeriesRequest::Flush { parts, now_ms }, _) => self.flush(now_ms, &parts),
+            (SeriesRequest::Flush { parts, now_ms, room }, _) => self.flush(now_ms, &parts, room),
             (SeriesRequest::EndWaits { deadline_ms }, _) => self.end_waits(deadline_ms, show),
             (SeriesRequest::Trim { now_ms }, _) => self.trim(now_ms),
             (SeriesRequest::Correct { ahead_ms }, _) => {
@@ -494,7 +496,10 @@ impl SeriesWorker {
         Ok(store.last_transaction())
     }
 
-    fn flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo]) {
+    fn flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo], room: ReadingsRoom) {
+        if let Some(store) = self.store_mut() {
+            store.set_room(room);
+        }
         let flushed = self.store_readings(now_ms, parts);
         self.report();
         if let Err(why) = &flushed {
@@ -583,6 +588,7 @@ impl SeriesWorker {
         let written = store.counters().bytes_written;
         if written > self.reported_bytes {
             self.answers.push_back(SeriesAnswer::Written(written - self.reported_bytes));
+            self.answers.extend(store.space().map(SeriesAnswer::Space));
         }
         self.reported_bytes = written;
         let removals = store.take_removals();

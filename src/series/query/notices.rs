@@ -12,6 +12,7 @@ use crate::query::aggregate::Function;
 use crate::query::gaps::Gaps;
 use crate::query::snapshot::Snapshot;
 use crate::storage::records::retention::Expiry;
+use crate::storage::store::outlook::Limit;
 use crate::terms::origin::Origin;
 
 /// The notices that name their series, and their bytes in a header, which they share with the gaps.
@@ -74,6 +75,18 @@ impl Notice {
 
     pub fn other_type(reason: String, span: &Range<i64>) -> Self {
         Self { reason: Some(reason), ..Self::of_span(ReadingsNotice::OTHER_TYPE, span) }
+    }
+
+    /// Readings of these times were removed from the snapshot's collection, for their age or for lack of room.
+    pub fn of_removal(kind: &'static str, snapshot: &Snapshot, span: &Range<i64>) -> Self {
+        let limit = match snapshot.file.size_limit {
+            Some(Limit::Collection | Limit::Retention) => ReadingsNotice::BYTES_MAX,
+            Some(Limit::File) => "storage.series_bytes_max",
+            Some(Limit::Reserve | Limit::Backlog) => "a lack of disk space",
+            None => "a lack of room",
+        };
+        let reason = (kind == ReadingsNotice::BYTES_MAX && limit != kind).then(|| limit.to_owned());
+        Self { reason, ..Self::of_span(kind, span) }
     }
 
     /// A wildcard has no column for a field of the reading at this time.
@@ -159,8 +172,8 @@ pub(super) fn report_removals(snapshot: &Snapshot, query: &Query) {
 
     let tell = |kind, origin: Option<&Origin>, last_ms: Option<i64>| {
         if let Some(last_ms) = last_ms.filter(|_| query.since <= last_ms) {
-            Notice { kind, origin: origin.cloned(), times: (i64::MIN, last_ms), jump: None, reason: None }
-                .tell(&snapshot.file.watchers);
+            let notice = Notice::of_removal(kind, snapshot, &(i64::MIN..last_ms.saturating_add(1)));
+            Notice { origin: origin.cloned(), ..notice }.tell(&snapshot.file.watchers);
         }
     };
     tell(ReadingsNotice::RETENTION, None, Expiry::of(snapshot).map(|expiry| expiry.last_ms));

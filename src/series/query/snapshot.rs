@@ -28,6 +28,7 @@ use crate::storage::records::retention::Expiry;
 use crate::storage::records::schemas::Examples;
 use crate::storage::records::tail::Pending;
 use crate::storage::store::SeriesStore;
+use crate::storage::store::outlook::Limit;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 
@@ -55,6 +56,8 @@ pub(crate) struct FileState {
     pub kept: Arc<KeptTable>,
     /// Of the query's collection.
     expiry: Option<Expiry>,
+    /// The limit on that collection's size.
+    pub size_limit: Option<Limit>,
     /// Of that collection too, if the query selects by arrival.
     pub arrivals: Arrivals,
     /// See [`Succession`](super::Succession).
@@ -321,6 +324,7 @@ impl SeriesStore {
             watchers: Vec::new(),
             kept: self.kept_values(),
             expiry: None,
+            size_limit: None,
             arrivals: Arrivals::default(),
             is_succession: false,
             meters: None,
@@ -335,6 +339,7 @@ impl SeriesStore {
         }
         let mut file = self.file_state().ok_or(StoreError::NotOpen)?;
         file.expiry = self.expiry(&query.collection);
+        file.size_limit = self.size_limit(&query.collection);
         if query.arrived.is_some() {
             file.arrivals = self.arrivals(&query.collection);
         }

@@ -13,6 +13,7 @@ use super::{
 use crate::error::StoreError;
 use crate::fields::{u16_at, u64_at};
 use crate::log::{guarded, redb_error};
+use crate::room::{BacklogSpace, FreeSpace};
 
 /// Room that a commit takes beside its chunks.
 pub(super) const MARGIN_BYTES: u64 = 256 * 1024;
@@ -44,7 +45,13 @@ impl Backlog {
 
         let compacting = if lacking_bytes == 0 { self.compact_further(&added) } else { false };
         let bytes_written = self.counters.bytes() - written;
-        Ok(BacklogChanged { added, bytes_written, lacking_bytes, compacting })
+        Ok(BacklogChanged { added, bytes_written, lacking_bytes, compacting, space: self.space() })
+    }
+
+    fn space(&self) -> Option<BacklogSpace> {
+        let disk = FreeSpace { free_bytes: self.disk.free_bytes().ok()?, reserve_bytes: self.reserve_free };
+        let (charged_bytes, unused_bytes) = (self.charged_bytes, self.unused_bytes());
+        Some(BacklogSpace { disk, charged_bytes, unused_bytes, can_release: true })
     }
 
     /// Commits the change, with its new chunks only if they fit. Returns those chunks, or else the bytes that

@@ -26,6 +26,7 @@ use gatewayd_base::ids::{ChunkNumber, RowKey};
 
 use crate::batch::RowSpan;
 use crate::fields::{u16_at, u32_at, u64_at};
+use crate::room::BacklogSpace;
 pub use crate::row::PIECE_HEADER_BYTES;
 use crate::row::{Assembled, Assembler, Piece};
 
@@ -79,13 +80,15 @@ pub struct BacklogChange {
     /// New summaries of chunks that are there.
     pub restate: Vec<(ChunkNumber, Vec<u8>)>,
     pub remove: Vec<ChunkNumber>,
+    /// The file then gives its unused blocks back to the file system, with those of the removed chunks.
+    pub releases: bool,
 }
 
 impl BacklogChange {
     /// True when it changes nothing.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        self.add.is_empty() && self.restate.is_empty() && self.remove.is_empty()
+        self.add.is_empty() && self.restate.is_empty() && self.remove.is_empty() && !self.releases
     }
 }
 
@@ -102,6 +105,8 @@ pub struct BacklogChanged {
     pub lacking_bytes: u64,
     /// The file is being compacted, a step with each change. An empty change will do.
     pub compacting: bool,
+    /// `None` when the disk cannot be measured.
+    pub space: Option<BacklogSpace>,
 }
 
 /// A request for rows of a chunk.

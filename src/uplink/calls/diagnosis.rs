@@ -62,7 +62,7 @@ pub fn diagnoses(uplinks: &Uplinks, now: Now, broker: &Broker) -> Vec<Diagnosis>
                 .unwrap_or_else(|| now.wall.0.saturating_sub(status.state_age_ms)),
             lag: machine.explain_lag(machine.state(now.mono, config), config),
             spool: describe_spool(&status, config.overflow, is_limited_by_backlog),
-            capacity_advice: machine.capacity_advice(&status, config, is_limited_by_backlog),
+            capacity_advice: machine.capacity_advice(&status, config, is_limited_by_backlog, broker),
             replay_advice: machine.replay_advice(broker, *spool, config),
             report_advice: machine.report_advice(broker, *spool, config),
             has_parked_only_old_reports: status.has_parked_only_reports
@@ -106,9 +106,17 @@ impl Machine {
         Some(format!("for loss reports, {fix}, or turn them off with {}.loss_topic = \"\"", table_of(config)))
     }
 
-    fn capacity_advice(&self, status: &UplinkStatus, config: &Uplink, is_limited_by_backlog: bool) -> String {
+    fn capacity_advice(
+        &self,
+        status: &UplinkStatus,
+        config: &Uplink,
+        is_limited_by_backlog: bool,
+        broker: &Broker,
+    ) -> String {
         let table = table_of(config);
-        let raise = if is_limited_by_backlog {
+        let raise = if is_limited_by_backlog && broker.is_backlog_limited_by_disk() {
+            "to keep more messages, free some disk space".to_owned()
+        } else if is_limited_by_backlog {
             "to keep more messages, raise storage.backlog_bytes_max".to_owned()
         } else {
             format!("to keep more messages, raise {table}.messages_max and bytes_max")

@@ -224,7 +224,12 @@ impl Machine {
         let bounds = broker.spool_bounds(spool);
         let fill = fill_of(bounded, bounds);
         // The spool drops at its own limit, or when it has taken the rest of the backlog.
-        let bytes_max = bounds.bytes_max.min(bounded.waiting_bytes + broker.backlog_room_bytes());
+        let assured = bounds.without_surplus();
+        let assured_messages = u64::from(assured.messages_max).saturating_sub(bounded.waiting);
+        let assured_bytes = (assured.bytes_max.saturating_sub(bounded.waiting_bytes))
+            .min(assured_messages.saturating_mul(bounded.waiting_bytes / bounded.waiting.max(1)));
+        let bytes_max =
+            bounds.bytes_max.min(bounded.waiting_bytes + broker.backlog_room_bytes(assured_bytes));
         let fill_of_room = if bounds.is_limited_by_backlog(bounded.waiting, bounded.waiting_bytes) {
             QueueBounds { bytes_max, ..bounds }.fill(bounded.waiting, bounded.waiting_bytes).min(1.0)
         } else {

@@ -463,7 +463,8 @@ impl Readings {
         context.broker.set_storing_readings(true);
         let now_ms = context.now.wall_trusted.then(|| i64::try_from(context.now.wall.0).unwrap_or(i64::MAX));
         self.keeping.is_due = true;
-        requests.push(SeriesRequest::Flush { parts, now_ms });
+        let room = context.broker.room_for_readings(context.now);
+        requests.push(SeriesRequest::Flush { parts, now_ms, room });
     }
 
     /// Notes what a flush stores, and when the readings that follow it are due.

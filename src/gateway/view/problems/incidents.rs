@@ -7,7 +7,6 @@ use gatewayd_broker::{LossReason, LossReceipt};
 use gatewayd_documents::{Incident, Problem};
 use gatewayd_uplink::{Diagnosis, State, diagnoses};
 
-use super::loss_problems::remedy;
 use crate::terms::{FILL_WARNING, MINOR_LOSSES_HINT, ProblemKind};
 use crate::view::View;
 
@@ -21,27 +20,27 @@ pub(crate) fn missed_by(receipt: &LossReceipt) -> Option<&str> {
     uplink_of(&receipt.queue).filter(|_| receipt.reason != LossReason::Unrouted)
 }
 
-/// How the dropped readings are sent after all, and how to avoid the next loss.
-pub(super) fn loss_advice(uplink: &Diagnosis, reason: LossReason) -> Vec<String> {
-    let status = &uplink.status;
-    // The log and the alarm keep their first text, and a command in it would miss what is dropped later.
-    let may_drop_more = status.fill >= FILL_WARNING || status.troubled && status.waiting_messages > 0;
-    let replay = match &uplink.replay_advice {
+impl View<'_> {
+    /// How the dropped readings are sent after all, and how to avoid the next loss.
+    pub(super) fn loss_advice(&self, uplink: &Diagnosis, reason: LossReason) -> Vec<String> {
+        let status = &uplink.status;
+        // The log and the alarm keep their first text, and a command in it would miss what is dropped later.
+        let may_drop_more = status.fill >= FILL_WARNING || status.troubled && status.waiting_messages > 0;
+        let replay = match &uplink.replay_advice {
         Some(_) if may_drop_more && status.backfill.is_none() => Some(
             "when the spool drains, `gatewayd uplink ls` shows the replay that sends dropped readings again"
                 .to_owned(),
         ),
         advice => advice.clone(),
     };
-    let prevention = match reason {
-        LossReason::QueueBound => uplink.capacity_advice.clone(),
-        LossReason::Expired => format!("to keep messages longer, raise {}.age_max", uplink.table),
-        _ => remedy(reason).to_owned(),
-    };
-    replay.into_iter().chain([prevention]).collect()
-}
+        let prevention = match reason {
+            LossReason::QueueBound => uplink.capacity_advice.clone(),
+            LossReason::Expired => format!("to keep messages longer, raise {}.age_max", uplink.table),
+            _ => self.remedy_for_messages(reason).to_owned(),
+        };
+        replay.into_iter().chain([prevention]).collect()
+    }
 
-impl View<'_> {
     /// An incident for each uplink that one of `problems` names, the critical ones first.
     pub(crate) fn incidents(&self, now: Now, problems: &[Problem]) -> Vec<Incident> {
         let uplinks = diagnoses(&self.services.uplinks, now, self.broker);
@@ -82,7 +81,7 @@ impl View<'_> {
             owed += self.warning_messages(now, &loss);
             is_serious |= loss.serious > 0;
             if receipt.unacknowledged > 0 {
-                for step in loss_advice(uplink, receipt.reason) {
+                for step in self.loss_advice(uplink, receipt.reason) {
                     push_new(&mut advice, step);
                 }
             }

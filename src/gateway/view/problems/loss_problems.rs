@@ -9,10 +9,11 @@ use gatewayd_broker::{
     GradedLoss, LossGrade, LossReason, LossReceipt, QueueKind, RETAINED_RECEIPT, TOPIC_QUEUE_PREFIX,
 };
 use gatewayd_documents::{Problem, Remedy};
+use gatewayd_series::Limit;
 use gatewayd_uplink::Diagnosis;
 
 use super::further;
-use super::incidents::{loss_advice, missed_by};
+use super::incidents::missed_by;
 use crate::terms::{MINOR_LOSSES_HINT, NAMED_MAX, ProblemKind, REST};
 use crate::view::View;
 
@@ -169,8 +170,8 @@ impl View<'_> {
         let (queue, receipt) = (open.queue(), open.loss.receipt);
         let uplink = uplinks.iter().find(|uplink| missed_by(receipt) == Some(&uplink.status.name));
         let mut steps = match uplink {
-            Some(uplink) => loss_advice(uplink, receipt.reason),
-            None if open.is_of_collection_size() => vec![format!("raise collection.{queue}.bytes_max")],
+            Some(uplink) => self.loss_advice(uplink, receipt.reason),
+            None if open.is_of_collection_size() => vec![self.remedy_for_readings(queue)],
             None => vec![self.remedy(receipt)],
         };
         steps.push(how_it_ends(open).to_owned());
@@ -192,9 +193,8 @@ impl View<'_> {
     fn remedy(&self, receipt: &LossReceipt) -> String {
         let name = &*receipt.queue;
         let has_route = self.broker.collections().any(|(_, collection)| collection == name);
-        let is_disk_low =
-            self.insight.host_problems.iter().any(|one| one.name == ProblemKind::DiskLow.name());
-        match (receipt.reason, self.insight.collections.size_keys.get(name)) {
+        let is_collection = has_route || self.insight.collections.size_limits.contains_key(name);
+        match (receipt.reason, is_collection) {
             _ if name == RETAINED_RECEIPT => {
                 "delete old ones with gatewayd retained rm, or raise limits.retained_max or limits.retained_bytes_max"
                     .to_owned()
@@ -215,29 +215,45 @@ impl View<'_> {
             (LossReason::Expired, _) if name.starts_with(TOPIC_QUEUE_PREFIX) => {
                 "nobody called POST /take for this topic for seven days, so its queue ended: take more often, or give the worker a lasting queue with gatewayd worker add".to_owned()
             }
-            (LossReason::FlashQuota, Some(key)) if is_disk_low && key.starts_with("storage.") => {
-                "the disk is down to storage.reserve_free, so old readings make room for new ones: free some disk space"
-                    .to_owned()
-            }
-            (LossReason::FlashQuota, Some(key)) => format!("raise {key}"),
-            (LossReason::FlashQuota, None) if has_route => {
-                format!("raise collection.{name}.bytes_max or storage.series_bytes_max")
-            }
+            (LossReason::FlashQuota, true) => self.remedy_for_readings(name),
             // Messages without a row have no key.
-            (LossReason::FlashQuota, None)
+            (LossReason::FlashQuota, false)
                 if receipt.last_key.0 == 0 && self.broker.named_queue(name).is_some() =>
             {
                 format!(
                     "{}; if a restart has lost messages with QoS 0, check storage.bytes_per_day_budget too, or publish them with QoS 1",
-                    remedy(receipt.reason)
+                    self.remedy_for_messages(receipt.reason)
                 )
             }
             (LossReason::QueueBound, _) if has_route => {
                 "readings came faster than they were stored: check the flash, or raise storage.gateway_bytes_max"
                     .to_owned()
             }
-            (reason, _) => remedy(reason).to_owned(),
+            (reason, _) => self.remedy_for_messages(reason).to_owned(),
         }
+    }
+
+    /// Names the limit for which a collection has lost readings.
+    fn remedy_for_readings(&self, collection: &str) -> String {
+        let is_disk_low =
+            self.insight.host_problems.iter().any(|one| one.name == ProblemKind::DiskLow.name());
+        match self.insight.collections.size_limits.get(collection).or(is_disk_low.then_some(&Limit::Reserve)) {
+            Some(Limit::Collection | Limit::Retention) => format!("raise collection.{collection}.bytes_max"),
+            Some(Limit::File) => "raise storage.series_bytes_max".to_owned(),
+            Some(Limit::Reserve) => {
+                "the disk is down to storage.reserve_free, so old readings make room for new ones: free some disk space"
+                    .to_owned()
+            }
+            Some(Limit::Backlog) => "the disk has no room for surplus readings: free some disk space".to_owned(),
+            None => "raise storage.series_bytes_max, or free the disk".to_owned(),
+        }
+    }
+
+    pub(super) fn remedy_for_messages(&self, reason: LossReason) -> &'static str {
+        if reason == LossReason::FlashQuota && self.broker.is_backlog_limited_by_disk() {
+            return "the disk has no room for more messages: free some disk space";
+        }
+        remedy(reason)
     }
 }
 
@@ -257,7 +273,7 @@ fn advice(open: &OpenLoss<'_>, mut steps: Vec<String>) -> String {
     steps.join("; ")
 }
 
-pub(super) const fn remedy(reason: LossReason) -> &'static str {
+const fn remedy(reason: LossReason) -> &'static str {
     match reason {
         LossReason::QueueBound => "bring its consumer back, or raise its limit",
         LossReason::FlashQuota => "raise storage.gateway_bytes_max or storage.backlog_bytes_max",

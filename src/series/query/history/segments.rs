@@ -208,7 +208,8 @@ impl<'h> Segments<'h> {
             let kind = if is_expired { ReadingsNotice::RETENTION } else { ReadingsNotice::BYTES_MAX };
             let until_ms = self.known_from_ms().min(removed_ms.saturating_add(1));
             if query.since < Some(until_ms) {
-                Notice::of_span(kind, &(i64::MIN..until_ms)).tell(&tier.snapshot.file.watchers);
+                Notice::of_removal(kind, &tier.snapshot, &(i64::MIN..until_ms))
+                    .tell(&tier.snapshot.file.watchers);
             }
         }
     }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::message::record::{Reader, put_integer, put_optional, read_optional};
 use gatewayd_store::StoreError;
+use gatewayd_store::room::ReadingsRoom;
 
 use crate::storage::file::database::{Rows, put, remove};
 use crate::storage::records::keys;
@@ -30,8 +31,8 @@ pub struct DefaultLimits {
     pub bytes_max: BTreeSet<Box<str>>,
     /// Those whose retention is the `keep` of a rule, which a warning has to name.
     pub archives: BTreeSet<Box<str>>,
-    /// Extra readings grow only while the disk has this many free bytes beyond its reserve.
-    pub spared_disk_bytes: u64,
+    /// The room on the disk, as its owner has last granted it.
+    pub room: ReadingsRoom,
 }
 
 /// The limits that are configured and those that are in force.

@@ -80,12 +80,6 @@ impl SeriesStore {
         self.all_wanted(&limits, file_bytes_max).into_iter().filter_map(preview).collect()
     }
 
-    /// The most bytes that a collection may take now, if the file has room.
-    #[must_use]
-    pub fn bytes_max_of(&self, collection: &str) -> u64 {
-        self.limits.in_force(collection).outer().bytes_max
-    }
-
     /// Readings of a collection that a tighter limit will remove when their day is over.
     #[must_use]
     pub fn overdue_of(&self, collection: &str) -> u64 {

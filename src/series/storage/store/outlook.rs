@@ -6,11 +6,13 @@ use crate::storage::contents::limits::Bounds;
 use crate::storage::records::options::usable_bytes;
 use crate::storage::records::registry::{Extent, Series};
 use crate::storage::records::retention::{DAY_MS, HOUR_MS};
-use crate::storage::store::SeriesStore;
+use crate::storage::store::{SeriesStore, room};
 use gatewayd_base::sort::{CollectTree, CompactSort};
 
 /// A series that has been silent for this long does not count towards the rate.
 const SILENT_MS: i64 = 7 * DAY_MS;
+/// About the size of a full chunk.
+const CHUNK_BYTES: u64 = 4096;
 
 /// The limit that ends a collection's history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,6 +94,28 @@ impl SeriesStore {
             }
         };
         growing.map(|(name, growth)| (*name, outlook(name, growth))).collect_tree()
+    }
+
+    /// The limit for which a collection loses readings that its retention would keep. `None` while it is far from all
+    /// limits, as after a disk has been full for a while.
+    #[must_use]
+    pub fn size_limit(&self, collection: &str) -> Option<Limit> {
+        // Room is made by whole chunks, and pages are not full, so a limit applies well before it is reached.
+        let is_near = |bytes: u64, bytes_max: u64| bytes + CHUNK_BYTES >= bytes_max / 2;
+        let own = self.registry.collection_bytes().find(|(name, _)| *name == collection);
+        let (own_bytes, all_bytes) =
+            (own.map_or(0, |(_, bytes)| bytes), room::chunk_bytes(self) + self.log.bytes());
+        let (bounds, file_bytes) = (self.limits.in_force(collection), self.usable_bytes());
+        let is_held = self.extra_hold_bytes.is_some_and(|held_bytes| held_bytes < file_bytes / 8 * 7);
+        if !bounds.has_extra_bytes && bounds.bytes_max < file_bytes && is_near(own_bytes, bounds.bytes_max) {
+            Some(Limit::Collection)
+        } else if self.hold.is_some() {
+            Some(Limit::Reserve)
+        } else if is_held && all_bytes < file_bytes / 8 * 7 && is_near(own_bytes, bounds.bytes_max) {
+            Some(Limit::Backlog)
+        } else {
+            is_near(all_bytes, file_bytes).then_some(Limit::File)
+        }
     }
 
     /// The rate of a series is its bytes over the time since its oldest reading.

@@ -9,6 +9,7 @@
 //! can stop its growth, but cannot shrink it.
 
 use gatewayd_store::StoreError;
+use gatewayd_store::room::{FreeSpace, ReadingsRoom, SeriesSpace};
 
 use crate::storage::change::bounds::Victims;
 use crate::storage::change::hold::{HELD_BYTES_MIN, Hold, staged_bytes};
@@ -16,11 +17,12 @@ use crate::storage::contents::staging::log_bytes_max;
 use crate::storage::store::{SeriesStore, room};
 
 impl SeriesStore {
-    /// Whether old readings may make room for so many bytes of payloads. The disk may have room again soon, so a flush
-    /// that would cost most of the history waits for that, unless it fits into the file.
+    /// Whether old readings, or the backlog's surplus, may make room for so many bytes of payloads. The disk may have
+    /// room again soon, so a flush that would cost most of the history waits for that, unless it fits into the file.
     pub(super) fn can_make_up_for(&self, due_bytes: u64) -> bool {
         let history_bytes = room::chunk_bytes(self) + self.log.bytes();
-        due_bytes <= (history_bytes / 2).max(HELD_BYTES_MIN)
+        let can_borrow = self.limits.defaults.room.may_borrow && !self.is_disk_at_reserve();
+        can_borrow || due_bytes <= (history_bytes / 2).max(HELD_BYTES_MIN)
     }
 
     /// Lowers a limit on the bytes of chunks and staged readings to that of the hold.
@@ -41,10 +43,23 @@ impl SeriesStore {
         }
     }
 
-    /// Stops the growth of extra readings while the disk could not take the backlog, and lets it go on afterwards.
+    /// Takes the room that the next flushes have on the disk.
+    pub fn set_room(&mut self, room: ReadingsRoom) {
+        self.limits.defaults.room = room;
+    }
+
+    /// The report for the owner of the disk's room. `None` when the file or the disk cannot be measured.
+    #[must_use]
+    pub fn space(&self) -> Option<SeriesSpace> {
+        let disk =
+            FreeSpace { free_bytes: self.disk.free_bytes().ok()?, reserve_bytes: self.options.reserve_free };
+        Some(SeriesSpace { disk, file_bytes: self.file.pages()?.file().allocated_bytes().ok()? })
+    }
+
+    /// Stops the growth of extra readings while the disk lacks their headroom, and lets it go on afterwards.
     pub(super) fn review_room_for_extra(&mut self) {
-        let spared_bytes = self.options.reserve_free.saturating_add(self.limits.defaults.spared_disk_bytes);
-        if self.disk.free_bytes().is_ok_and(|free_bytes| free_bytes <= spared_bytes) {
+        let floor_bytes = self.limits.defaults.room.surplus_floor_bytes(self.options.reserve_free);
+        if self.disk.free_bytes().is_ok_and(|free_bytes| free_bytes <= floor_bytes) {
             let held_bytes = room::chunk_bytes(self).max(self.chunk_bytes_peak);
             self.extra_hold_bytes.get_or_insert(held_bytes);
         } else {
@@ -77,6 +92,7 @@ impl SeriesStore {
     }
 
     pub(super) fn is_disk_at_reserve(&self) -> bool {
-        self.disk.free_bytes().is_ok_and(|free_bytes| free_bytes <= self.options.reserve_free)
+        let floor_bytes = self.limits.defaults.room.assured_floor_bytes(self.options.reserve_free);
+        self.disk.free_bytes().is_ok_and(|free_bytes| free_bytes <= floor_bytes)
     }
 }
