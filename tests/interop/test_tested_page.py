@@ -69,7 +69,7 @@ def test_a_pass_counts_for_the_version_of_its_commit(tmp_path):
         "| occasional | passed on this version, 2.0.0 | 2 | `fleet`, `fuzz` |",
         "| occasional | passed only on an earlier version | 1 | `wear` |",
     ]
-    assert rows[3].startswith("| deciding | no recorded pass | 7 | `amqp-suites`, ")
+    assert rows[3].startswith("| deciding | no recorded pass | 8 | `advisories`, `amqp-suites`, ")
     repository.set_version("3.0.0")
     assert (
         "3.0.0 | 0 | none |\n| deciding | passed only on an earlier version | 2 | `core`, `sim` |"
