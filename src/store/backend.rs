@@ -5,6 +5,7 @@
 
 use std::fs::{self, DirBuilder, File as StdFile, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
+use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -407,6 +408,13 @@ impl FolderFile {
     fn writable(&self) -> io::Result<&StdFile> {
         if self.is_read_only { Err(Errno::ROFS.into()) } else { Ok(&self.file) }
     }
+
+    fn change_blocks(&self, flags: FallocateFlags, range: Range<u64>) -> io::Result<()> {
+        match fallocate(self.writable()?, flags, range.start, range.end.saturating_sub(range.start)) {
+            Err(error) if is_call_unavailable(error) => Err(io::ErrorKind::Unsupported.into()),
+            result => Ok(result?),
+        }
+    }
 }
 
 impl File for FolderFile {
@@ -432,6 +440,14 @@ impl File for FolderFile {
 
     fn allocate(&self, len: u64) -> io::Result<()> {
         Ok(fallocate(self.writable()?, FallocateFlags::KEEP_SIZE, 0, len)?)
+    }
+
+    fn allocate_range(&self, range: Range<u64>) -> io::Result<()> {
+        self.change_blocks(FallocateFlags::KEEP_SIZE, range)
+    }
+
+    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
+        self.change_blocks(FallocateFlags::KEEP_SIZE | FallocateFlags::PUNCH_HOLE, range)
     }
 
     fn allocated_bytes(&self) -> io::Result<u64> {

@@ -3,6 +3,7 @@
 //! Owns the two traits and the whole-file helpers on top of them. `backend` implements them on a real folder,
 //! the tests on a simulated disk that tears, fails and fills up.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -99,6 +100,22 @@ pub trait File: Send + Sync + fmt::Debug {
     /// # Errors
     /// `Unsupported` where the file system cannot, `StorageFull` when they do not fit.
     fn allocate(&self, len: u64) -> io::Result<()>;
+
+    /// Gives blocks to the holes of a range without changing the length, so that a write there needs no free space.
+    ///
+    /// # Errors
+    /// `Unsupported` where the file system cannot, `StorageFull` when they do not fit.
+    fn allocate_range(&self, _range: Range<u64>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Returns the blocks of a range of whole pages to the file system. The range then reads as zeros.
+    ///
+    /// # Errors
+    /// `Unsupported` where the file system cannot, else any of its errors.
+    fn punch_hole(&self, _range: Range<u64>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// Bytes of blocks that the file holds.
     ///

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use crate::disk::{Disk, File, PAGE, PAGE_BYTES};
@@ -71,7 +72,7 @@ pub(crate) fn find_written_pages(file: &dyn File) -> io::Result<PageSet> {
     Ok(pages)
 }
 
-fn page_range(start: u64, end: u64) -> std::ops::Range<u32> {
+fn page_range(start: u64, end: u64) -> Range<u32> {
     let number = |page| u32::try_from(page).unwrap_or(u32::MAX);
     number(start / PAGE)..number(end.div_ceil(PAGE))
 }
@@ -148,6 +149,13 @@ struct MeteredFile {
     counts_holes: bool,
 }
 
+impl MeteredFile {
+    /// Where holes count as blocks, the next start could not tell which pages were reserved or returned.
+    fn file_with_true_count(&self) -> io::Result<&dyn File> {
+        if self.counts_holes { Err(ErrorKind::Unsupported.into()) } else { Ok(&*self.file) }
+    }
+}
+
 impl File for MeteredFile {
     fn len(&self) -> io::Result<u64> {
         self.file.len()
@@ -179,15 +187,21 @@ impl File for MeteredFile {
 
     /// A promise binds only the gateway's own files, so the caller still learns that nothing is reserved.
     fn allocate(&self, len: u64) -> io::Result<()> {
-        // Where holes count as blocks, the next start could not tell which of them are reserved.
-        let result =
-            if self.counts_holes { Err(ErrorKind::Unsupported.into()) } else { self.file.allocate(len) };
+        let result = self.file_with_true_count().and_then(|file| file.allocate(len));
         if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unsupported) {
             let mut meter = lock(&self.meter);
             meter.ensure_mapped(&*self.file)?;
             meter.promised_bytes = meter.promised_bytes.max(len);
         }
         result
+    }
+
+    fn allocate_range(&self, range: Range<u64>) -> io::Result<()> {
+        self.file_with_true_count()?.allocate_range(range)
+    }
+
+    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
+        self.file_with_true_count()?.punch_hole(range)
     }
 
     fn allocated_bytes(&self) -> io::Result<u64> {

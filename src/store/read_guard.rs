@@ -4,6 +4,7 @@
 //! is out of its slot. So recovery runs under [`ReadGuard::checked`].
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
@@ -185,6 +186,15 @@ impl File for GuardedFile {
 
     fn allocate(&self, len: u64) -> io::Result<()> {
         self.file.allocate(len)
+    }
+
+    fn allocate_range(&self, range: Range<u64>) -> io::Result<()> {
+        self.file.allocate_range(range)
+    }
+
+    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
+        self.shared.refuse_in_outage()?;
+        self.file.punch_hole(range)
     }
 
     fn allocated_bytes(&self) -> io::Result<u64> {

@@ -9,6 +9,7 @@
 //! * Any operation can be made to fail with EIO or ENOSPC; the capacity can be bounded; the power can go at
 //!   any operation.
 //! * The medium can go bad in each way of [`Damage`], and the file system can turn read-only.
+//! * Files are sparse: a page takes room once it is written or allocated. Another program can take the rest.
 //! * The [`FileSystem`] can count holes as blocks, and lack `fallocate`.
 
 #![allow(dead_code, reason = "each test binary uses its part")]
@@ -21,8 +22,10 @@
 mod damage;
 mod file_system;
 mod node;
+mod room;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -32,6 +35,7 @@ use gatewayd_store::{Disk, File};
 pub use damage::{Damage, ERASE_BLOCK};
 pub use file_system::FileSystem;
 use node::Node;
+use room::Room;
 
 pub const PAGE: u64 = 4096;
 
@@ -89,8 +93,7 @@ struct State {
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
     pending_names: Vec<NameStep>,
-    capacity: u64,
-    hidden_bytes: u64,
+    room: Room,
     out_of_descriptors: bool,
     /// The file whose changes and syncs fail.
     unwritable: Option<&'static str>,
@@ -134,8 +137,7 @@ impl SimDisk {
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             pending_names: Vec::new(),
-            capacity: u64::MAX,
-            hidden_bytes: 0,
+            room: Room::UNBOUNDED,
             out_of_descriptors: false,
             unwritable: None,
             is_read_only: false,
@@ -211,16 +213,6 @@ impl SimDisk {
     /// Injected failures that were met.
     pub fn faults_met(&self) -> u64 {
         self.state().faults_met
-    }
-
-    /// Bounds the sum of all files, bytes.
-    pub fn set_capacity(&self, bytes: u64) {
-        self.state().capacity = bytes;
-    }
-
-    /// So many bytes of the capacity never show as free, like the blocks that ext4 keeps for root.
-    pub fn set_hidden_bytes(&self, bytes: u64) {
-        self.state().hidden_bytes = bytes;
     }
 
     /// Bytes written, each write rounded out to whole 4 KiB pages.
@@ -322,7 +314,8 @@ impl SimDisk {
         self.state().is_read_only = is_read_only;
     }
 
-    /// What is left after the power was off: a new disk with counters at zero, no faults, no bound.
+    /// What is left after the power was off: a new disk with counters at zero, no faults, and a bound only if it is
+    /// [sized](Self::sized).
     pub fn reboot(&self) -> Self {
         let mut state = self.state();
         let mut random = state.random.clone();
@@ -347,11 +340,17 @@ impl SimDisk {
         for &id in names.values() {
             let mut node = state.nodes.get(&id).cloned().unwrap_or_default();
             node.settle(random, state.sector);
+            if !state.room.is_lasting {
+                node.reserved = 0;
+            }
             nodes.insert(id, node);
         }
         let inner = Arc::get_mut(&mut next.0).expect("nobody else has the new disk");
         let inner = inner.get_mut().expect("nobody panicked with the new disk");
         inner.nodes = nodes;
+        if state.room.is_lasting {
+            inner.room = state.room;
+        }
         inner.file_system = state.file_system;
         inner.keeps_stale_pages = state.keeps_stale_pages;
         inner.next_node = state.next_node;
@@ -482,7 +481,7 @@ impl Disk for SimDisk {
     fn free_bytes(&self) -> io::Result<u64> {
         let state = self.state();
         state.done()?;
-        Ok(state.capacity.saturating_sub(state.used() + state.hidden_bytes))
+        Ok(state.room_bytes().saturating_sub(state.room.hidden_bytes))
     }
 }
 
@@ -567,16 +566,10 @@ impl File for SimFile {
             return self.disk.state().done();
         }
         let end = offset + data.len() as u64;
-        let used = self.disk.used_bytes();
-        let capacity = self.disk.state().capacity;
-        let grows = self.with(|node, _, _| {
-            let reserved = node.reserved.div_ceil(PAGE);
-            let fresh = |page: &u64| *page >= reserved && !node.pages.contains_key(page);
-            (offset / PAGE..end.div_ceil(PAGE)).filter(fresh).count() as u64 * PAGE
-        });
-        if used.saturating_add(grows) > capacity && grows > 0 {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
+        let is_out_of_place = self.disk.state().room.writes_out_of_place;
+        self.claim_room(|node| {
+            if is_out_of_place { data.len() as u64 } else { node.holes(offset..end).count() as u64 * PAGE }
+        })?;
         {
             let mut state = self.disk.state();
             let bytes = (end.div_ceil(PAGE) - offset / PAGE) * PAGE;
@@ -608,23 +601,16 @@ impl File for SimFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        if !self.disk.state().file_system.has_fallocate {
-            return Err(io::ErrorKind::Unsupported.into());
-        }
-        let fault = self.begin_operation()?;
-        if let Some(fault) = fault {
-            return Err(fault.error());
-        }
-        let used = self.disk.used_bytes();
-        let capacity = self.disk.state().capacity;
-        let held = self.with(|node, _, _| node.allocated());
-        let wanted =
-            self.with(|node, _, _| Node { reserved: node.reserved.max(len), ..node.clone() }.allocated());
-        if used.saturating_add(wanted.saturating_sub(held)) > capacity {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        self.with(|node, _, _| node.reserved = node.reserved.max(len));
-        self.disk.state().done()
+        self.fallocate(|node| node.lacking_bytes(len), |node| node.reserve(len))
+    }
+
+    fn allocate_range(&self, range: Range<u64>) -> io::Result<()> {
+        let holes: Vec<u64> = self.with(|node, _, _| node.holes(range).collect());
+        self.fallocate(|_| holes.len() as u64 * PAGE, |node| node.unwritten.extend(&holes))
+    }
+
+    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
+        self.fallocate(|_| 0, |node| node.punch_hole(range))
     }
 
     fn allocated_bytes(&self) -> io::Result<u64> {

@@ -93,6 +93,11 @@ impl Default for World {
 impl World {
     pub fn new(setup: Setup) -> Self {
         let disk = SimDisk::new(setup.seed);
+        Self::on_disk(setup, disk)
+    }
+
+    /// The first start, on a disk that the test has prepared.
+    pub fn on_disk(setup: Setup, disk: SimDisk) -> Self {
         let now = Now { mono: BOOT, wall: BEGIN, wall_trusted: setup.clock_trusted };
         Self::start(setup, disk, now, 0)
     }

@@ -1,6 +1,7 @@
 //! One file of the simulated disk: its pages, and the versions of them that a power cut may leave.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::{PAGE, Random};
@@ -10,7 +11,10 @@ use super::{PAGE, Random};
 pub(super) struct Node {
     pub len: u64,
     pub durable_len: u64,
+    /// The first bytes of the file, which have blocks whether they are written or not.
     pub reserved: u64,
+    /// Further pages that have a block and were never written.
+    pub unwritten: BTreeSet<u64>,
     pub pages: BTreeMap<u64, Vec<u8>>,
     /// Versions of pages since the last sync, the synced one first.
     pub dirty: BTreeMap<u64, Vec<Vec<u8>>>,
@@ -31,7 +35,43 @@ impl Node {
         // Each write asks, and counting a large file's pages one by one would take most of a test's time.
         let beyond =
             if reserved == 0 { self.pages.len() } else { self.pages.range(reserved..).count() } as u64;
-        (reserved + beyond) * PAGE
+        (reserved + beyond + self.unwritten.len() as u64) * PAGE
+    }
+
+    /// The pages of a range of bytes that have no block.
+    pub fn holes(&self, bytes: Range<u64>) -> impl Iterator<Item = u64> {
+        let pages = (bytes.start / PAGE).max(self.reserved.div_ceil(PAGE))..bytes.end.div_ceil(PAGE);
+        pages.filter(|page| !self.pages.contains_key(page) && !self.unwritten.contains(page))
+    }
+
+    /// The bytes of blocks that the file lacks for its first `len` bytes.
+    pub fn lacking_bytes(&self, len: u64) -> u64 {
+        let first = self.reserved.div_ceil(PAGE);
+        let pages = first..len.div_ceil(PAGE).max(first);
+        let held = self.pages.range(pages.clone()).count() + self.unwritten.range(pages.clone()).count();
+        (pages.end - pages.start).saturating_sub(held as u64) * PAGE
+    }
+
+    pub fn reserve(&mut self, len: u64) {
+        self.reserved = self.reserved.max(len);
+        self.unwritten = self.unwritten.split_off(&self.reserved.div_ceil(PAGE));
+    }
+
+    pub fn punch_hole(&mut self, bytes: Range<u64>) {
+        assert!(
+            bytes.start.is_multiple_of(PAGE)
+                && bytes.end.is_multiple_of(PAGE)
+                && bytes.start >= self.reserved
+        );
+        for page in bytes.start / PAGE..bytes.end / PAGE {
+            if self.pages.contains_key(&page) {
+                self.remember(page);
+                self.pages.remove(&page);
+            }
+            self.unwritten.remove(&page);
+            self.bad.remove(&page);
+            self.dead.remove(&page);
+        }
     }
 
     pub fn read(&self, offset: u64, out: &mut [u8]) {
@@ -50,6 +90,7 @@ impl Node {
         for page in offset / PAGE..end.div_ceil(PAGE) {
             self.remember(page);
             self.bad.remove(&page);
+            self.unwritten.remove(&page);
             let bytes = self.pages.entry(page).or_insert_with(|| vec![0; PAGE as usize]);
             let from = offset.max(page * PAGE);
             let to = end.min((page + 1) * PAGE);
@@ -69,6 +110,9 @@ impl Node {
             if let Some(bytes) = self.pages.get_mut(&(len / PAGE)) {
                 bytes[(len % PAGE) as usize..].fill(0);
             }
+        }
+        if len <= self.len {
+            self.unwritten.split_off(&len.div_ceil(PAGE));
         }
         if len < self.len {
             self.reserved = self.reserved.min(len);
@@ -116,8 +160,9 @@ impl Node {
         }
         let len = self.len;
         self.pages.retain(|page, _| page * PAGE < len);
+        self.unwritten.retain(|page| page * PAGE < len && !self.pages.contains_key(page));
         self.durable_len = len;
-        self.reserved = 0;
+        self.reserved = self.reserved.min(len);
         self.locked = false;
     }
 
