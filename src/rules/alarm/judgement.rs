@@ -192,12 +192,18 @@ impl Alarms {
     }
 
     /// Ends an alarm of an earlier `raise` at a reading that does not decide the present one, unless the known
-    /// values confirm it.
+    /// values confirm it. The same goes for a stored alarm whose boolean `raise` does not take.
     fn settle_outdated(&mut self, step: &mut Step<'_>, index: u32, item: &Item<'_>) {
         let plan = step.plan;
         let Some((origin, watch)) = self.table.get_mut(index) else { return };
         let Some(raise) = &plan.settings.raise else { return };
-        if watch.phase.state() != State::Raised || watch.raise_checksum == Some(plan.terms.raise_checksum) {
+        if watch.phase.state() != State::Raised {
+            return;
+        }
+        let is_unfounded = watch.phase == Phase::Raised
+            && watch.alarm().change.state == State::Raised
+            && watch.alarm().known.has_only_refused_boolean(plan, &raise.value, origin);
+        if !is_unfounded && watch.raise_checksum == Some(plan.terms.raise_checksum) {
             return;
         }
         watch.raise_checksum = Some(plan.terms.raise_checksum);

@@ -52,6 +52,14 @@ impl Known {
         self.complete(plan, condition, &item)
     }
 
+    /// Whether the only field of a condition is known as a boolean, and that is of the wrong type for it. A rule of one
+    /// field notes only usable values, so such a value comes from a stored alarm that no reading of its device could end.
+    pub fn has_only_refused_boolean(&self, plan: &Plan, condition: &Condition, origin: &Origin) -> bool {
+        !plan.joins_fields
+            && matches!(self.values[..], [(_, Value::Truth(_))])
+            && self.recall(plan, condition, origin).is_none()
+    }
+
     fn complete(&self, plan: &Plan, condition: &Condition, item: &Item<'_>) -> Option<bool> {
         condition.judge_with(item, &|wanted| {
             let (name, _) = plan.condition_fields.iter().find(|(_, field)| field == wanted)?;

@@ -3,7 +3,7 @@
 //!
 //! A name refers to a field of the reading, else to a tag, or is `_topic` or `_received_at`. A comparison is
 //! false, `!=` too, where a field is missing or its sides have different types, but `true` equals 1. An operand alone holds when
-//! it is `true`.
+//! it is `true`. A boolean has the wrong type for a threshold that cannot tell `true` from `false`, such as `< 3`.
 
 mod clause;
 mod clock;
@@ -275,10 +275,18 @@ impl Node {
                 }
                 let mismatch = || Unknown::of_comparison(sides, [&left, &right], *operator, value);
                 if (has_number || orders_fields)
-                    && let Some((left, right)) = mode.compared(&left).zip(mode.compared(&right))
+                    && let Some(numbers) = mode.compared(&left).zip(mode.compared(&right))
                 {
+                    match (&left, &right) {
+                        (Field::Truth(_), Field::Truth(_)) => {}
+                        (Field::Truth(_), _) => operator.check_threshold(sides, numbers.1, value)?,
+                        (_, Field::Truth(_)) => {
+                            operator.mirrored().check_threshold([sides[1], sides[0]], numbers.0, value)?;
+                        }
+                        _ => {}
+                    }
                     return operator
-                        .accepts(left.partial_cmp(&right).ok_or(Unknown::NotFinite)?)
+                        .accepts(numbers.0.partial_cmp(&numbers.1).ok_or(Unknown::NotFinite)?)
                         .ok_or_else(mismatch);
                 }
                 compare(&left, *operator, &right).ok_or_else(mismatch)
@@ -288,6 +296,16 @@ impl Node {
 }
 
 impl Operand {
+    /// Whether it takes nothing from the reading.
+    fn is_constant<'f>(&self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
+        match self {
+            Self::Place(_) => false,
+            Self::Word(at, _) => value(*at).is_none(),
+            Self::Arithmetic(left, _, right) => left.is_constant(value) && right.is_constant(value),
+            Self::Number(_) | Self::Text(_) | Self::Truth(_) | Self::Null => true,
+        }
+    }
+
     /// True for a text in quotes that could be read as a number, though nobody writes one so: `'007'`, `'+49'`, `'1E3'`.
     fn is_code(&self) -> bool {
         let Self::Text(text) = self else { return false };
@@ -378,6 +396,36 @@ impl Mode {
 impl Operator {
     const fn orders(self) -> bool {
         !matches!(self, Self::Equal | Self::Unequal | Self::Contains)
+    }
+
+    /// The operator that says the same once the sides are swapped.
+    const fn mirrored(self) -> Self {
+        match self {
+            Self::Less => Self::Greater,
+            Self::LessOrEqual => Self::GreaterOrEqual,
+            Self::Greater => Self::Less,
+            Self::GreaterOrEqual => Self::LessOrEqual,
+            Self::Equal | Self::Unequal | Self::Contains => self,
+        }
+    }
+
+    /// Refuses a boolean field on the left of a threshold that cannot tell `true` from `false`: `value < 3` is meant for
+    /// thermometers, and not for the door on the next topic. That is a wrong type, so `not` raises no alarm either.
+    fn check_threshold<'f>(
+        self,
+        [boolean, other]: [&Operand; 2],
+        threshold: f64,
+        value: &dyn Fn(usize) -> Option<Field<'f>>,
+    ) -> Result<(), Unknown> {
+        let holds_for = |number: f64| self.accepts(number.partial_cmp(&threshold)?);
+        if !self.orders() || holds_for(0.0) != holds_for(1.0) || boolean.is_constant(value) {
+            return Ok(());
+        }
+        // Another field of 0 and 1 is a state too. `running < wanted` must also be decided while `wanted` is 0.
+        if [0.0, 1.0].contains(&threshold) && !other.is_constant(value) {
+            return Ok(());
+        }
+        Err(Unknown::of_operand(boolean, &Field::Truth(false), ValueType::Number))
     }
 
     /// Whether it holds between values of this order; `None` if it does not go by order.
