@@ -13,6 +13,7 @@ use crate::request::ApiRequest;
 use crate::table::Table;
 use crate::target::Target;
 use crate::verb::Given;
+use gatewayd_documents::Collection;
 use gatewayd_host::admin::ingest_test::IngestTest;
 use gatewayd_host::display::{about_time, printable};
 use gatewayd_host::terminal::{Exit, Io};
@@ -44,16 +45,21 @@ pub(super) fn query(given: Given<'_>) -> Command {
     command
 }
 
-/// Sends a request that names no collection, after filling in the name of the gateway's only collection.
-/// Fails if the gateway has no collection, or several.
+/// Sends a request that names no collection, after filling in the name of the only collection that has readings.
+/// Fails if the gateway has no collection, or several with readings.
 pub(super) fn ask_the_only_one(target: &Target, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
     let answer = target.client.get(Route::of(Operation::Collections).path);
     let Ok((200, body)) = &answer else { return target.failed(answer, io) };
-    let Ok(collections) = serde_json::from_str::<Vec<Value>>(body) else { return target.failed(answer, io) };
-    let names: Vec<&str> = collections.iter().filter_map(|collection| collection["name"].as_str()).collect();
-    let why = match names[..] {
-        [name] => return target.ask(&request.for_name(name), io),
-        [] => "the gateway has no collection; an [ingest.NAME] table makes one".to_owned(),
+    let Ok(collections) = serde_json::from_str::<Vec<Collection>>(body) else {
+        return target.failed(answer, io);
+    };
+    let filled = collections.iter().filter(|collection| collection.readings > 0);
+    let names: Vec<&str> = filled.map(|collection| collection.name.as_str()).collect();
+    let why = match (&names[..], collections.first()) {
+        ([name], _) => return target.ask(&request.for_name(name), io),
+        // While all are empty, any of them gives the same answer.
+        ([], Some(first)) => return target.ask(&request.for_name(&first.name), io),
+        ([], None) => "the gateway has no collection; an [ingest.NAME] table makes one".to_owned(),
         _ => format!("name one of the collections: {}", names.join(", ")),
     };
     writeln!(io.err, "error: {}", printable(&why)).map(|()| Exit::Usage)

@@ -29,8 +29,8 @@ pub(crate) struct ApiRequest {
     pub zone: Option<TimeZone>,
     /// The path is to name the main point of this topic, which must be looked up first.
     pub point_topic: Option<String>,
-    /// The user has named no collection. The gateway's only collection must be looked up, and put into the
-    /// path.
+    /// The user has named no collection. The only collection with readings must be looked up, and put into
+    /// the path.
     pub lacks_collection: bool,
 }
 

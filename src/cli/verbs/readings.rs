@@ -15,7 +15,11 @@ pub(super) const COLLECTIONS: Verb = group(
 
 pub(super) const QUERY: Verb = routed("query", Operation::QueryCollection, collection::query)
     .with(&[
-        option("COLLECTION", Kind::OptionalWord, "Name of the collection; not needed if there is only one"),
+        option(
+            "COLLECTION",
+            Kind::OptionalWord,
+            "Name of the collection; not needed if only one has readings",
+        ),
         POINT,
         parameter("limit").of(Kind::Number { min: 1, max: u32::MAX as i64 }),
         option(
@@ -61,11 +65,12 @@ pub(super) const EXPORT: Verb = routed("export", Operation::QueryCollection, col
     .examples(&["gatewayd export readings --since 30d --format csv > readings.csv"]);
 
 pub(super) const DELETE: Verb =
-    ask("delete", Operation::DeleteReadings, Layout::Count("deleted", "deleted # readings"))
+    ask("delete", Operation::DeleteReadings, Layout::Text(crate::selection::deleted_text))
         .with(&[COLLECTION, option("yes", Kind::Flag, "Do not ask for confirmation")])
         .examples(&[
             "gatewayd delete readings --topic 'sensors/test/#'",
             "gatewayd delete readings --until 1y --yes",
+            "gatewayd delete readings --since 20d --until 6d --summaries keep",
         ]);
 
 pub(super) const INGEST: Verb = group(
