@@ -112,7 +112,7 @@ pub(crate) fn job(command: &Command) -> Job<'_> {
             Job::admin(AdminTask::AclTest(test.clone()), |io| acl_test::acl_test(test, io))
         }
         Command::IngestTest(test) => Job::admin(AdminTask::IngestTest(test.clone()), |io| {
-            ingest_test::run(test, Some(Clock::start().now().wall), io)
+            ingest_test::run_in_shell(test, Clock::start().now().wall, io)
         }),
         Command::User { config, command } => {
             let task = AdminTask::User { config: config.clone(), command: command.clone() };

@@ -18,6 +18,7 @@ use gatewayd_config::{Config, OnCorrupt};
 use gatewayd_daemon::private_gateway::PrivateGateway;
 use gatewayd_host::client::Client;
 use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::zones;
 use gatewayd_store::backend::{lock_for_reading, unlocked};
 use gatewayd_store::{FILES, FileDisk};
 
@@ -37,6 +38,15 @@ pub(crate) fn export(
     };
     config.storage.on_corrupt = OnCorrupt::Quarantine;
     writeln!(io.err, "no gateway runs: reading {}", folder.path().display())?;
+    let names_zone = request.asked_zone().is_some_and(|zone| !zone.is_unknown());
+    if config.zone().is_local() && !names_zone && zones::differs_from_machine() {
+        // The variable `TZ` of a stopped gateway is unknown.
+        let name = &config.zone().actual_name;
+        writeln!(
+            io.err,
+            "note: local times are in {name}, which this shell's TZ names; --zone sets another zone"
+        )?;
+    }
 
     let mut out =
         WhileUnchanged { out: &mut *io.out, folder: folder.path().to_owned(), stamps: stamps(folder.path()) };

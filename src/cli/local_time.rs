@@ -4,19 +4,13 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use gatewayd_base::time::calendar;
-use gatewayd_base::time::zone::{self, Zone};
+use gatewayd_base::time::zone;
 use gatewayd_documents::Status;
+use gatewayd_host::zones;
 
 /// The zone that a gateway's status names. `None` if this machine does not know it.
 pub(super) fn zone_in_status(body: &str) -> Option<TimeZone> {
-    let name = serde_json::from_str::<Status>(body).ok()?.clock.time_zone;
-    // A system's zone without a name has only today's rule in the status, and its history in its file.
-    let system = Zone::system();
-    if system.actual_name == name {
-        return Some(system.rules);
-    }
-    // The gateway's variable `TZ` may have a rule that an option must not, such as `GMT-8`.
-    zone::named(&name).ok().or_else(|| TimeZone::posix(&name).ok())
+    zones::of_gateway(&serde_json::from_str::<Status>(body).ok()?.clock.time_zone)
 }
 
 /// Reads `--zone`. Only the gateway can tell what `local` means, so that gives the unknown zone.

@@ -12,7 +12,6 @@ use crate::printer::Layout;
 use crate::screen;
 use crate::table::text_table;
 use crate::verb::{Given, Verb, routed};
-use gatewayd_base::time::zone;
 use gatewayd_documents::{MonthlyRecord, RecordDay, RecordState};
 use gatewayd_host::display::printable;
 use gatewayd_http::routes::Operation;
@@ -83,7 +82,7 @@ fn record_text(answer: &[u8], is_terminal: bool) -> serde_json::Result<String> {
         ]);
     }
 
-    for (title, lines) in sections(&record, zone::named(zone).ok().as_ref()) {
+    for (title, lines) in sections(&record, gatewayd_host::zones::of_gateway(zone).as_ref()) {
         text.extend(["\n", title, if lines.is_empty() { ": none\n" } else { ":\n" }]);
         text.extend(lines.iter().map(|line| format!("  {}\n", printable(line))));
     }

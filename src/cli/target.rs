@@ -113,16 +113,26 @@ impl Target {
     /// The zone in which times are shown: the one that was asked for, or else the gateway's. Scripts that read a table
     /// rely on UTC, except for readings.
     pub fn shown_zone(&self, asked: Option<TimeZone>, is_about_readings: bool) -> TimeZone {
-        match (asked, &self.config) {
-            (Some(zone), _) if !zone.is_unknown() => zone,
-            (None, _) if !is_about_readings && !io::stdout().is_terminal() => TimeZone::UTC,
-            // Shown times carry their offset, so this machine's settings are good enough, and save a request.
-            (_, Some(config)) => config.zone().rules.clone(),
-            (_, None) => {
-                let status = self.client.get(path(Operation::Status)).ok();
-                let zone = status.and_then(|(_, body)| local_time::zone_in_status(&body));
-                zone.unwrap_or_else(|| Zone::system().rules)
-            }
+        self.shown_zone_with(asked, is_about_readings, || {
+            self.client.get(path(Operation::Status)).ok().map(|(_, body)| body)
+        })
+    }
+
+    /// As [`Target::shown_zone`], where `status` gets the body of the gateway's status. Only the gateway knows its zone:
+    /// this process may have another variable `TZ`, and the files may have changed since the last reload.
+    fn shown_zone_with(
+        &self,
+        asked: Option<TimeZone>,
+        is_about_readings: bool,
+        status: impl FnOnce() -> Option<String>,
+    ) -> TimeZone {
+        match asked {
+            Some(zone) if !zone.is_unknown() => zone,
+            None if !is_about_readings && !io::stdout().is_terminal() => TimeZone::UTC,
+            _ => status()
+                .and_then(|body| local_time::zone_in_status(&body))
+                .or_else(|| Some(self.config.as_ref()?.zone().rules.clone()))
+                .unwrap_or_else(|| Zone::system().rules),
         }
     }
 
@@ -136,7 +146,7 @@ impl Target {
         let answer = self.client.get(path(Operation::Status));
         let Ok((200, body)) = &answer else { return self.failed(answer, io) };
         let Ok(status) = serde_json::from_str::<Status>(body) else { return self.failed(answer, io) };
-        let zone = &self.shown_zone(zone.cloned(), false);
+        let zone = &self.shown_zone_with(zone.cloned(), false, || Some(body.clone()));
         let text = if json { body } else { &status_screen(&status, grouping_of_output(), Some(zone)) };
         io.out.write_all(text.as_bytes())?;
         Ok(if check.passes(&status) { Exit::Ok } else { Exit::Failed })

@@ -17,6 +17,24 @@ pub fn unknown_variable() -> Option<String> {
     variable().filter(|value| of_variable(value).is_none())
 }
 
+/// The zone that a gateway calls `name` in its status or in a record. `None` if this machine does not know it.
+#[must_use]
+pub fn of_gateway(name: &str) -> Option<TimeZone> {
+    // A system's zone without a name has only today's rule in the status, and its history in its file.
+    let system = Zone::system();
+    if system.actual_name == name {
+        return Some(system.rules);
+    }
+    // The gateway's variable `TZ` may have a rule that an option must not, such as `GMT-8`.
+    zone::named(name).ok().or_else(|| TimeZone::posix(name).ok())
+}
+
+/// Whether the variable `TZ` gives this process another zone than the machine has.
+#[must_use]
+pub fn differs_from_machine() -> bool {
+    system_zone().actual_name != of_path(SYSTEM_FILE).unwrap_or_default().actual_name
+}
+
 fn variable() -> Option<String> {
     env::var_os("TZ").map(|value| value.to_string_lossy().into_owned())
 }

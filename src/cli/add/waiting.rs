@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::{Change, Failure, print_lines};
-use gatewayd_base::time::zone;
 use gatewayd_base::units::show_duration;
 use gatewayd_documents::Status;
 use gatewayd_documents::{DeviceDetails, Document};
 use gatewayd_host::client::pause;
 use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::zones;
 use gatewayd_http::devices::DeviceOperation::Show;
 use gatewayd_http::routes::Operation;
 
@@ -45,7 +45,7 @@ pub(super) fn wait(
                 pause(DECODING_TIME);
                 let details = show()?;
                 let status = change.get::<Status>(Operation::Status, &[], &[]);
-                let zone = status.ok().and_then(|status| zone::named(&status.clock.time_zone).ok());
+                let zone = status.ok().and_then(|status| zones::of_gateway(&status.clock.time_zone));
                 let text = crate::device::details_text(details.to_json().as_bytes(), zone.as_ref());
                 write!(io.out, "\n{}", text.map_err(|error| error.to_string())?)?;
                 return if details.device.fault { Err(format!("{name} has a fault").into()) } else { Ok(()) };

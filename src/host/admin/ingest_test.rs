@@ -3,9 +3,12 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
+use crate::client::Client;
 use crate::display::printable;
 use crate::terminal::{Exit, Io};
+use crate::zones;
 use gatewayd_base::time::Wall;
+use gatewayd_base::time::zone::Zone;
 use gatewayd_base::topic::TopicName;
 use gatewayd_config::{Config, show_duration};
 use gatewayd_ingest::{Collector, Taken};
@@ -49,6 +52,28 @@ pub fn run(test: &IngestTest, now: Option<Wall>, io: &mut Io<'_>) -> io::Result<
         return Ok(Exit::BadConfiguration);
     };
     let is_taken = show_readings(&config, test, now, io.out)?;
+    Ok(if is_taken { Exit::Ok } else { Exit::Failed })
+}
+
+/// As [`run`], from a shell. Its variable `TZ` may differ from the gateway's, so a running gateway is asked what `local`
+/// means.
+///
+/// # Errors
+/// Writing failed.
+pub fn run_in_shell(test: &IngestTest, now: Wall, io: &mut Io<'_>) -> io::Result<Exit> {
+    let Some(mut config) = io.loaded(Config::load(test.config.as_deref(), io.files))? else {
+        return Ok(Exit::BadConfiguration);
+    };
+    if config.zone().is_local()
+        && let Ok(status) = Client::local(config.control_socket()).document("/api/v1/status")
+        && let Some(name) = status["clock"]["time_zone"].as_str()
+        && let Some(rules) = zones::of_gateway(name)
+    {
+        for route in config.routes.iter_mut().filter(|route| route.time_zone.is_local()) {
+            route.time_zone = Zone::local(name, rules.clone());
+        }
+    }
+    let is_taken = show_readings(&config, test, Some(now), io.out)?;
     Ok(if is_taken { Exit::Ok } else { Exit::Failed })
 }
 
