@@ -38,9 +38,10 @@ def test_columns_keep_their_places(gateway):
     assert headings == HEADINGS
 
 
-def test_tz_gives_the_times_of_release_0_4_0(gateway):
+def test_readings_are_shown_in_the_zone_of_the_gateway_whatever_tz_says(gateway):
+    gateway.set("gateway", time_zone="Asia/Tokyo")
     start_with_an_alarm(gateway)
     for line in ["query readings --format table", "query readings --plot", "storage usage", "delete readings --since 1h"]:
-        for zone, suffix in [("Asia/Tokyo", "+09:00"), ("UTC", "Z")]:
+        for zone in ["Europe/Berlin", "UTC"]:
             printed = gateway.verb(line, env=os.environ | {"TZ": zone}, input="")
-            assert set(re.findall(r"T[\d:]{8}\.\d{3}(Z|\+[\d:]{5})", printed)) == {suffix}, printed
+            assert set(re.findall(r"T[\d:]{8}\.\d{3}(Z|\+[\d:]{5})", printed)) == {"+09:00"}, printed

@@ -266,7 +266,7 @@ fn support_for_a_wrong_file_tells_nothing_of_another_gateway() {
 
 #[test]
 fn a_script_gets_times_in_utc_except_in_tables_of_readings() {
-    let daemon = Daemon::started("piped-times", "");
+    let daemon = Daemon::started("piped-times", "[gateway]\ntime_zone = 'Asia/Tokyo'");
     publish(&daemon, "topic=sensors/a&retain=true", "1");
     wait_until("the reading", || text_of(&daemon, "query readings").contains("sensors/a"));
     for (verb, is_local) in [

@@ -139,12 +139,12 @@ fn the_last_value_holds_until_the_present_for_the_verb_and_for_influxql() {
 }
 
 #[test]
-fn the_variable_tz_is_the_zone_of_tables_and_of_deletions() {
-    let daemon = Daemon::started("meanings-tz", "");
+fn tables_and_deletions_are_in_the_zone_of_the_gateway() {
+    let daemon = Daemon::started("meanings-tz", "[gateway]\ntime_zone = 'Asia/Tokyo'");
     write(&daemon, "d", "m value=10 1738364400000");
     for words in ["query d --format table", "storage usage", "delete d --since 2025-01-31T23:00Z"] {
         let mut command = Command::new(program());
-        command.env("TZ", "Asia/Tokyo").args(words.split(' ')).arg("--config").arg(daemon.config());
+        command.env("TZ", "America/Lima").args(words.split(' ')).arg("--config").arg(daemon.config());
         let output = command.output().unwrap();
         let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(said.contains("2025-02-01T08:00:00.000+09:00"), "{words}: {said}");
