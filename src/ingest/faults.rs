@@ -81,6 +81,10 @@ impl Faults {
         }
     }
 
+    pub fn has(&self, name: &str) -> bool {
+        self.listed.iter().any(|(noted, _)| noted.name == name)
+    }
+
     /// The listed faults. The last of each name says how many more there are.
     pub fn into_list(self) -> Vec<Noted> {
         let counted = |(noted, unlisted): (Noted, usize)| match unlisted {

@@ -96,6 +96,26 @@ pub(super) struct Signs {
 }
 
 impl Signs {
+    fn new(columns: usize) -> Self {
+        Self { by_column: vec![Shown::default(); columns], of_table: Shown::default() }
+    }
+
+    /// Notes which columns a record of a file reaches.
+    fn add_width(&mut self, record: &Record<'_>) {
+        if record.cells.len() > 1 {
+            self.by_column.iter_mut().take(record.cells.len()).for_each(|shown| shown.rows += 1);
+        }
+    }
+
+    fn add_cells(&mut self, record: &Record<'_>, source: Source) {
+        for (shown, cell) in self.by_column.iter_mut().zip(&record.cells).filter(|(_, cell)| !cell.is_empty())
+        {
+            shown.add(cell, source);
+            self.of_table.point |= shown.point;
+            self.of_table.comma |= shown.comma;
+        }
+    }
+
     /// Whether a table is read alike under both.
     pub fn agree(&self, other: &Self) -> bool {
         let signs = |shown: &Shown| {
@@ -121,7 +141,10 @@ impl Signs {
 
 /// A row of a file.
 pub(super) enum FileRow {
-    Object(String),
+    /// With the remarks on its cells, which matter only if the row is stored.
+    Object(String, Faults),
+    /// A row that is sound but for a number that can be read in two ways, and the advice for that.
+    Ambiguous(String, String),
     /// What is wrong with it.
     Bad(String),
 }
@@ -132,13 +155,16 @@ pub(super) struct Bookmark {
     separator: char,
     names: Vec<String>,
     header_cells: BTreeSet<String>,
+    /// What the rows were read by.
     pub signs: Signs,
+    /// What the rows that were [accepted](Table::accept_row) show.
+    pub evidence: Signs,
 }
 
 impl Bookmark {
     /// What a person should know of how the columns are read.
     pub fn remarks(&self, route: &Route) -> Vec<String> {
-        let Signs { by_column, of_table } = &self.signs;
+        let Signs { by_column, of_table } = &self.evidence;
         let is_sign_open = route.decimal == Decimal::Auto && self.separator != ',' && !is_export(&self.names);
         let mut remarks = Vec::new();
         for (name, shown) in self.names.iter().zip(by_column).filter(|(name, _)| !keeps_text(name, route)) {
@@ -158,6 +184,10 @@ impl Bookmark {
 }
 
 /// A table that is being read.
+///
+/// Cells are read by `signs`, which at first come from all records of the first piece. A file also gathers `evidence`
+/// from the rows that its reader accepts, and is read again by that if the two differ. So a skipped row, such as one
+/// that describes the channels, decides no column's type.
 pub(super) struct Table<'t> {
     route: &'t Route,
     text: &'t str,
@@ -169,6 +199,7 @@ pub(super) struct Table<'t> {
     /// The cells of the header, or else the route's columns, in lower case.
     header_cells: BTreeSet<String>,
     signs: Signs,
+    evidence: Signs,
     source: Source,
     /// Those of [`Layout::stray_lines`] that are not reported yet.
     stray_lines: std::vec::IntoIter<usize>,
@@ -191,9 +222,16 @@ impl<'t> Table<'t> {
             Some(header) => header.filled().map(str::to_lowercase).collect(),
             None => route.columns.iter().map(|name| name.to_lowercase()).collect(),
         };
-        let signs = Signs { by_column: vec![Shown::default(); names.len()], of_table: Shown::default() };
+        let mut signs = Signs::new(names.len());
+        let evidence = Signs::new(if source == Source::File { names.len() } else { 0 });
+        for record in rows.clone() {
+            if source == Source::File {
+                signs.add_width(&record);
+            }
+            signs.add_cells(&record, source);
+        }
         let stray_lines = stray_lines.into_iter();
-        let mut table = Self {
+        Self {
             route,
             text,
             previous: None,
@@ -202,16 +240,15 @@ impl<'t> Table<'t> {
             names,
             header_cells,
             signs,
+            evidence,
             source,
             stray_lines,
-        };
-        table.study();
-        table
+        }
     }
 
     /// The table of a file goes on in the next piece of text.
     pub fn resume(text: &'t str, route: &'t Route, bookmark: Bookmark) -> Self {
-        let Bookmark { line, separator, names, header_cells, signs } = bookmark;
+        let Bookmark { line, separator, names, header_cells, signs, evidence } = bookmark;
         let text = text.trim_end_matches(END_OF_FILE);
         let rows = Records::new(text, separator, line);
         let stray_lines = Vec::new().into_iter();
@@ -224,29 +261,22 @@ impl<'t> Table<'t> {
             names,
             header_cells,
             signs,
+            evidence,
             source: Source::File,
             stray_lines,
         }
     }
 
     pub fn into_bookmark(self) -> Bookmark {
-        let Self { rows, separator, names, header_cells, signs, .. } = self;
-        Bookmark { line: rows.line(), separator, names, header_cells, signs }
+        let Self { rows, separator, names, header_cells, signs, evidence, .. } = self;
+        Bookmark { line: rows.line(), separator, names, header_cells, signs, evidence }
     }
 
-    /// Adds what the rows that are not read yet show of their decimal signs.
-    pub fn study(&mut self) {
-        let Signs { by_column, of_table } = &mut self.signs;
-        for record in self.rows.clone() {
-            for (shown, cell) in by_column.iter_mut().zip(&record.cells) {
-                shown.rows += u64::from(self.source == Source::File && record.cells.len() > 1);
-                if !cell.is_empty() {
-                    shown.add(cell, self.source);
-                }
-            }
+    /// Adds the row of a file that was read last to the evidence. It must not have been [`FileRow::Bad`].
+    pub fn accept_row(&mut self) {
+        if let Some(record) = &self.previous {
+            self.evidence.add_cells(record, self.source);
         }
-        of_table.point = by_column.iter().any(|shown| shown.point);
-        of_table.comma = by_column.iter().any(|shown| shown.comma);
     }
 
     /// Lets the rows go by what a whole file has shown.
@@ -254,8 +284,7 @@ impl<'t> Table<'t> {
         self.signs = signs;
     }
 
-    /// The next row of a file, with the number of its line. Sums and notes below the table are passed over, and a
-    /// number that can be read in two ways makes its row a bad one.
+    /// The next row of a file, with the number of its line. Sums and notes below the table are passed over.
     pub fn next_row_of_file(&mut self, remarks: &mut Faults) -> Option<(usize, FileRow)> {
         if let Some(line) = self.stray_lines.next() {
             return Some((line, FileRow::Bad("it looks like data, but stands above the table".to_owned())));
@@ -263,6 +292,7 @@ impl<'t> Table<'t> {
         loop {
             let record = self.next_record(remarks)?;
             let line = record.line;
+            self.evidence.add_width(&record);
             let is_note = record.mistake.is_none()
                 && record.filled().count() == 1
                 && record
@@ -278,16 +308,14 @@ impl<'t> Table<'t> {
                 return Some((line, FileRow::Bad(mistake)));
             }
             let mut faults = Faults::default();
-            let mut row = FileRow::Object(self.object(&record, &mut faults));
-            for noted in faults.into_list() {
-                if noted.name == AMBIGUOUS_NUMBER {
-                    let why =
-                        "the sign in a number may part thousands or decimals: say --decimal . or --decimal ,";
-                    row = FileRow::Bad(format!("{why} for {:.60}", record.text));
-                } else {
-                    remarks.note(noted.name, record.text, || noted.why);
-                }
-            }
+            let object = self.object(&record, &mut faults);
+            let row = if faults.has(AMBIGUOUS_NUMBER) {
+                let why =
+                    "the sign in a number may part thousands or decimals: say --decimal . or --decimal ,";
+                FileRow::Ambiguous(object, format!("{why} for {:.60}", record.text))
+            } else {
+                FileRow::Object(object, faults)
+            };
             self.previous = Some(record);
             return Some((line, row));
         }

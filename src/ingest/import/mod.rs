@@ -46,8 +46,9 @@ use pass::{Interpretation, Pass};
 
 /// Rows that cannot be read and are named.
 const MISTAKES_MAX: usize = 5;
-/// Each walk settles one of five things that depend on each other, and the last confirms them.
-const WALKS_MAX: usize = 6;
+/// Each walk settles one of five things that depend on each other, and the last confirms them. The types of a table's
+/// columns may take two more, since only rows with a readable time count for them.
+const WALKS_MAX: usize = 8;
 /// The topic of rows for which neither the file nor the options name one.
 pub const DEFAULT_TOPIC: &str = "import";
 const DEFAULT_COLLECTION: &str = "readings";

@@ -45,8 +45,6 @@ pub(super) struct Pass<'p> {
     format: FileFormat,
     rows: Rows<'p>,
     bookmark: Option<Bookmark>,
-    /// The decimal signs that the first piece showed.
-    first_signs: Option<Signs>,
     /// The number of the line with which the next piece begins.
     line: usize,
     remarks: Faults,
@@ -70,7 +68,6 @@ impl<'p> Pass<'p> {
             rows: Rows::new(options, Dates::new(known.times)),
             known,
             bookmark: None,
-            first_signs: None,
             line: 1,
             remarks: Faults::default(),
             tally: Tally::default(),
@@ -102,11 +99,11 @@ impl<'p> Pass<'p> {
         self.rows.check_options()?;
         let mut best = Interpretation {
             times: self.known.times,
-            signs: self.bookmark.as_ref().map(|bookmark| bookmark.signs.clone()),
+            signs: self.bookmark.as_ref().map(|bookmark| bookmark.evidence.clone()),
             unplaced: self.known.unplaced,
         };
         let signs_agree =
-            best.signs.as_ref().zip(self.first_signs.as_ref()).is_none_or(|(all, first)| all.agree(first));
+            self.bookmark.as_ref().is_none_or(|bookmark| bookmark.evidence.agree(&bookmark.signs));
 
         // Rows that failed for their decimal sign have had no say about the times yet.
         if signs_agree || self.tally.unread == 0 {
@@ -176,25 +173,42 @@ impl<'p> Pass<'p> {
             None => Table::of_file(piece, &route, &mut self.remarks),
             Some(bookmark) => Table::resume(piece, &route, bookmark),
         };
-        match &self.known.signs {
-            Some(signs) => table.set_signs(signs.clone()),
-            None if self.first_signs.is_some() => table.study(),
-            None => {}
+        if let Some(signs) = &self.known.signs {
+            table.set_signs(signs.clone());
         }
         self.rows.may_have_decimal_commas = !table.is_comma_separated();
         while let Some((line, row)) = table.next_row_of_file(&mut self.remarks) {
             match row {
-                FileRow::Object(json) => {
+                FileRow::Object(json, remarks) => {
                     let reading = self.rows.reading(&json, true);
+                    if reading.is_ok() {
+                        table.accept_row();
+                        for noted in remarks.into_list() {
+                            self.remarks.note(noted.name, &*noted.excerpt, || noted.why);
+                        }
+                    }
                     self.count(line, reading, each)?;
                 }
+                FileRow::Ambiguous(json, advice) => match self.check_time(&json) {
+                    // The row may be stored once the whole file has shown its decimal signs.
+                    Ok(()) => {
+                        table.accept_row();
+                        self.tally.note_mistake(line, &advice);
+                    }
+                    Err(why) => self.tally.note_mistake(line, &why),
+                },
                 FileRow::Bad(why) => self.tally.note_mistake(line, &why),
             }
         }
-        let bookmark = table.into_bookmark();
-        self.first_signs.get_or_insert_with(|| bookmark.signs.clone());
-        self.bookmark = Some(bookmark);
+        self.bookmark = Some(table.into_bookmark());
         Ok(())
+    }
+
+    /// Whether the time of a table's row can be read. The row gets no say in how the file's times are read.
+    fn check_time(&self, json: &str) -> Result<(), String> {
+        let mut rows = Rows::new(self.options, Dates::new(self.known.times));
+        rows.time_fields.clone_from(&self.rows.time_fields);
+        rows.reading(json, true).map(drop)
     }
 
     fn objects(&mut self, piece: &str, each: &mut Each<'_>) -> Result<(), String> {
