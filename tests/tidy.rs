@@ -92,6 +92,7 @@ const PARTIAL_USES: [(&str, &str, &[&str]); 14] = [
         "src/host/",
         "gatewayd_gateway::",
         &[
+            "DeniedInbound",
             "ProblemKind",
             "RefusalKind",
             "check_topology",

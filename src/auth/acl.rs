@@ -18,6 +18,7 @@
 //! for no level; `$` at the start of a topic must be written in the rule.
 #![cfg_attr(not(test), deny(clippy::indexing_slicing, clippy::arithmetic_side_effects))]
 
+mod filters;
 pub(super) mod nearby;
 
 use std::collections::BTreeMap;

@@ -13,6 +13,8 @@ use super::Identity;
 const REMEMBERED_MAX: usize = 64;
 /// Reports that wait for the audit log; more are only counted.
 const REPORTS_MAX: usize = 16;
+/// Refused writes that wait for the gateway, which takes them after each packet.
+const REFUSED_WRITES_MAX: usize = 1024;
 /// Characters of a name that are remembered: they are the client's choice.
 const NAME_CHARS_MAX: usize = 200;
 
@@ -70,6 +72,71 @@ impl SharedLimit {
     }
 }
 
+/// Why a message or a request with readings was not taken.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum WriteFault {
+    Denied,
+    TooLarge,
+    /// The write is malformed, or names a destination that does not exist.
+    Invalid,
+    /// Its points are beyond the retention of their collection.
+    TooOld,
+    /// Its measurement has the points of another retention policy.
+    RetentionPolicy,
+    TooManyCollections,
+    /// An empty queue has no room for it.
+    QueueTooSmall,
+    /// A set-point does not take the command, whenever it comes.
+    Command,
+    /// The same write may succeed later. A full queue and a failing flash have problems of their own.
+    Unavailable,
+}
+
+impl WriteFault {
+    /// The name in `status`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Denied => "denied",
+            Self::TooLarge => "too_large",
+            Self::Invalid => "invalid",
+            Self::TooOld => "too_old",
+            Self::RetentionPolicy => "retention_policy",
+            Self::TooManyCollections => "too_many_collections",
+            Self::QueueTooSmall => "queue_too_small",
+            Self::Command => "command",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+/// A write that was refused to the client whose input is being handled.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RefusedWrite {
+    pub fault: WriteFault,
+    /// The text for `client errors`, without any payload. `None` if the protocol lists the error itself.
+    pub reason: Option<String>,
+    /// Set for a command to a set-point, which is judged after its input has been handled.
+    pub command: Option<CommandOrigin>,
+}
+
+/// Who has sent a command, and to which set-point.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CommandOrigin {
+    pub protocol: &'static str,
+    /// Only a name that is proven.
+    pub user_name: Option<Box<str>>,
+    pub client_identifier: Box<str>,
+    pub setpoint: Box<str>,
+}
+
+impl RefusedWrite {
+    #[must_use]
+    pub const fn new(fault: WriteFault, reason: Option<String>) -> Self {
+        Self { fault, reason, command: None }
+    }
+}
+
 /// The same thing denied to the same client, once or often.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Denial {
@@ -100,6 +167,7 @@ pub struct Denials {
     /// Each with the number of its repeats that are [`Unlisted`].
     pub(crate) remembered: RefCell<VecDeque<(Denial, u64)>>,
     pub(crate) limit: Cell<Option<SharedLimit>>,
+    pub(crate) refused_writes: RefCell<Vec<RefusedWrite>>,
     pub(crate) has_unlisted: Cell<bool>,
     pub(crate) reports: RefCell<Vec<Report>>,
     /// Refusals since the reports were last taken, with those that found no room.
@@ -147,6 +215,25 @@ impl Denials {
         denial.last_at = at;
         // The gateway lists a refused login itself, with its reason.
         remembered.push_back((denial, unlisted + u64::from(denied != Denied::Login)));
+        self.has_unlisted.set(true);
+    }
+
+    /// Notes a refused write. See [`RefusedWrite`].
+    #[cold]
+    pub fn note_refused_write(&self, fault: WriteFault, reason: Option<String>) {
+        self.push_refused_write(RefusedWrite::new(fault, reason));
+    }
+
+    /// Notes a command that a set-point has refused on its arrival.
+    pub fn note_refused_command(&self, fault: WriteFault, reason: Option<String>, origin: CommandOrigin) {
+        self.push_refused_write(RefusedWrite { fault, reason, command: Some(origin) });
+    }
+
+    fn push_refused_write(&self, write: RefusedWrite) {
+        let mut writes = self.refused_writes.borrow_mut();
+        if writes.len() < REFUSED_WRITES_MAX {
+            writes.push(write);
+        }
         self.has_unlisted.set(true);
     }
 
@@ -205,6 +292,17 @@ impl Unlisted<'_> {
     #[must_use]
     pub const fn limit(self) -> Option<SharedLimit> {
         self.0.limit.get()
+    }
+
+    /// Takes the newest refused write, unless that is a command.
+    #[must_use]
+    pub fn take_refused_message(self) -> Option<RefusedWrite> {
+        self.0.refused_writes.borrow_mut().pop_if(|write| write.command.is_none())
+    }
+
+    #[must_use]
+    pub fn take_refused_writes(self) -> Vec<RefusedWrite> {
+        self.0.refused_writes.take()
     }
 
     pub fn clear(self) {

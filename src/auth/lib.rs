@@ -33,7 +33,9 @@ pub use acl::{Acl, AclLine, Whose, added_logins, is_consumer, may_read_everythin
 pub use added::{AddedKind, AddedLogin, AddedLogins, BRIDGE_LINE, ONE_DEVICE_LINE};
 pub use address::{Network, address_of, is_local_peer};
 pub use bans::{BANS_MAX, Banned, Bans};
-pub use denials::{Denial, Denials, Denied, Report, SharedLimit, Unlisted};
+pub use denials::{
+    CommandOrigin, Denial, Denials, Denied, RefusedWrite, Report, SharedLimit, Unlisted, WriteFault,
+};
 pub use history::{Lockout, Login, LoginHistory};
 pub use identity::Identity;
 pub use password_file::{

@@ -62,6 +62,7 @@ pub(crate) fn status_screen(status: &Status, grouping: Grouping, zone: Option<&T
         ("connections", connections(status)),
         ("denied", counted(&status.denied)),
         ("turned away", turned_away(&status.turned_away)),
+        ("refused", refused_writes(&status.refused_writes)),
         ("sessions", sessions(&status.sessions)),
         ("messages", messages(status)),
         ("alarms", alarms(status)),
@@ -278,6 +279,13 @@ fn turned_away(counts: &BTreeMap<String, u64>) -> String {
         return String::new();
     }
     format!("{}; gatewayd client errors says who and why", counted(counts))
+}
+
+fn refused_writes(counts: &BTreeMap<String, u64>) -> String {
+    if counts.is_empty() {
+        return String::new();
+    }
+    format!("writes: {}; gatewayd client errors says who and why", counted(counts))
 }
 
 /// `2 login, 1 publish`: the counts that are not zero.

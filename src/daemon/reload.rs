@@ -37,7 +37,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_base::units::HOUR;
 use gatewayd_config::{Config, GatewayId, ListenerProtocol, SECTIONS};
-use gatewayd_gateway::{ConnectionInfo, SeriesSettings, apply_settings};
+use gatewayd_gateway::{ConnectionInfo, SeriesSettings, apply_settings, inbound_filters};
 use gatewayd_host::ca::renewal::{Renewal, is_renewal_due, renew_if_permitted};
 use gatewayd_host::settings::{
     LoadedSettings, LoginChange, SettingsSource, needs_restart, read_certificates, refuse_new_faults,
@@ -216,6 +216,10 @@ impl Reloader {
         let loaded = spawn_blocking(move || -> Result<_, Vec<String>> {
             let settings = source.read()?;
             refuse_new_faults(&settings.faults, &running.faults_in_force(&source.files))?;
+            // The filters that a mended ID or label brings are not new.
+            if !running.has_stand_ins() {
+                settings.refuse_new_denied_filters(&inbound_filters(&running.config))?;
+            }
             // Only a start derives an ID, so the uplinks would send under the one that stands in.
             if running.config.is_id_provisional() && settings.config.gateway.id == GatewayId::Auto {
                 let place = settings.places.show("gateway.id");

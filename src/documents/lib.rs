@@ -103,6 +103,8 @@ documents! {
     pub struct Configuration {
         /// Every setting, as TOML.
         pub toml: String,
+        /// For each enabled uplink and bridge that receives messages, the local topic filters on which it publishes them.
+        pub inbound_filters: std::collections::BTreeMap<String, Vec<String>>,
     }
 
     /// The result of a verb that the gateway ran on its own files.

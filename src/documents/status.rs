@@ -48,6 +48,10 @@ documents! {
         pub denied: BTreeMap<String, u64>,
         /// Clients that were turned away since the start, by the kind that `client errors` shows.
         pub turned_away: BTreeMap<String, u64>,
+        /// Messages and write requests of clients that were refused wholly or in part since the start, by reason:
+        /// `denied`, `too_large`, `invalid`, `too_old`, `retention_policy`, `too_many_collections`, `queue_too_small`,
+        /// `command` or `unavailable`.
+        pub refused_writes: BTreeMap<String, u64>,
         /// MQTT sessions.
         pub sessions: Sessions,
         /// AMQP queues and exchanges.

@@ -24,6 +24,7 @@ use gatewayd_auth::{Acl, LineError, Users};
 use gatewayd_base::text::Charset;
 use gatewayd_config::uplink::Uplink;
 use gatewayd_config::{Config, ConfigSource, Files, KeyLocations, OnCorrupt, files};
+use gatewayd_gateway::DeniedInbound;
 use gatewayd_store::{self as store, StoreOptions};
 
 /// A configuration and what its files hold.
@@ -165,7 +166,8 @@ impl LoadedSettings {
                 warnings.extend(
                     acl.iter().flat_map(|acl| rights::warnings(&config, acl, users.as_ref(), source)),
                 );
-                warnings.extend(acl.iter().flat_map(|acl| rights::denied_uplinks(&config, &places, acl)));
+                let denied = DeniedInbound::find(&config, acl.as_ref());
+                warnings.extend(denied.iter().map(|denied| rights::denied_inbound(denied, &places)));
                 warnings.extend(unexpanded_labels(&config, &places));
                 warnings.extend(uplinks_without_roots(&config, &places, source));
                 warnings.extend(gatewayd_modbus::warnings(&config, &places));
@@ -187,6 +189,29 @@ impl LoadedSettings {
             }
             _ => Err(errors),
         }
+    }
+
+    /// Whether the file of the ID or of a label is unusable. Filters may then differ from those that are meant.
+    #[must_use]
+    pub fn has_stand_ins(&self) -> bool {
+        self.config.identity_files.iter().any(|file| file.fault.is_some())
+    }
+
+    /// Refuses the inbound filters that the ACL denies wholly, unless they are among the `known` ones of the running
+    /// gateway. So an old mistake blocks no other change, and a right can always be taken away.
+    ///
+    /// # Errors
+    /// A line for each such filter, with the lines that the ACL lacks.
+    pub fn refuse_new_denied_filters(
+        &self,
+        known: &BTreeMap<String, Vec<String>>,
+    ) -> Result<(), Vec<String>> {
+        let mut denied = DeniedInbound::find(&self.config, self.acl.as_ref());
+        denied.retain(|one| !known.get(&one.user).is_some_and(|filters| filters.contains(&one.filter)));
+        if denied.is_empty() || self.has_stand_ins() {
+            return Ok(());
+        }
+        Err(denied.iter().map(|denied| rights::denied_inbound(denied, &self.places)).collect())
     }
 
     /// The faults of a gateway that runs with these settings. A secret that it has read outlasts its file, but a

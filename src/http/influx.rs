@@ -1,9 +1,11 @@
 //! The routes of InfluxDB 1.x. Its clients send parameters that mean nothing here, so unknown ones are
 //! ignored.
 
+use std::collections::BTreeMap;
+
 use gatewayd_base::time::{Now, zone};
 use gatewayd_documents::Shape;
-use gatewayd_influx::{self as influx, DATABASE_OF_ALL, VERSION};
+use gatewayd_influx::{self as influx, DATABASE_OF_ALL, DEFAULT_POLICY, VERSION};
 use gatewayd_series::{Allowed, check_collection_name};
 use serde_json::{Value, json};
 
@@ -48,7 +50,7 @@ const WRITE: Route = Route {
     summary: "InfluxDB 1.x: store lines as readings",
     parameters: &[
         text("db", "A collection; the first write makes it"),
-        text("rp", "A retention policy; a collection takes only that of its first write [default: autogen]"),
+        text("rp", "A retention policy; each measurement takes only one [default: autogen]"),
         PRECISION,
     ],
     body: Some("Line protocol, plain or gzip"),
@@ -120,7 +122,7 @@ pub fn is_influx(path: &str) -> bool {
     ROUTES.iter().any(|route| route.path == path)
 }
 
-/// The request to `/query` of a URL and a form.
+/// The request to `/query` of a URL and a form, without the retention policies.
 ///
 /// # Errors
 /// A message about the parameter that is wrong.
@@ -143,8 +145,15 @@ pub fn query(
         pretty: value("pretty").is_some_and(|pretty| pretty == "true"),
         now_ms: i64::try_from(now.wall.0).unwrap_or(i64::MAX),
         allowed,
+        policies: BTreeMap::new(),
         zone: |name| zone::named(name).ok(),
     })
+}
+
+/// The database that a write names, which may be no valid name. It is empty if there is none.
+#[must_use]
+pub fn database(call: &Call) -> &str {
+    call.parameter("db").or_else(|| call.parameter("bucket")?.split('/').next()).unwrap_or_default()
 }
 
 /// The collection of a write, and the nanoseconds of its precision.
@@ -152,8 +161,7 @@ pub fn query(
 /// # Errors
 /// A message about the parameter that is wrong.
 pub fn write(call: &Call) -> Result<(&str, i64), String> {
-    let name =
-        call.parameter("db").or_else(|| call.parameter("bucket")?.split('/').next()).unwrap_or_default();
+    let name = database(call);
     match name {
         "" => Err("database is required".to_owned()),
         DATABASE_OF_ALL => Err(format!("{name} stands for all collections; write to another database")),
@@ -168,7 +176,7 @@ pub fn write(call: &Call) -> Result<(&str, i64), String> {
 #[must_use]
 pub fn retention_policy(call: &Call) -> &str {
     let named = call.parameter("rp").or_else(|| Some(call.parameter("bucket")?.split_once('/')?.1));
-    named.filter(|name| !name.is_empty()).unwrap_or("autogen")
+    named.filter(|name| !name.is_empty()).unwrap_or(DEFAULT_POLICY)
 }
 
 /// The answer of `/health`.

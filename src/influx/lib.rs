@@ -32,16 +32,21 @@ mod wildcard;
 mod windows;
 pub mod write;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use jiff::tz::TimeZone;
 
 use answer::Answer;
 pub use answer::Form;
 pub use change::Changes;
 use gatewayd_series::{Allowed, Condition, Gaps, Out, Query, QueryError, Snapshot, Source};
+pub use show::stored_measurements;
 use syntax::Statement;
 
 /// The database of all collections.
 pub const DATABASE_OF_ALL: &str = "gateway";
+/// The retention policy of a write that names none.
+pub const DEFAULT_POLICY: &str = "autogen";
 /// The version that `/ping` reports. Clients choose their dialect by it.
 pub const VERSION: &str = "1.8-gatewayd";
 
@@ -57,6 +62,8 @@ pub struct Request {
     pub pretty: bool,
     pub now_ms: i64,
     pub allowed: Option<Allowed>,
+    /// The retention policies that writes have named, by database.
+    pub policies: BTreeMap<String, BTreeSet<String>>,
     /// Finds the zone of `tz()`.
     pub zone: fn(&str) -> Option<TimeZone>,
 }

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::sort::CollectTree;
-use gatewayd_series::{Query, Scan, Snapshot, Source, Value, line_name};
+use gatewayd_series::{Query, QueryError, Scan, Snapshot, Source, Value, line_name};
 
 use super::answer::Answer;
 use super::catalogue::{self, Series};
 use super::filter::Filter;
 use super::keys::Keys;
 use super::syntax::{List, Paging, Show};
-use super::{DATABASE_OF_ALL, Error, Request};
+use super::{DATABASE_OF_ALL, DEFAULT_POLICY, Error, Request};
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -58,7 +58,9 @@ pub(super) fn run(
                 catalogue::databases(&snapshot, &mut scan, &query)?.into_iter().chain([DATABASE_OF_ALL]);
             table.put("databases", ["name"], names.map(|name| [name]));
         }
-        List::RetentionPolicies => retention_policy(answer, retention_ms(&snapshot, &all)),
+        List::RetentionPolicies => {
+            retention_policies(answer, request.policies.get(&*all.collection), retention_ms(&snapshot, &all));
+        }
         List::Measurements => table.put("measurements", ["name"], measurements.keys().map(|name| [name])),
         List::Series => table.put("", ["key"], measurements.values().flatten().map(|series| [key(series)])),
         List::TagKeys => {
@@ -87,6 +89,24 @@ pub(super) fn run(
     Ok(())
 }
 
+/// The measurements that a database has, each as `key` gives it. `None` if there are too many series to tell.
+///
+/// # Errors
+/// The collection cannot be read now.
+pub fn stored_measurements(
+    source: &mut dyn Source,
+    database: &str,
+    key: fn(&str) -> &str,
+) -> Result<Option<BTreeSet<String>>, QueryError> {
+    let query = Query { collection: database.into(), ..Query::default() };
+    let Some(snapshot) = source.snapshot(&query)? else { return Ok(Some(BTreeSet::new())) };
+    let series = catalogue::series(&snapshot, &mut Scan::new(&snapshot, source), &query, &[]).ok();
+    Ok(series.map(|series| {
+        let names: BTreeSet<&str> = series.iter().map(|series| key(series.measurement())).collect_tree();
+        names.into_iter().map(str::to_owned).collect_tree()
+    }))
+}
+
 struct Table<'t, 'a> {
     answer: &'t mut Answer<'a>,
     paging: Paging,
@@ -113,7 +133,8 @@ fn retention_ms(snapshot: &Snapshot, query: &Query) -> Option<i64> {
     names.map(|name| snapshot.retention_ms(name)).try_fold(0, |longest, next| Some(next?.max(longest)))
 }
 
-fn retention_policy(answer: &mut Answer<'_>, retention_ms: Option<i64>) {
+/// Lists the policies that writes have named, since those are the ones that its measurements take.
+fn retention_policies(answer: &mut Answer<'_>, named: Option<&BTreeSet<String>>, retention_ms: Option<i64>) {
     answer.begin_series("", &[], &["name", "duration", "shardGroupDuration", "replicaN", "default"]);
     let retention_ms = retention_ms.unwrap_or(0);
     // There are no shards, so this is the length that InfluxDB would choose.
@@ -123,9 +144,17 @@ fn retention_policy(answer: &mut Answer<'_>, retention_ms: Option<i64>) {
         2..180 => DAY_MS,
         180.. => 7 * DAY_MS,
     };
-    let texts = ["autogen".to_owned(), duration(retention_ms), duration(shard_ms)]
-        .map(|text| Value::Text(text.into()));
-    answer.row(texts.into_iter().chain([Value::Number(1.0), Value::Truth(true)]));
+    let mut names: Vec<&str> = named.into_iter().flatten().map(String::as_str).collect();
+    if names.is_empty() {
+        names.push(DEFAULT_POLICY);
+    }
+    // Grafana's editor needs a default, and a query reads the same points under any name.
+    let default = if names.contains(&DEFAULT_POLICY) { DEFAULT_POLICY } else { names[0] };
+    for name in names {
+        let texts = [name.to_owned(), duration(retention_ms), duration(shard_ms)]
+            .map(|text| Value::Text(text.into()));
+        answer.row(texts.into_iter().chain([Value::Number(1.0), Value::Truth(name == default)]));
+    }
 }
 
 /// A duration as Go writes it: `720h0m0s`.

@@ -2,7 +2,7 @@
 //!
 //! Times are written anew in nanoseconds, so that a message is plain line protocol for other subscribers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -22,6 +22,8 @@ pub struct Batch {
     pub messages: Vec<String>,
     /// The first mistake, in the words that make Telegraf drop the batch instead of sending it again.
     pub complaint: Option<String>,
+    /// What is wrong with the first bad line, without its text.
+    pub mistake: Option<&'static str>,
 }
 
 impl Batch {
@@ -44,6 +46,7 @@ impl Batch {
             });
             if let Err(why) = added {
                 dropped += 1;
+                batch.mistake.get_or_insert(why);
                 let shown = || line.chars().take(SHOWN_MAX).collect::<String>();
                 batch.complaint.get_or_insert_with(|| format!("unable to parse '{}': {why}", shown()));
             }
@@ -62,25 +65,59 @@ impl Batch {
         // A time is the last word of its line, so most messages need not be parsed again.
         let may_be_expired =
             |line: &str| line.rsplit_once(' ').is_some_and(|(_, word)| word.parse().is_ok_and(is_expired));
+        let may_have_expired = |message: &str| message.lines().any(may_be_expired);
+        self.take_out("points beyond retention policy", may_have_expired, |point| {
+            point.time.is_some_and(is_expired)
+        });
+        self
+    }
+
+    /// The measurements of the points, each as `key` gives it.
+    #[must_use]
+    pub fn measurements(&self, key: fn(&str) -> &str) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for message in &self.messages {
+            let mut lines = Lines::new(message);
+            while let Some((_, Ok(point))) = lines.next_line() {
+                if !names.contains(key(point.measurement())) {
+                    names.insert(key(point.measurement()).to_owned());
+                }
+            }
+        }
+        names
+    }
+
+    /// Takes out the points of some measurements, and complains of them with `why`.
+    #[must_use]
+    pub fn without_measurements(mut self, why: &str, is_refused: impl Fn(&str) -> bool) -> Self {
+        self.take_out(why, |_| true, |point| is_refused(point.measurement()));
+        self
+    }
+
+    fn take_out(
+        &mut self,
+        why: &str,
+        may_have: impl Fn(&str) -> bool,
+        is_refused: impl Fn(&Line<'_>) -> bool,
+    ) {
         let mut dropped = 0;
-        for message in self.messages.iter_mut().filter(|message| message.lines().any(may_be_expired)) {
+        for message in self.messages.iter_mut().filter(|message| may_have(message)) {
             let mut kept = String::new();
             let mut lines = Lines::new(message);
             while let Some((_, Ok(point))) = lines.next_line() {
-                match point.time {
-                    Some(time_ns) if is_expired(time_ns) => dropped += 1,
-                    time_ns => put_line(&mut kept, point.untimed, time_ns),
+                if is_refused(point) {
+                    dropped += 1;
+                } else {
+                    put_line(&mut kept, point.untimed, point.time);
                 }
             }
             *message = kept;
         }
         self.messages.retain(|message| !message.is_empty());
         if dropped > 0 {
-            let other = self.complaint.map(|other| format!("; {other}")).unwrap_or_default();
-            self.complaint =
-                Some(format!("partial write: points beyond retention policy dropped={dropped}{other}"));
+            let other = self.complaint.take().map(|other| format!("; {other}")).unwrap_or_default();
+            self.complaint = Some(format!("partial write: {why} dropped={dropped}{other}"));
         }
-        self
     }
 
     fn add(&mut self, line: &str, bytes_max: usize) -> Result<(), &'static str> {

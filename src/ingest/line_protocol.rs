@@ -96,6 +96,11 @@ impl<'t> Lines<'t> {
 }
 
 impl<'t> Line<'t> {
+    #[must_use]
+    pub fn measurement(&self) -> &str {
+        &self.measurement
+    }
+
     /// Appends the fields as a JSON object, sorted by name: senders that write them in any order still make one
     /// skeleton. Of fields with one name the last counts.
     pub(super) fn put_fields(&mut self, out: &mut Vec<u8>) {

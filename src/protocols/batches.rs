@@ -8,6 +8,7 @@
 //! many turns as that takes, and gives the endpoint the [`Unpacked`] messages to publish.
 
 use bytes::Bytes;
+use gatewayd_auth::{Denials, WriteFault};
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
@@ -233,6 +234,13 @@ pub(crate) fn publish_for_amqp(
         messages,
         Envelope::default(),
     )
+}
+
+/// Notes a batch that a queue has refused. Its sender tries again with less, so even an empty queue may take it then.
+pub(crate) fn note_refusal(denials: &Denials, routed: &Routed) {
+    if routed.refused {
+        denials.note_refused_write(WriteFault::Unavailable, None);
+    }
 }
 
 /// The connection that a batch came by.

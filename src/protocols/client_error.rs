@@ -1,7 +1,7 @@
 //! What the gateway has told a client that it got wrong, on its way to the operator.
 
-use gatewayd_auth::{Denials, SharedLimit};
-use gatewayd_broker::TopologyRefused;
+use gatewayd_auth::{Denials, SharedLimit, WriteFault};
+use gatewayd_broker::{Broker, Routed, TopologyRefused};
 
 /// The explanation of an MQTT connection that has ended at [`SharedLimit::Sessions`].
 pub const SESSIONS_FULL: &str = "sessions_max is reached";
@@ -10,6 +10,27 @@ pub const SESSIONS_FULL: &str = "sessions_max is reached";
 pub fn note_refused_queue<T>(denials: &Denials, created: &Result<T, TopologyRefused>) {
     if matches!(created, Err(TopologyRefused::TooMany)) {
         SharedLimit::Queues.note_refusal(denials);
+    }
+}
+
+/// Notes a message whose publisher is told that a queue has refused it.
+#[inline]
+pub fn note_refused_message(denials: &Denials, broker: &Broker, routed: &Routed) {
+    if routed.refused {
+        note_queue_refusal(denials, broker, routed);
+    }
+}
+
+/// A full queue is no error of the client. An empty queue that refuses will go on doing so, and is never nearly full.
+#[cold]
+fn note_queue_refusal(denials: &Denials, broker: &Broker, routed: &Routed) {
+    let queue = routed.refused_by.and_then(|queue| broker.status_of_queue(queue));
+    match queue.filter(|queue| queue.messages == 0 && !broker.are_writes_failing()) {
+        Some(queue) => {
+            let reason = format!("queue '{}' has no room for the message even when it is empty", queue.name);
+            denials.note_refused_write(WriteFault::QueueTooSmall, Some(reason));
+        }
+        None => denials.note_refused_write(WriteFault::Unavailable, None),
     }
 }
 

@@ -132,6 +132,7 @@ fn influxql(text: &str, mut store: &SeriesStore, now: Now) -> bool {
         database: Some("r".into()),
         epoch_ns: None,
         pretty: false,
+        policies: std::collections::BTreeMap::new(),
         now_ms: now.wall.0.cast_signed(),
         allowed: None,
         zone: |_| None,

@@ -328,6 +328,7 @@ fn influxql(input: &[u8]) {
         database: None,
         epoch_ns: None,
         pretty: false,
+        policies: std::collections::BTreeMap::new(),
         now_ms: 0,
         allowed: None,
         zone: |_| None,

@@ -10,6 +10,7 @@ use gatewayd_base::time::Now;
 
 use super::timekeeping::TIMELINE_MEMOS;
 use crate::Broker;
+use crate::context::grades::DropCause;
 use crate::context::receipt::{Dropped, LostRun};
 use crate::ledger::Urgency;
 use crate::ledger::rows::RecordKey;
@@ -110,6 +111,17 @@ impl Broker {
             LostRun { messages: 1, bytes, first: at, last: at, is_estimated: false },
         ) {
             self.ledger.touch_soon(now.mono, record);
+        }
+    }
+
+    /// Counts an inbound message of a bridge that the operator's access rules sort out. That may go on for years, so
+    /// the receipt causes no more commits than a memo does.
+    pub fn report_filtered_message(&mut self, now: Now, name: &str, bytes: u64) {
+        let at = (RowKey(0), now.wall);
+        let dropped = Dropped { cause: DropCause::ClientTerms, ..Dropped::serious(LossReason::Unrouted) };
+        let run = LostRun { messages: 1, bytes, first: at, last: at, is_estimated: false };
+        for record in self.losses.add_run(name, None, dropped, run) {
+            self.ledger.touch(now.mono, record, Urgency::Lazy(WRITE_AFTER));
         }
     }
 

@@ -15,7 +15,7 @@ use super::response::ok;
 use super::state::HttpState;
 use crate::spawn::{spawn_blocking, spawn_local};
 use gatewayd_documents::{Configuration, Report};
-use gatewayd_gateway::unstored_topics;
+use gatewayd_gateway::{inbound_filters, unstored_topics};
 use gatewayd_host::admin::AdminTask;
 use gatewayd_host::admin::user::NOT_IN_FORCE;
 use gatewayd_host::client::Client;
@@ -30,7 +30,7 @@ static VERB_PERMIT: Semaphore = Semaphore::const_new(1);
 
 pub(super) fn configuration(state: &HttpState) -> Result<Response, ApiError> {
     let (_, config) = state.reloader()?.loaded();
-    Ok(ok(&Configuration { toml: config.show_effective() }))
+    Ok(ok(&Configuration { toml: config.show_effective(), inbound_filters: inbound_filters(&config) }))
 }
 
 pub(super) async fn doctor(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {

@@ -8,6 +8,9 @@ use gatewayd_http::Response;
 use gatewayd_points::Refused;
 use gatewayd_series::{Doubt, QueryError};
 
+/// The reason for a request whose connection ended within its body.
+pub(super) const BODY_BROKE_OFF: &str = "the body broke off";
+
 /// The error of every HTTP handler. Each text is the member `error` of the answer's body.
 #[derive(Debug)]
 pub(super) enum ApiError {
@@ -25,6 +28,8 @@ pub(super) enum ApiError {
     Doubt(Box<Doubt>),
     /// The same request may succeed later.
     Unavailable(String),
+    /// The request would make a collection, and succeeds once the configuration names that.
+    TooManyCollections(String),
     /// The table of routes has refused the method, the path or a parameter, with this answer.
     Routing(Response),
 }
@@ -55,7 +60,7 @@ impl ApiError {
             Self::RequestTimeout(_) => 408,
             Self::Conflict(_) => 409,
             Self::ContentTooLarge(_) => 413,
-            Self::Unavailable(_) => 503,
+            Self::Unavailable(_) | Self::TooManyCollections(_) => 503,
             Self::Routing(response) => response.status,
         }
     }
@@ -80,6 +85,7 @@ impl ApiError {
             | Self::RequestTimeout(why)
             | Self::Conflict(why)
             | Self::ContentTooLarge(why)
+            | Self::TooManyCollections(why)
             | Self::Unavailable(why) => why,
         }
     }
@@ -149,6 +155,9 @@ impl From<PieceError> for ApiError {
 
 impl From<RequestError> for ApiError {
     fn from(error: RequestError) -> Self {
-        Self::unavailable(error)
+        match error {
+            RequestError::TooManyCollections(_) => Self::TooManyCollections(error.to_string()),
+            _ => Self::unavailable(error),
+        }
     }
 }

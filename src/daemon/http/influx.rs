@@ -18,14 +18,16 @@ use super::error::ApiError;
 use super::gaps::with_gaps;
 use super::influx_changes::ChangeSender;
 use super::refuse_during_stop;
+use super::refused_writes::Writer;
 use super::request_body::{BodyError, BodyPermit, discard};
 use super::response::{HttpResponse, stream_after_first_piece, whole};
+use super::retention_policies::without_conflicts;
 use super::state::HttpState;
 use crate::core::Core;
 use crate::spawn::spawn_blocking;
 use crate::stores::collections::is_stalled;
 use crate::stores::errors::PieceError;
-use gatewayd_auth::{Rights, may_publish_body};
+use gatewayd_auth::{Rights, WriteFault, may_publish_body};
 use gatewayd_base::time::Now;
 use gatewayd_gateway::{Gateway, PublishRefused, Ticket};
 use gatewayd_http::query_string::pairs;
@@ -96,7 +98,21 @@ pub(super) async fn answer(
             discard(request.into_body()).await;
             Err(ApiError::BadRequest(http::influx::NO_FLUX.to_owned()))
         }
-        _ => write(state, call, &caller, request).await.map(|()| no_content()),
+        _ => {
+            let written = write(state, call, &caller, request).await;
+            let writer = Writer::of(operation, Some(call), &caller);
+            match written {
+                Ok(None) => Ok(no_content()),
+                Ok(Some(Dropped { fault, reason, complaint })) => {
+                    writer.iter().for_each(|writer| writer.note(state.core(), fault, &reason));
+                    Err(ApiError::BadRequest(complaint))
+                }
+                Err(error) => {
+                    writer.iter().for_each(|writer| writer.note_error(state.core(), &error));
+                    Err(error)
+                }
+            }
+        }
     };
     let mut answer = answered.unwrap_or_else(|error| match operation {
         Operation::InfluxWrite2 | Operation::InfluxFlux => {
@@ -130,8 +146,9 @@ async fn query(
     } else {
         form.bytes
     };
-    let request =
+    let mut request =
         http::influx::query(core.now(), call, &form, caller.allowed.clone()).map_err(ApiError::BadRequest)?;
+    request.policies = core.gateway().retention_policies();
     let permits = state.request_limits.acquire_place(&caller)?;
     let ticket = state.request_limits.query_ticket(&caller);
     let gaps = Gaps::default();
@@ -162,12 +179,21 @@ async fn query(
     }
 }
 
+/// Why some lines of a write are not stored, although the others are.
+struct Dropped {
+    fault: WriteFault,
+    /// For the operator, without the text of any line.
+    reason: String,
+    /// For the writer.
+    complaint: String,
+}
+
 async fn write(
     state: &HttpState,
     call: &Call,
     caller: &Caller,
     request: Request<Incoming>,
-) -> Result<(), ApiError> {
+) -> Result<Option<Dropped>, ApiError> {
     let core = state.core();
     let (database, unit_ns) = http::influx::write(call).map_err(ApiError::BadRequest)?;
     let user = caller.user.as_deref();
@@ -183,20 +209,26 @@ async fn write(
         spawn_blocking(move || body.inflated().map(|body| (Batch::of(&body, unit_ns, bytes_max), permit)));
     let (mut batch, permit) = parsed.await.map_err(ApiError::unavailable)??;
     check_measurements(core, caller, database, &batch)?;
+    let mut cause = batch
+        .mistake
+        .map(|why| (WriteFault::Invalid, format!("a line for database '{database}' is wrong: {why}")));
     if !batch.messages.is_empty() {
         let arrival_ms = i64::try_from(core.now().wall.0).unwrap_or(i64::MAX);
         if let Some(earliest_ms) = core.series().admit(database, arrival_ms).await? {
+            let earlier_complaint = batch.complaint.clone();
             let checked = spawn_blocking(move || batch.without_expired(earliest_ms));
             batch = checked.await.map_err(ApiError::unavailable)?;
+            if batch.complaint != earlier_complaint {
+                cause = Some((
+                    WriteFault::TooOld,
+                    format!("points are older than the retention of database '{database}'"),
+                ));
+            }
         }
-        let policy = http::influx::retention_policy(call);
-        let claimed = core.with_gateway(|gateway, now| gateway.claim_retention_policy(now, database, policy));
-        claimed.map_err(|known| {
-            ApiError::BadRequest(format!(
-                "nothing is stored: {database} has the retention policy {known}, whose points a second one would \
-                 overwrite; write to that policy, or to another database"
-            ))
-        })?;
+        let conflict;
+        (batch, conflict) =
+            without_conflicts(core, database, http::influx::retention_policy(call), batch).await?;
+        cause = conflict.map(|why| (WriteFault::RetentionPolicy, why)).or(cause);
         // A time that is written into a line could not be corrected once the clock is trusted.
         if batch.messages.len() > 1 && core.now().wall_trusted {
             let timed = spawn_blocking(move || with_one_arrival(batch, arrival_ms, bytes_max));
@@ -208,7 +240,7 @@ async fn write(
     for lines in batch.messages {
         store(core, |gateway, now| gateway.write_lines(now, database, user, &lines), refusal).await?;
     }
-    batch.complaint.map_or(Ok(()), |why| Err(ApiError::BadRequest(why)))
+    Ok(cause.zip(batch.complaint).map(|((fault, reason), complaint)| Dropped { fault, reason, complaint }))
 }
 
 /// Refuses a write with a denied measurement as a whole, before its first message is stored.

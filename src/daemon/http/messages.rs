@@ -4,7 +4,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper::{Request, header};
 
 use super::caller::Caller;
-use super::error::ApiError;
+use super::error::{ApiError, BODY_BROKE_OFF};
 use super::inventory::complete;
 use super::refuse_during_stop;
 use super::request_body::{BodyError, BodyPermit, discard};
@@ -40,7 +40,7 @@ pub(super) async fn read_body<'s>(
     refuse_during_stop(state.core())?;
     received.map_err(|error| match error {
         BodyError::TooLarge => PublishRefused::TooLarge.into(),
-        BodyError::BrokeOff => ApiError::bad_request("the body broke off"),
+        BodyError::BrokeOff => ApiError::bad_request(BODY_BROKE_OFF),
         BodyError::Late => ApiError::RequestTimeout("the body did not come in time".to_owned()),
     })
 }

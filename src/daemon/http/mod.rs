@@ -29,10 +29,12 @@ mod moves;
 mod points;
 mod polls;
 mod record;
+mod refused_writes;
 mod report;
 pub(super) mod reported_devices;
 mod request_body;
 mod response;
+mod retention_policies;
 mod rules;
 mod scope;
 mod setpoints;
@@ -70,6 +72,7 @@ use error::ApiError;
 use gatewayd_auth::{Role, address_of};
 use gatewayd_gateway::RefusedClient;
 use gatewayd_http::routes::{self, Access, Answer, Operation, Route};
+use refused_writes::Writer;
 use response::{HttpResponse, whole};
 use state::HttpState;
 
@@ -187,8 +190,12 @@ async fn answer(
     };
     let admitted = admit(state, source, &request, &mut entry).await;
     let (caller, active_request) = admitted.inspect_err(|error| entry.status = Some(error.status()))?;
-    let mut call =
-        routes::call(route, names, request.uri().query().unwrap_or_default()).map_err(ApiError::Routing)?;
+    let caller = Caller { peer: source.actor(None).peer.to_owned(), ..caller };
+    let call =
+        routes::call(route, names, request.uri().query().unwrap_or_default()).map_err(ApiError::Routing);
+    let writer = Writer::of(route.operation, call.as_ref().ok(), &caller);
+    let note_refusal = |error: &ApiError| writer.iter().for_each(|writer| writer.note_error(core, error));
+    let mut call = call.inspect_err(note_refusal)?;
     call.gateway_zone.clone_from(core.gateway().zone());
     let has_role = caller.role >= route.access.role() || route.operation == Operation::Page;
     assert!(has_role, "only a caller with the route's role is admitted");
@@ -200,11 +207,10 @@ async fn answer(
         hang_up: Arc::clone(hang_up),
         audit_notes: Rc::clone(&entry.notes),
         has_own_audit_entry: Rc::clone(&entry.is_superseded),
-        peer: source.actor(None).peer.to_owned(),
         ..caller
     };
     let wants_gzip = compression::wants_gzip(request.headers());
-    let answered = Box::pin(api::answer(state, &call, caller, request)).await;
+    let answered = Box::pin(api::answer(state, &call, caller, request)).await.inspect_err(note_refusal);
     let mut response = answered.unwrap_or_else(|error| whole(error.into_response()));
     entry.status = Some(response.status().as_u16());
     state.compressors.apply(route, wants_gzip, &mut response).await;

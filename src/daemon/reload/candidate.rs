@@ -9,6 +9,7 @@ use std::rc::Rc;
 use super::trial::Refusal;
 use crate::spawn::spawn_blocking;
 use crate::uplink::PreparedUplinks;
+use gatewayd_gateway::inbound_filters;
 use gatewayd_gateway::trial::{Plan, StagedSource};
 use gatewayd_host::named_files::{named_by, normal};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, needs_restart, refuse_new_faults};
@@ -45,6 +46,9 @@ impl Candidate {
                 StagedSource { installed: &source.files, redirections: &redirections, normalize: normal };
             let settings = LoadedSettings::load(source.path.as_deref(), &staged).map_err(Refusal::Invalid)?;
             refuse_new_faults(&settings.faults, &running.faults_in_force(&source.files))
+                .map_err(Refusal::Invalid)?;
+            settings
+                .refuse_new_denied_filters(&inbound_filters(&running.config))
                 .map_err(Refusal::Invalid)?;
             let uplinks = PreparedUplinks::read(&settings.config, &staged);
             Ok((settings, uplinks, redirections, source.read().ok()))

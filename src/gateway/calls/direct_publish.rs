@@ -12,6 +12,7 @@ use gatewayd_broker::{
     Source, Target,
 };
 use gatewayd_ingest::{DATABASE_TOPICS, import};
+use gatewayd_protocols::client_error::note_refused_message;
 use gatewayd_rules::watch_database;
 use gatewayd_series::UNCONFIGURED_MAX;
 
@@ -131,6 +132,7 @@ impl Gateway {
             self.broker.publish(now, Source::allowed(Interface::Http, client), message, envelope).routed;
         if routed.refused {
             self.drain(now);
+            note_refused_message(&self.insight.denials, &self.broker, &routed);
             return Err(PublishRefused::QueueFull);
         }
 

@@ -11,7 +11,7 @@ pub(crate) mod listings;
 pub(crate) mod operator;
 pub(crate) mod readings;
 pub(crate) mod reconfigure;
-mod retention_policies;
+pub(crate) mod retention_policies;
 pub(crate) mod services;
 pub(crate) mod setpoints;
 pub(crate) mod start;

@@ -4,6 +4,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod client_errors;
+pub(crate) mod denied_inbound;
 pub(crate) mod device_settings;
 pub(crate) mod device_topics;
 pub(crate) mod disconnects;
@@ -17,7 +18,7 @@ pub(crate) mod unstored;
 
 use std::collections::BTreeMap;
 
-use gatewayd_auth::Denials;
+use gatewayd_auth::{Denials, WriteFault};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, RecoverySummary};
 use gatewayd_documents::Problem;
@@ -28,6 +29,7 @@ use crate::maintenance::Schedule;
 use crate::terms::{Facts, GatewayCounters, StoreFigures};
 use activity::Activity;
 use client_errors::ErrorList;
+use denied_inbound::DeniedInbound;
 use device_settings::DeviceSettings;
 use disconnects::Disconnects;
 use lasting_refusals::LastingRefusals;
@@ -49,6 +51,9 @@ pub(crate) struct Insight {
     pub denials: Denials,
     pub client_errors: ErrorList,
     pub lasting_refusals: LastingRefusals,
+    /// The writes that were refused since the start.
+    pub refused_writes: BTreeMap<WriteFault, u64>,
+    pub denied_inbound: Vec<DeniedInbound>,
     pub device_settings: DeviceSettings,
     pub suggestion_settings: device_settings::SuggestionSettings,
     pub receivers: receivers::Receivers,
@@ -82,6 +87,8 @@ impl Insight {
             denials: Denials::default(),
             client_errors: ErrorList::default(),
             lasting_refusals: LastingRefusals::default(),
+            refused_writes: BTreeMap::new(),
+            denied_inbound: Vec::new(),
             device_settings: DeviceSettings::default(),
             suggestion_settings: device_settings::SuggestionSettings::default(),
             receivers: receivers::Receivers::default(),

@@ -1,20 +1,27 @@
 //! Takes each refusal to the list of [`super::client_errors`]: from the endpoints, from the checks of rights, and from
 //! the driver, which turns clients away before they have an endpoint.
 
-use gatewayd_auth::{Denial, Denied, SharedLimit, Unlisted};
+use gatewayd_auth::{Acl, Denial, Denied, Identity, RefusedWrite, SharedLimit, Unlisted, WriteFault};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::is_reserved;
+use gatewayd_base::text::shortened;
 use gatewayd_base::time::Now;
-use gatewayd_protocols::client_error::{RefusalCause, SESSIONS_FULL};
+use gatewayd_broker::Broker;
+use gatewayd_codec::batch::TOPIC_PREFIX as BATCH_TOPICS;
+use gatewayd_ingest::DATABASE_TOPICS;
+use gatewayd_protocols::client_error::{ClientError, ErrorKind, RefusalCause, SESSIONS_FULL};
 use gatewayd_protocols::endpoint::explained_cause;
 
 use super::Insight;
-use super::client_errors::Event;
-use super::lasting_refusals::limit_text;
+use super::client_errors::{Event, NAME_CHARS_MAX};
+use super::lasting_refusals::{LastingRefusals, WriteCause, limit_text};
 use crate::connections::logins::{Logins, WRONG_LOGIN};
 use crate::connections::{ConnectionInfo, Endpoint};
 use crate::terms::CloseReason;
 
 const NO_LOGIN: &str = "the client gave no user name that can be checked";
+/// A topic that only the filters for all topics match.
+const UNNAMED_TOPIC: &str = "\u{1}";
 
 /// The way in which a client was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -81,23 +88,98 @@ impl<'a> RefusedClient<'a> {
     }
 }
 
+/// An HTTP request whose message or readings were refused, wholly or in part.
+#[derive(Clone, Copy, Debug)]
+pub struct RefusedRequest<'a> {
+    pub client: RefusedClient<'a>,
+    pub fault: WriteFault,
+    /// The text for `client errors`. It quotes no payload.
+    pub reason: &'a str,
+    /// The database or collection, or nothing for a message. `None` if the request is to raise no problem however
+    /// often it is repeated.
+    pub target: Option<&'a str>,
+}
+
+impl WriteCause {
+    fn of(client: RefusedClient<'_>, fault: WriteFault, target: &str) -> Self {
+        let user = client.user.map(|name| shortened(name, NAME_CHARS_MAX).into());
+        Self {
+            user,
+            protocol: client.protocol.into(),
+            fault,
+            target: shortened(target, NAME_CHARS_MAX).into(),
+        }
+    }
+}
+
 impl Insight {
     /// Lists what was refused while the input or a delivery of `endpoint` was handled.
     #[inline]
-    pub fn list_denials_of(&mut self, now: Now, endpoint: &Endpoint) {
+    pub fn list_denials_of(&mut self, now: Now, broker: &mut Broker, acl: Option<&Acl>, endpoint: &Endpoint) {
         if !Unlisted(&self.denials).is_empty() {
-            self.list_denials(now, Some(RefusedClient::of(endpoint)));
+            let cause = (endpoint.protocol.interface(), RefusedClient::of(endpoint));
+            self.list_denials(now, broker, acl, Some(cause));
+        }
+    }
+
+    /// Counts a write of `endpoint` for which its connection is about to end. That end is listed.
+    #[cold]
+    pub fn note_last_write(&mut self, now: Now, endpoint: &Endpoint, fault: WriteFault) {
+        if endpoint.protocol.is_joined() {
+            let write = RefusedWrite::new(fault, None);
+            self.list_write(now, endpoint.protocol.interface(), RefusedClient::of(endpoint), write, Some(""));
+        }
+    }
+
+    pub(crate) fn list_request(&mut self, now: Now, request: RefusedRequest<'_>) {
+        let RefusedRequest { client, fault, reason, target } = request;
+        let reason = (fault != WriteFault::Unavailable).then(|| reason.to_owned());
+        // The broker's own account of a refusal says more than the request's status.
+        let write = Unlisted(&self.denials)
+            .take_refused_message()
+            .unwrap_or_else(|| RefusedWrite::new(fault, reason));
+        self.list_write(now, Interface::Http, client, write, target);
+    }
+
+    /// Counts, lists and follows a refused write. See [`RefusedRequest::target`].
+    fn list_write(
+        &mut self,
+        now: Now,
+        interface: Interface,
+        client: RefusedClient<'_>,
+        RefusedWrite { fault, reason, .. }: RefusedWrite,
+        target: Option<&str>,
+    ) {
+        *self.refused_writes.entry(fault).or_default() += 1;
+        if let Some(reason) = reason {
+            let error = ClientError { kind: ErrorKind::MessageRejected, cause: RefusalCause::Other, reason };
+            self.client_errors.note(now, interface, RefusedClient { is_logged_in: true, ..client }, &error);
+        }
+        if let Some(target) = target {
+            self.lasting_refusals.note_write(now.mono, WriteCause::of(client, fault, target), 1, None);
         }
     }
 
     #[cold]
-    pub(crate) fn list_denials(&mut self, now: Now, cause: Option<RefusedClient<'_>>) {
+    pub(crate) fn list_denials(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        acl: Option<&Acl>,
+        source: Option<(Interface, RefusedClient<'_>)>,
+    ) {
+        let cause = source.map(|(_, client)| client);
         let unlisted = Unlisted(&self.denials);
+        let mut is_topic_denied = false;
         unlisted.for_each(|denial, count| {
             // A will, a downlink and a message that stays in its queue have no connection.
             let cause = cause.filter(|cause| cause.has_caused(denial));
-            if cause.is_some() && denial.denied == Denied::Publish {
-                self.lasting_refusals.note_publish(now.mono, denial, count);
+            if denial.denied == Denied::Publish {
+                is_topic_denied = true;
+                *self.refused_writes.entry(WriteFault::Denied).or_default() += count;
+                if let Some((client, acl)) = cause.zip(acl) {
+                    self.lasting_refusals.follow_denial(now, broker, acl, client, (denial, count));
+                }
             }
             let client = RefusedClient {
                 user: denial.user_name.as_deref(),
@@ -117,7 +199,21 @@ impl Insight {
         });
 
         let limit = unlisted.limit();
+        let mut writes = unlisted.take_refused_writes();
         unlisted.clear();
+        // AMQP also notes the error with which it answers a denied topic.
+        writes.retain(|write| !is_topic_denied || write.fault != WriteFault::Denied);
+        for mut write in writes {
+            if let Some(origin) = write.command.take() {
+                let (user, identifier) = (origin.user_name.as_deref(), &*origin.client_identifier);
+                let client =
+                    RefusedClient { protocol: origin.protocol, user, identifier, ..RefusedClient::default() };
+                self.list_write(now, Interface::Setpoint, client, write, user.map(|_| &*origin.setpoint));
+                continue;
+            }
+            let (interface, client) = source.unwrap_or((Interface::Http, RefusedClient::default()));
+            self.list_write(now, interface, client, write, source.map(|_| ""));
+        }
         if let Some(limit) = limit {
             self.list_limit(now, limit, cause.unwrap_or_default());
         }
@@ -160,6 +256,42 @@ impl Insight {
             self.disconnects.note_refusal(client.identifier, listed);
         }
     }
+}
+
+impl LastingRefusals {
+    /// Follows a denied message if somebody misses it. Devices publish on many topics that nobody wants, and the ACL
+    /// may well leave those out.
+    fn follow_denial(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        acl: &Acl,
+        client: RefusedClient<'_>,
+        (denial, count): (&Denial, u64),
+    ) {
+        let (topic, Some(user)) = (&*denial.what, denial.user_name.as_deref()) else { return };
+        let identity = Identity { username: Some(user), client_identifier: &denial.client_identifier };
+        let cause = |target| WriteCause::of(client, WriteFault::Denied, target);
+        if let Some(database) =
+            topic.strip_prefix(DATABASE_TOPICS).filter(|_| acl.may_publish(identity, topic))
+        {
+            // One denied measurement has cost the lines of all others.
+            self.note_write(now.mono, cause(database), count, None);
+        } else if self.is_stored(topic) {
+            self.note_publish(now.mono, denial, count);
+        } else if !is_reserved(topic) && !acl.has_deny_for(identity, topic) && is_awaited(broker, topic) {
+            self.note_write(now.mono, cause(""), count, Some(denial));
+        }
+    }
+}
+
+/// Whether a durable queue, session or spool asks for this topic, other than by asking for all topics.
+fn is_awaited(broker: &mut Broker, topic: &str) -> bool {
+    let takers_of_all = broker.takers(UNNAMED_TOPIC);
+    let is_own = |taker: &_| !takers_of_all.contains(taker);
+    let mut takers = broker.takers(topic).into_iter().filter(is_own);
+    topic.starts_with(BATCH_TOPICS)
+        || takers.any(|taker| broker.status_of_queue(taker).is_some_and(|queue| queue.durable))
 }
 
 fn reason_of(Denial { denied, what, .. }: &Denial) -> String {

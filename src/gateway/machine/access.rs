@@ -2,6 +2,7 @@
 
 use gatewayd_auth::{Acl, Denied, Identity, Rights, SharedLimit, Shown, Unlisted};
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{AccessRules, PassedOver, ReadRules};
@@ -12,7 +13,8 @@ use super::Gateway;
 use crate::connections::logins::LoginPolicy;
 use crate::connections::{ConnectionInfo, Pause};
 use crate::insight::client_errors::Event;
-use crate::insight::refusals::{RefusalKind, RefusedClient};
+use crate::insight::denied_inbound::DeniedInbound;
+use crate::insight::refusals::{RefusalKind, RefusedClient, RefusedRequest};
 use crate::terms::GatewayOutput;
 
 /// The access rules that follow from the configuration.
@@ -79,7 +81,8 @@ impl Gateway {
     /// Applies the configuration's settings for logins, for the users of sessions and for retained messages.
     pub(crate) fn configure_site_access(&mut self, now: Now, config: &Config) {
         self.logins.set_policy(LoginPolicy::new(&config.auth));
-        self.insight.lasting_refusals.configure(config);
+        self.insight.lasting_refusals.configure(config, self.users.is_some());
+        self.insight.denied_inbound = DeniedInbound::find(config, self.acl.as_ref());
         let is_mqtt = |one: &&Listener| matches!(one.protocol, ListenerProtocol::Mqtt | ListenerProtocol::Ws);
         let mqtt = || config.enabled_listeners().filter(is_mqtt);
         let certifies = |one: &Listener| {
@@ -177,7 +180,13 @@ impl Gateway {
     #[inline]
     pub fn list_denials(&mut self, now: Now, cause: Option<RefusedClient<'_>>) {
         if !Unlisted(&self.insight.denials).is_empty() {
-            self.insight.list_denials(now, cause);
+            let source = cause.map(|client| (Interface::Http, client));
+            self.insight.list_denials(now, &mut self.broker, self.acl.as_ref(), source);
         }
+    }
+
+    /// Counts and lists an HTTP request whose write was refused.
+    pub fn list_refused_request(&mut self, now: Now, request: RefusedRequest<'_>) {
+        self.insight.list_request(now, request);
     }
 }

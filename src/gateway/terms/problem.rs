@@ -77,6 +77,9 @@ problem_kinds! {
     ListenerClosed: "listener_closed", "listener", Critical, "{} no longer waits for its address";
     ClientsRefused: "clients_refused", "limit", Warning, "the limit {} no longer keeps refusing clients";
     ReadingsDenied: "readings_denied", "user", Warning, "the ACL no longer keeps denying readings of user {}";
+    WritesRefused: "writes_refused", "user", Warning, "writes of user {} are no longer refused again and again";
+    PolicyConflict: "policy_conflict", "collection", Warning,
+        "database {} no longer refuses writes for their retention policy";
     ClockUntrusted: "clock_untrusted", "clock", Warning, "the clock is trusted again";
     TimeZoneUnknown: "time_zone_unknown", "clock", Warning, "the gateway's time zone is known";
 
@@ -142,6 +145,8 @@ problem_kinds! {
     UplinkBehind: "uplink_behind", "uplink", Warning, "uplink {} keeps up again";
     UplinkUnrouted: "uplink_unrouted", "uplink", Warning, "uplink {} no longer reports discarded messages";
     DownlinkRejecting: "downlink_rejecting", "uplink", Warning, "uplink {} no longer reports rejected inbound messages";
+    InboundDenied: "inbound_denied", "settings", Warning,
+        "{} no longer has an inbound filter that the ACL denies";
     SpoolFilling: "spool_filling", "uplink", Warning, "the spool of uplink {} has room again";
     MessagesParked: "messages_parked", "uplink", Warning, "uplink {} no longer has parked messages that need attention";
     ReportRefused: "report_refused", "uplink", Warning, "uplink {} no longer has refused status reports";

@@ -1,5 +1,6 @@
 //! `check-config`: what is wrong with the configuration and the files that it names.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
@@ -10,7 +11,7 @@ use crate::service::{Service, Verdict};
 use crate::settings::unexpanded_labels;
 use crate::terminal::{Exit, Io};
 use gatewayd_config::{Config, files};
-use gatewayd_documents::Caption;
+use gatewayd_documents::{Caption, Configuration};
 use gatewayd_gateway::overridden_settings;
 use gatewayd_series::captions::CAPTIONS_MAX;
 
@@ -42,6 +43,13 @@ pub fn check_config(path: Option<&Path>, options: CheckOptions, io: &mut Io<'_>)
     {
         errors.extend(unexpanded_labels(config, places));
     }
+    if let Some(settings) = settings.as_ref().filter(|_| !options.for_start)
+        && settings.refuse_new_denied_filters(&BTreeMap::new()).is_err()
+    {
+        let known =
+            if options.is_portable { BTreeMap::new() } else { inbound_filters_in_use(&settings.config) };
+        errors.extend(settings.refuse_new_denied_filters(&known).err().into_iter().flatten());
+    }
     for fault in &faults {
         if options.for_start {
             writeln!(io.err, "warning: {fault}")?;
@@ -69,6 +77,9 @@ pub fn check_config(path: Option<&Path>, options: CheckOptions, io: &mut Io<'_>)
     for doubt in service.doubts(&config).iter().filter(|_| !options.is_portable) {
         writeln!(io.err, "warning: {doubt}")?;
     }
+    for note in config.built_in_route_notes(&places) {
+        writeln!(io.err, "note: {}", printable(&note))?;
+    }
     let captions =
         if config.captions.is_empty() || options.is_portable { Vec::new() } else { captions_in_use(&config) };
     for note in overridden_settings(&config, &places, &captions.iter().collect::<Vec<_>>()) {
@@ -85,6 +96,15 @@ pub fn check_config(path: Option<&Path>, options: CheckOptions, io: &mut Io<'_>)
         writeln!(io.out, "ok: {}", names.join(", "))?;
     }
     Ok(Exit::Ok)
+}
+
+/// The inbound filters of the running gateway, if it answers.
+fn inbound_filters_in_use(config: &Config) -> BTreeMap<String, Vec<String>> {
+    let Ok((200, body)) = Client::local(config.control_socket()).get("/api/v1/config") else {
+        return BTreeMap::new();
+    };
+    let running = serde_json::from_slice::<Configuration>(body.as_bytes());
+    running.map(|running| running.inbound_filters).unwrap_or_default()
 }
 
 /// The captions of the running gateway, if it answers. Those that operators have set come first, and are complete.

@@ -1,9 +1,10 @@
 //! Lines of an ACL file that can match nothing, whatever clients do, and lines that an uplink lacks.
 
-use gatewayd_auth::{Acl, Identity, RuleEffect, Users, Whose, rules_near};
+use gatewayd_auth::{Acl, Users, Whose};
 use gatewayd_base::text::{Charset, excerpt};
 use gatewayd_base::topic::doubt;
 use gatewayd_config::{ClientCert, Config, ConfigSource, KeyLocations};
+use gatewayd_gateway::DeniedInbound;
 
 /// The most lines that get a warning of their own. The others are counted.
 const SHOWN_MAX: usize = 10;
@@ -44,36 +45,10 @@ fn about_filter(line: &str) -> Option<String> {
     }
 }
 
-/// A warning for each set of topics that an uplink or a bridge receives, and of which `acl` lets it publish none.
-pub(super) fn denied_uplinks(config: &Config, locations: &KeyLocations, acl: &Acl) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
-        let user = uplink.path();
-        let client = Identity { username: Some(&user), client_identifier: &user };
-        let inbound =
-            uplink.topics.iter().filter(|topic| topic.inbound).map(|topic| topic.local.filter.clone());
-        let prefix =
-            uplink.downlink.as_ref().map(|downlink| downlink.topic_prefix.trim_end_matches(|c| c != '/'));
-        for filter in inbound.chain(prefix.map(|levels| format!("{levels}#"))) {
-            let widened =
-                filter.split_once('+').map_or_else(|| filter.clone(), |(start, _)| format!("{start}#"));
-            let mut writing =
-                rules_near(acl, &widened).into_iter().filter(|rule| rule.effect == RuleEffect::Writes);
-            let has_right = writing.any(|rule| match rule.whose {
-                Whose::User(name) => name == user,
-                Whose::Everybody => acl.may_publish(client, &rule.filter.replace(['+', '#'], "1")),
-                Whose::Nameless => false,
-            });
-            if !has_right {
-                warnings.push(format!(
-                    "{}: the ACL denies all that it receives on {filter}: add the lines `user {user}` and \
-                     `topic write {filter}` to auth.acl_file",
-                    locations.show(&user)
-                ));
-            }
-        }
-    }
-    warnings
+/// The error or warning about an inbound filter of which the ACL lets its uplink or bridge publish no topic.
+pub(super) fn denied_inbound(denied: &DeniedInbound, locations: &KeyLocations) -> String {
+    let place = locations.show(&denied.user);
+    format!("{place}: the ACL denies all that it receives on {}: {}", denied.filter, denied.advice())
 }
 
 /// Whether `name` is that of an uplink or a bridge, which publishes under it without a login.

@@ -109,6 +109,7 @@ function showFigures(state) {
     sessions("sessions", "total", count),
     figuresOf("Status", state)("denied", "denied", denied => count(total(denied))),
     figuresOf("Status", state)("turned away", "turned_away", counts => count(total(counts))),
+    figuresOf("Status", state)("refused writes", "refused_writes", counts => count(total(counts))),
     recovery("last stop", "last_stop", String),
     recovery("start took", "took_ms", ms => `${count(ms)} ms`),
     ...state.uplinks.map(uplink => figuresOf("UplinkStatus", uplink)(`uplink ${uplink.name}`, "state", () => uplinkPill(uplink))),

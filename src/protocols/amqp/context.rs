@@ -8,6 +8,7 @@ use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, Envelope, Gate, QueueIndex, Routed, Source};
 
+use crate::client_error::note_refused_message;
 use crate::endpoint::Peer;
 use crate::stream::Streams;
 
@@ -63,7 +64,11 @@ impl Context<'_> {
         peer.count_published();
         let source =
             Source::allowed(Interface::Amqp, peer.identity()).unconfirmed(!is_answered).answered_on(peer.id);
-        self.broker.publish(self.now, source, message, envelope).routed
+        let routed = self.broker.publish(self.now, source, message, envelope).routed;
+        if is_answered {
+            note_refused_message(self.denials, self.broker, &routed);
+        }
+        routed
     }
 
     /// Has the peer's endpoint called when the gate may have opened.

@@ -574,6 +574,9 @@ impl Connection {
     }
 
     fn fail_on_channel(&mut self, context: &mut Context<'_>, number: u16, fault: &Fault) -> Next {
+        if fault.method == basic::Publish::ID {
+            context.denials.note_refused_write(fault.of_write(), None);
+        }
         if fault.code.is_hard() {
             return self.close_connection(context, fault);
         }

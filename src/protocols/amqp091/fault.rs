@@ -1,5 +1,6 @@
 //! Why a channel or a connection is closed: a reply code, a text that clients match on, the method at fault.
 
+use gatewayd_auth::WriteFault;
 use gatewayd_codec::amqp091::Arguments as _;
 
 use super::codec::method::{exchange, queue};
@@ -56,6 +57,16 @@ impl Fault {
     /// The reply text.
     pub fn text(&self) -> String {
         self.code.text(&self.explanation)
+    }
+
+    /// What the fault of a publish means for its writer.
+    pub(super) fn of_write(&self) -> WriteFault {
+        match self.code {
+            ReplyCode::AccessRefused => WriteFault::Denied,
+            ReplyCode::ResourceError => WriteFault::Unavailable,
+            _ if self.explanation.starts_with(MESSAGE_SIZE) => WriteFault::TooLarge,
+            _ => WriteFault::Invalid,
+        }
     }
 
     /// The fault as the operator is told it.

@@ -273,6 +273,7 @@ impl Channel {
             is_mandatory,
             self.confirm.is_some(),
         );
+        batches::note_refusal(context.denials, &routed);
         if routed.queues == 0 && is_mandatory {
             let packed = batch.into_message(context.now);
             send_return(transport, self.number, &packed, &(context.properties)(&packed));

@@ -1,5 +1,7 @@
 //! Why the gateway rejects a message, or ends a link, a session or a connection.
 
+use gatewayd_auth::{Denials, WriteFault};
+
 use super::codec::{Encoded, Error, Value, condition};
 use crate::amqp::rights::Refused;
 use crate::client_error::{ClientError, ErrorKind, RefusalCause};
@@ -40,6 +42,17 @@ impl Fault {
     pub fn out_of_memory() -> Self {
         let text = "the connection holds too many bytes of incomplete messages or unread responses";
         Self::new(condition::RESOURCE_LIMIT_EXCEEDED, text)
+    }
+
+    /// Notes that the fault has refused a message, or a link on which the client would send.
+    pub fn note_refused_write(&self, denials: &Denials) {
+        let fault = match self.condition {
+            condition::UNAUTHORIZED_ACCESS => WriteFault::Denied,
+            condition::MESSAGE_SIZE_EXCEEDED => WriteFault::TooLarge,
+            condition::RESOURCE_LIMIT_EXCEEDED | condition::RESOURCE_DELETED => WriteFault::Unavailable,
+            _ => WriteFault::Invalid,
+        };
+        denials.note_refused_write(fault, None);
     }
 
     /// The fault as the operator is told it.

@@ -1,5 +1,6 @@
 //! A whole message from a client on its way into the broker, and the outcome that its publisher is owed.
 
+use gatewayd_auth::WriteFault;
 use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::message::{Annotations, Assurance, Message, swap_separators};
 use gatewayd_broker::{Envelope, ExchangeIndex, Gate, Routed};
@@ -167,6 +168,7 @@ fn receive_batch(
     unsettled: Option<u32>,
 ) -> Option<(Gate, Outcome)> {
     if context.broker.is_congested() {
+        context.denials.note_refused_write(WriteFault::Unavailable, None);
         // The link's credit counts a batch by its packed size.
         return Some(rejected(condition::RESOURCE_LIMIT_EXCEEDED, "too much waits for the flash"));
     }
@@ -191,6 +193,7 @@ pub(super) fn publish_batch(
     let is_mandatory = true;
     let routed =
         batches::publish_for_amqp(context.broker, context.now, peer, messages, is_mandatory, is_answered);
+    batches::note_refusal(context.denials, &routed);
     Ok(outcome_of(context, routed))
 }
 

@@ -248,6 +248,7 @@ impl Publisher {
         if let Outcome::Rejected(fault) = &outcome
             && fault.condition != condition::RESOURCE_LIMIT_EXCEEDED
         {
+            fault.note_refused_write(context.denials);
             transport.errors.push(fault.report(ErrorKind::MessageRejected));
         }
         if let Some(id) = unsettled {

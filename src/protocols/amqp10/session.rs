@@ -108,6 +108,9 @@ impl Session {
             link,
         };
         if let Err(fault) = attachment.answer() {
+            if attach.role == Role::Sender {
+                fault.note_refused_write(context.denials);
+            }
             self.detach(transport, context, handle, &fault);
         }
         if transport.product == Product::RabbitMq
@@ -155,8 +158,9 @@ impl Session {
             LinkKind::Detached => return Ok(()),
             _ => return Err(Fault::new(condition::ILLEGAL_STATE, "a receiver cannot send transfers")),
         };
+        let is_management = matches!(publisher.destination, Destination::Management);
         let taken = match publisher.assemble(transport, transfer, payload, context.message_bytes_max) {
-            Ok(Some(request)) if matches!(publisher.destination, Destination::Management) => {
+            Ok(Some(request)) if is_management => {
                 if let Some(id) = request.unsettled {
                     publisher.accept(transport, id);
                 }
@@ -168,6 +172,9 @@ impl Session {
             Err(fault) => Err(fault),
         };
         if let Err(fault) = taken {
+            if !is_management {
+                fault.note_refused_write(context.denials);
+            }
             self.detach(transport, context, transfer.handle, &fault);
         }
         if let Some(batch) = &mut transport.peer.batch {
@@ -187,6 +194,7 @@ impl Session {
         let Some(LinkKind::Publisher(publisher)) = kind else { return };
         self.is_busy = true;
         if let Err(fault) = publisher.publish_batch(transport, context, reply.identifier, unpacked) {
+            fault.note_refused_write(context.denials);
             self.detach(transport, context, reply.link, &fault);
         }
     }

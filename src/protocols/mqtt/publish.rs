@@ -1,6 +1,6 @@
 //! PUBLISH and its acknowledgements, both ways. MQTT 3.1.1 and 5 sections 3.3 to 3.7 and 4.3.
 
-use gatewayd_auth::Rights;
+use gatewayd_auth::{Rights, WriteFault};
 use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
@@ -15,7 +15,7 @@ use super::exchanges::fingerprint_of;
 use super::replies::Reply;
 use super::version5::{Version5, relayed};
 use crate::batches::{self, Batch, ReplyTo, Unpacked};
-use crate::client_error::RefusalCause;
+use crate::client_error::{RefusalCause, note_refused_message};
 use crate::endpoint::Cause;
 
 const NEVER_RELEASED: ProtocolError = ProtocolError {
@@ -59,7 +59,7 @@ impl Connection {
     pub(super) fn handle_publish(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>) -> Next {
         if publish.payload.len() > context.policy.message_bytes_max {
             self.explain_too_large(publish.payload.len(), context.policy.message_bytes_max);
-            return Next::End(End::Protocol(BODY_TOO_LARGE));
+            return refuse(context, WriteFault::TooLarge, BODY_TOO_LARGE);
         }
         if self.is_repeat(publish) {
             return Next::Continue;
@@ -72,7 +72,7 @@ impl Connection {
         if let Some(version5) = &mut self.version5
             && let Err(error) = read_version5(version5, context, publish, &mut message)
         {
-            return Next::End(End::Protocol(error));
+            return refuse(context, WriteFault::Invalid, error);
         }
         self.route(context, publish, message)
     }
@@ -101,13 +101,14 @@ impl Connection {
             Some(number) if context.broker.may_publish_once(queue, number) => context
                 .broker
                 .publish_once_from(context.now, source, (queue, number), message, self.peer.id.into()),
-            Some(_) => return Next::End(End::Protocol(NEVER_RELEASED)),
+            Some(_) => return refuse(context, WriteFault::Invalid, NEVER_RELEASED),
         };
         if is_allowed {
             self.peer.count_published();
         }
         let Some(identifier) = publish.packet_identifier else { return Next::Continue };
         let has_reason_codes = self.version5.is_some();
+        note_refused_message(context.denials, context.broker, &routed);
         // Before version 5 a forbidden message is acknowledged, since there is no way to refuse it. [MQTT-3.3.5-2]
         let reason = outcome(&routed, is_allowed, has_reason_codes);
         // MQTT 3 can refuse only by closing, after which the client sends the message again. A repeat is not
@@ -148,7 +149,7 @@ impl Connection {
         let is_allowed = self.rights(context).may_publish(&packed.address);
         let (QualityOfService::AtLeastOnce, Some(identifier)) = (publish.qos, publish.packet_identifier)
         else {
-            return Next::End(End::Protocol(BATCH_NOT_TAKEN));
+            return refuse(context, WriteFault::Invalid, BATCH_NOT_TAKEN);
         };
         if !is_allowed {
             return self.answer_batch(context, identifier, ReasonCode::NotAuthorized, Gate::Open);
@@ -181,13 +182,19 @@ impl Connection {
                     is_refusal_a_loss: self.version5.is_none(),
                 };
                 let routed = batches::publish(context.broker, context.now, sender, messages, envelope);
+                batches::note_refusal(context.denials, &routed);
                 // MQTT 3 acknowledges what a full queue has refused, as it does for a single message.
                 let is_told = self.version5.is_some() || routed.unkept;
                 let is_allowed = true;
                 (outcome(&routed, is_allowed, is_told), routed.gate)
             }
             Ok(_) => (ReasonCode::NotAuthorized, Gate::Open),
-            Err(_) => (ReasonCode::PayloadFormatInvalid, Gate::Open),
+            Err(why) => {
+                // MQTT 3 closes the connection, which is listed.
+                let reason = self.version5.is_some().then(|| why.to_owned());
+                context.denials.note_refused_write(WriteFault::Invalid, reason);
+                (ReasonCode::PayloadFormatInvalid, Gate::Open)
+            }
         };
         self.answer_batch(context, identifier, reason, gate)
     }
@@ -254,6 +261,13 @@ impl Connection {
     pub(super) fn rights<'a, 'c: 'a>(&'a self, context: &Context<'c>) -> Rights<'a> {
         Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client: self.identity() }
     }
+}
+
+/// Refuses a PUBLISH by ending the connection.
+#[cold]
+fn refuse(context: &Context<'_>, fault: WriteFault, error: ProtocolError) -> Next {
+    context.denials.note_refused_write(fault, None);
+    Next::End(End::Protocol(error))
 }
 
 /// Applies the properties of a PUBLISH to the message, and counts it against Receive Maximum.

@@ -120,6 +120,19 @@ impl Verb {
     }
 }
 
+/// The commands with which programs hand readings to a Redis server. Only a well-formed `PUBLISH` is served.
+const WRITES: [&str; 12] = [
+    "publish", "spublish", "set", "setex", "mset", "hset", "hmset", "lpush", "rpush", "xadd", "zadd",
+    "ts.add",
+];
+
+/// The text for `client errors`, if a command that is not served was meant to write. It quotes no argument.
+#[cold]
+pub(super) fn refused_write(command: &Command<'_>) -> Option<String> {
+    let name = WRITES.iter().find(|name| is_word(command.name, name))?;
+    Some(format!("the command '{name}' was refused: the only way to write is PUBLISH CHANNEL MESSAGE"))
+}
+
 /// Whether the client's bytes are this word, in either case.
 #[inline]
 pub(super) const fn is_word(bytes: &[u8], word: &str) -> bool {

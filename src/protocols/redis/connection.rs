@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gatewayd_auth::{Acl, Denials, Rights, Users};
+use gatewayd_auth::{Acl, Denials, Rights, Users, WriteFault};
 use gatewayd_base::greeting::Greeting;
 use gatewayd_base::limits;
 use gatewayd_base::random::Random;
@@ -10,7 +10,7 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, HoldsGates};
 
 use super::codec::{self, Arguments, Bounds, Command, Decoded, ProtocolError, Version};
-use super::commands::{Verb, is_word};
+use super::commands::{Verb, is_word, refused_write};
 use super::end::End;
 use super::lag::Lag;
 use super::login::{Login, parse_integer};
@@ -216,6 +216,9 @@ impl Connection {
             Ok(found) => found,
             Err(_) if !self.is_joined() && self.needs_no_password() => return self.admit(),
             Err(error) => {
+                if let Some(reason) = refused_write(command).filter(|_| self.is_joined()) {
+                    context.denials.note_refused_write(WriteFault::Invalid, Some(reason));
+                }
                 self.reject_command(command, &error);
                 return Next::Continue;
             }

@@ -1,5 +1,6 @@
 //! `PUBLISH`. Its reply is an acknowledgement, and counts those who got the message.
 
+use gatewayd_auth::WriteFault;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_broker::{Envelope, Routed, Source};
@@ -7,6 +8,7 @@ use gatewayd_broker::{Envelope, Routed, Source};
 use super::codec::{self, Arguments};
 use super::connection::{Connection, Context, Next};
 use super::subscriptions::{NO_RIGHT, NO_TOPIC, topic_of};
+use crate::client_error::note_refused_message;
 
 const REFUSED: &str = "OOM a bound is reached: not all that should keep the message do";
 
@@ -33,6 +35,7 @@ impl Connection {
         let channel = arguments.pop().unwrap_or_default();
         let payload = arguments.pop().unwrap_or_default();
         let Some(topic) = topic_of(channel) else {
+            context.denials.note_refused_write(WriteFault::Invalid, Some(NO_TOPIC.to_owned()));
             self.refuse(NO_TOPIC);
             return Next::Continue;
         };
@@ -46,6 +49,7 @@ impl Connection {
         let source = Source::allowed(Interface::Redis, self.peer.identity());
         let envelope = Envelope::default().awaited_by(self.peer.id);
         let routed = context.broker.publish(context.now, source, message, envelope).routed;
+        note_refused_message(context.denials, context.broker, &routed);
         self.peer.count_published();
         Next::Published(Publication { routed, identity })
     }

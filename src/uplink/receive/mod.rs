@@ -227,12 +227,15 @@ impl Receiver {
 
     /// Counts a result, and returns the answer for it.
     fn count(&mut self, context: &mut UplinkContext<'_>, handled: Result<Handled, Rejection>) -> Handled {
-        let handled = handled.unwrap_or_else(|rejection| {
-            self.rejected.add(context, rejection);
-            Handled { result: rejection.name(), verdict: Verdict::Reject, gate: Gate::Open }
-        });
+        let handled = handled.unwrap_or_else(|rejection| self.reject(context, rejection, Gate::Open));
         *self.tally.entry(handled.result).or_default() += 1;
         handled
+    }
+
+    /// Notes a rejection for the uplink's problem, and returns the answer that leaves with `gate`.
+    fn reject(&mut self, context: &mut UplinkContext<'_>, rejection: Rejection, gate: Gate) -> Handled {
+        self.rejected.add(context, rejection);
+        Handled { result: rejection.name(), verdict: Verdict::Reject, gate }
     }
 
     /// Acknowledges a message that the uplink itself has sent. Nothing is lost by dropping it.
@@ -280,19 +283,30 @@ impl Receiver {
         context: &mut UplinkContext<'_>,
         mut command: Command,
     ) -> Result<Handled, Rejection> {
-        if command.message.address.is_empty() {
-            return Err(Rejection::Invalid);
-        }
+        // That is how a link passes on a message that was too large to read.
+        let is_unread = command.message.address.is_empty();
         if let Some(downlink) = &context.config.downlink {
-            return self.handle_command(context, downlink, command);
+            return if is_unread {
+                Err(Rejection::Invalid)
+            } else {
+                self.handle_command(context, downlink, command)
+            };
+        }
+        let bytes = command.message.charge();
+        let is_acknowledged = is_unread || command.message.assurance != Assurance::AtMostOnce;
+        if is_unread {
+            let gate = report_bridge_loss(context, bytes, is_acknowledged);
+            return Ok(self.reject(context, Rejection::Invalid, gate));
         }
         if context.shared.has_passed_here(&command.message) {
             let was_spooled = false;
             context.broker.count_looped(context.now, context.spool, &command.message, was_spooled);
             return Ok(Handled { result: "looped", verdict: Verdict::Accept, gate: Gate::Open });
         }
-        let local = context.config.topics.iter().find_map(|topic| topic.to_local(&command.message.address));
-        command.message.address = local.ok_or(Rejection::Unwanted)?.into();
+        let mut entries = context.config.topics.iter();
+        let found = entries.find_map(|entry| Some((entry, entry.to_local(&command.message.address)?)));
+        let (entry, local) = found.ok_or(Rejection::Unwanted)?;
+        command.message.address = local.into();
         // An MQTT broker drops a message whatever its PUBACK says, so a refusal here is a loss.
         let is_refusal_a_loss = true;
         let sent = match (command.waited, command.message.retain) {
@@ -300,7 +314,17 @@ impl Receiver {
             (true, false) => Sent::Queued,
             (false, _) => Sent::Unknown,
         };
-        let Routed { gate, refused, .. } = publish(context, command.message, sent, is_refusal_a_loss)?;
+        let Routed { gate, refused, .. } = match publish(context, command.message, sent, is_refusal_a_loss) {
+            Ok(routed) => routed,
+            Err(Rejection::Denied) if is_confined(context, &entry.local.filter) => {
+                context.broker.report_filtered_message(context.now, &context.config.path(), bytes as u64);
+                return Err(Rejection::Denied);
+            }
+            Err(rejection) => {
+                let gate = report_bridge_loss(context, bytes, is_acknowledged);
+                return Ok(self.reject(context, rejection, gate));
+            }
+        };
         if refused {
             return Ok(Handled { result: Rejection::QueueFull.name(), verdict: Verdict::Reject, gate });
         }
@@ -403,8 +427,7 @@ impl Receiver {
             return Err(Rejection::QueueFull);
         }
         if collections < takers.len() {
-            self.rejected.add(context, rejection);
-            return Ok(Handled { result: rejection.name(), verdict: Verdict::Reject, gate });
+            return Ok(self.reject(context, rejection, gate));
         }
         Ok(Handled { result: "published", verdict: Verdict::Accept, gate })
     }
@@ -417,6 +440,20 @@ fn report_loss(context: &mut UplinkContext<'_>, bytes: usize) {
         LossReason::Unrouted,
         bytes as u64,
     );
+}
+
+/// Writes the receipt for a message that a bridge discards. Returns the gate of its acknowledgement, after which
+/// the receipt is all that is left of the message.
+fn report_bridge_loss(context: &mut UplinkContext<'_>, bytes: usize, is_acknowledged: bool) -> Gate {
+    report_loss(context, bytes);
+    if is_acknowledged { context.broker.commit(context.now) } else { Gate::Open }
+}
+
+/// Whether the ACL allows the bridge a part of an inbound filter. The operator has then chosen which topics come in.
+fn is_confined(context: &UplinkContext<'_>, filter: &str) -> bool {
+    let user = context.config.path();
+    let client = Identity { username: Some(&user), client_identifier: &user };
+    context.acl.is_some_and(|acl| acl.may_publish_within(client, filter))
 }
 
 /// Fails if a queue would refuse the message. One that can never fit must not hold up those behind it.

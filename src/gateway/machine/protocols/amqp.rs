@@ -174,7 +174,7 @@ impl Gateway {
         let message = &delivery.held.message;
         if self.acl.as_ref().is_some_and(|acl| !acl.may_see(peer.account(), Shown::Consumed(message))) {
             self.insight.denials.note(now.wall, Denied::Deliver, peer.identity(), &message.address);
-            self.insight.list_denials_of(now, endpoint);
+            self.insight.list_denials_of(now, &mut self.broker, self.acl.as_ref(), endpoint);
             return self.settle_unsent(now, id, delivery, Settlement::Withhold);
         }
         let is_sent =
@@ -315,7 +315,7 @@ impl Gateway {
                 self.insight.client_errors.note(now, endpoint.protocol.interface(), client, &error);
             }
         }
-        self.insight.list_denials_of(now, endpoint);
+        self.insight.list_denials_of(now, &mut self.broker, self.acl.as_ref(), endpoint);
         Some(result)
     }
 }

@@ -1,6 +1,6 @@
 //! MQTT connections in the gateway: their packets, their deliveries, their replies.
 
-use gatewayd_auth::{Rights, Shown};
+use gatewayd_auth::{Rights, Shown, WriteFault};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
@@ -107,7 +107,12 @@ impl Gateway {
                         connection
                             .explain_too_large(header.remaining_length, self.policy.mqtt.message_bytes_max);
                     }
+                    let is_too_large = error.fault == Fault::PacketTooLarge;
                     let end = connection.unreadable(rest, error);
+                    if rest.first().is_some_and(|byte| byte >> 4 == PacketType::Publish as u8) {
+                        let fault = if is_too_large { WriteFault::TooLarge } else { WriteFault::Invalid };
+                        self.insight.note_last_write(now, endpoint, fault);
+                    }
                     self.end(now, id, CloseReason::Mqtt(end));
                     return bytes.len();
                 }
@@ -179,7 +184,7 @@ impl Gateway {
             let client = connection.identity();
             let rights = Rights { acl: Some(acl), denials: &self.insight.denials, at: now.wall, client };
             if !rights.may_see(Shown::Subscribed(&delivery.held.message)) {
-                self.insight.list_denials_of(now, endpoint);
+                self.insight.list_denials_of(now, &mut self.broker, self.acl.as_ref(), endpoint);
                 // The right may have been narrower than the subscription: the copy is not for this client.
                 return self.withdraw(now, id, delivery);
             }
@@ -245,7 +250,7 @@ impl Gateway {
             denials: &self.insight.denials,
         };
         let result = act(connection, &mut context);
-        self.insight.list_denials_of(now, endpoint);
+        self.insight.list_denials_of(now, &mut self.broker, self.acl.as_ref(), endpoint);
         Some(result)
     }
 }

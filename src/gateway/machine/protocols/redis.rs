@@ -1,9 +1,11 @@
 //! Redis connections in the gateway: their commands, their deliveries, their replies.
 
+use gatewayd_auth::WriteFault;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::Now;
 use gatewayd_broker::Delivery;
+use gatewayd_codec::redis::ProtocolError;
 use gatewayd_protocols::endpoint::Cause;
 use gatewayd_protocols::redis::{self, Connection, Context, Next, Publication, Shared};
 
@@ -176,6 +178,9 @@ impl Gateway {
         if end.is_fault() && connection.peer.explanation().is_none() {
             connection.peer.explain(end.to_string());
         }
+        if matches!(end, redis::End::Protocol(ProtocolError::TooLarge { .. })) {
+            self.insight.note_last_write(now, endpoint, WriteFault::TooLarge);
+        }
         let is_malformed = matches!(end, redis::End::Protocol(_) | redis::End::Foreign);
         self.insight.counters.protocol_errors += u64::from(is_malformed);
         self.close(now, id, CloseReason::Redis(end));
@@ -217,7 +222,7 @@ impl Gateway {
             memory_max: self.policy.memory_max,
         };
         let result = act(connection, &mut context);
-        self.insight.list_denials_of(now, endpoint);
+        self.insight.list_denials_of(now, &mut self.broker, self.acl.as_ref(), endpoint);
         Some(result)
     }
 }

@@ -4,6 +4,8 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_auth::{CommandOrigin, WriteFault};
+use gatewayd_base::text::shortened;
 use gatewayd_base::time::{Mono, Wall};
 use gatewayd_base::units::{SECOND, show_duration};
 use gatewayd_base::write::{WriteResult, WriteTerms};
@@ -78,8 +80,32 @@ impl Run<'_, '_> {
                 self.raise_failure(&document.setpoint, id, rule, rejected.result, &rejected.reason);
             }
             let kind = rejected.kind;
+            if command.sender.rule().is_none() {
+                self.note_refusal(&command, kind);
+            }
             self.announce(rejected.into_document(document), command.reply, Some(kind));
         }
+    }
+
+    /// Counts a command among the refused writes. Its own reason may quote its value, so the list gets only the kind.
+    fn note_refusal(&self, command: &Command, kind: CommandRejection) {
+        let why = match kind {
+            NotFound => Some("there is no such set-point"),
+            Forbidden => Some("its sender may not set it"),
+            Invalid => Some("its payload is invalid"),
+            TooMany | Untimely => None,
+        };
+        let setpoint = shortened(&command.name, NAME_BYTES_MAX);
+        let reason = why.map(|why| format!("a command to set-point '{setpoint}' was refused: {why}"));
+        let is_proven = matches!(command.sender, CommandSender::Login(_) | CommandSender::Internal(_));
+        let origin = CommandOrigin {
+            protocol: command.reply.way,
+            user_name: command.sender.name().filter(|_| is_proven).map(Into::into),
+            client_identifier: shortened(&command.reply.client, NAME_BYTES_MAX).into(),
+            setpoint: setpoint.into(),
+        };
+        let fault = if reason.is_some() { WriteFault::Command } else { WriteFault::Unavailable };
+        self.context.denials.note_refused_command(fault, reason, origin);
     }
 
     /// What a command would send, without asking the device.

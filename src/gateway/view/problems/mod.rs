@@ -111,8 +111,7 @@ impl View<'_> {
         // Missing rights are one cause of a stall, and their problem says more.
         let is_readable = |stall: &&Problem| unreadable.iter().all(|queue| queue.name != stall.about);
         problems.extend(insight.health.stalls.problems().filter(is_readable).cloned());
-        let is_meant_to_be_full =
-            |queue: &QueueStatus| insight.losses.tolerates_minor() && keeps_last_value(queue);
+        let is_meant_to_be_full = |queue: &QueueStatus| !insight.losses.is_strict && keeps_last_value(queue);
         let is_filling = |queue: &QueueStatus| {
             queue.messages > 0 && fill(queue) >= FILL_WARNING && !is_meant_to_be_full(queue)
         };

@@ -71,6 +71,12 @@ impl View<'_> {
                 .iter()
                 .map(|(kind, count)| ((*kind).to_owned(), *count))
                 .collect_tree(),
+            refused_writes: self
+                .insight
+                .refused_writes
+                .iter()
+                .map(|(fault, count)| (fault.name().to_owned(), *count))
+                .collect_tree(),
             sessions: documents::Sessions {
                 total: figures.broker.sessions,
                 connected: figures.broker.sessions_connected,
