@@ -161,7 +161,8 @@ def test_the_rights_of_an_uplink_are_no_problem_and_their_lack_is_told(gateway, 
     gateway.set("uplink.sender", url=f"amqp://{far.address('amqp')}")
     gateway.set("bridge.hub", url=f"mqtt://{far.address('mqtt')}", topics=["plant/+/set in 1"]).write()
 
-    advice = re.findall(r"add the lines `(user .*?)` and `(.*?)`", gateway.verb("check-config"))
+    printed = gateway.verb("check-config", status=78 if lacking else 0)
+    advice = re.findall(r"add the lines `(user .*?)` and `(.*?)`", printed)
     same([user for user, _ in advice], [f"user {name}" for name in lacking])
     with open("acl_file", "a") as file:
         file.writelines(f"{user}\n{line}\n" for user, line in advice)

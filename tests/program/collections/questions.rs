@@ -119,8 +119,8 @@ fn databases_and_policies_are_as_clients_expect_them() {
         result(&statement("GET", name, "SHOW RETENTION POLICIES").send(&daemon))["series"][0]["values"]
             .clone()
     };
-    assert_eq!(policy("Home Assistant"), json!([["autogen", "720h0m0s", "24h0m0s", 1, true]]));
-    assert_eq!(policy("küche"), json!([["autogen", "0s", "168h0m0s", 1, true]]));
+    assert_eq!(policy("Home Assistant"), json!([["venus_default", "720h0m0s", "24h0m0s", 1, true]]));
+    assert_eq!(policy("küche"), json!([["venus_default", "0s", "168h0m0s", 1, true]]));
 }
 
 /// Four entities of one measurement, of which two are beyond `series_max`, and a second measurement.
