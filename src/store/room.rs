@@ -1,6 +1,6 @@
 //! Who may take the disk's free space: the one decision for `backlog.redb` and `series.redb`.
 //!
-//! The stores measure and report, and the broker drops. docs/decisions/0117-room-on-the-disk.md gives the reasons.
+//! The stores measure and report, and the broker drops. docs/decisions/0119-room-on-the-disk.md gives the reasons.
 
 /// The headroom is the usable disk divided by this.
 const HEADROOM_SHARE: i128 = 4;
