@@ -80,6 +80,7 @@ impl<'s> Reader<'s> {
             pretty: true,
             now_ms: START + MINUTES * MINUTE,
             allowed: None,
+            policies: std::collections::BTreeMap::new(),
             zone: |name| zone::named(name).ok(),
         };
         let mut text = Vec::new();

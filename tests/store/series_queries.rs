@@ -306,6 +306,7 @@ fn select(source: &mut dyn Source, rest: &str) -> String {
         pretty: false,
         now_ms: NOW + 1000,
         allowed: None,
+        policies: std::collections::BTreeMap::new(),
         zone: |_| None,
     };
     let mut text = Vec::new();

@@ -75,6 +75,7 @@ impl<'s> Reader<'s> {
             pretty: true,
             now_ms: START + DAY / 2,
             allowed: None,
+            policies: BTreeMap::new(),
             zone: |_| None,
         };
         let mut text = Vec::new();
