@@ -18,6 +18,7 @@ mod series_catalogue_paths;
 mod series_copy;
 mod series_counters;
 mod series_damage;
+mod series_displacement;
 mod series_extra;
 mod series_kept;
 mod series_limits;

@@ -44,6 +44,16 @@ impl Losers {
     }
 }
 
+/// The cause under which a chunk beyond the assured age is removed. Readings that go within a day of their arrival, as
+/// those of an import, did not fit.
+fn cause_for_surplus(reached_ms: Option<i64>) -> impl Fn(Summary) -> Cause + Copy {
+    let new_from_ms = reached_ms.map_or(i64::MAX, |now_ms| now_ms.saturating_sub(DAY_MS));
+    move |summary| {
+        let arrival_ms = (summary.offsets.1 >> RANK_BITS).cast_signed();
+        if arrival_ms < new_from_ms { Cause::Age } else { Cause::AgeOnArrival }
+    }
+}
+
 impl<'s> Change<'s> {
     /// Removes chunks beyond their retention time, then old chunks while a collection or the file is too
     /// large.
@@ -128,12 +138,7 @@ impl<'s> Change<'s> {
                 Some((Reverse(self.extent(id).first), id, cutoffs.of(&series.collection)?))
             })
             .collect();
-        // Readings that go within a day of their arrival, as those of an import, did not fit.
-        let new_from_ms = self.reached_ms.map_or(i64::MAX, |now_ms| now_ms.saturating_sub(DAY_MS));
-        let cause = |summary: Summary| {
-            let arrival_ms = (summary.offsets.1 >> RANK_BITS).cast_signed();
-            if arrival_ms < new_from_ms { Cause::Age } else { Cause::AgeOnArrival }
-        };
+        let cause = cause_for_surplus(self.reached_ms);
         let mut freed_bytes = 0;
         while *left > 0 && freed_bytes < wanted_bytes {
             let Some((_, id, cutoff)) = oldest.pop() else { break };
@@ -148,6 +153,26 @@ impl<'s> Change<'s> {
             }
         }
         Ok(freed_bytes)
+    }
+
+    /// Removes a series that holds only surplus. False if it has more chunks than are `left` for this transaction.
+    pub fn remove_series(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        left: &mut usize,
+    ) -> Result<bool, StoreError> {
+        if *left == 0 {
+            return Ok(false);
+        }
+        self.pack(rows, id, &[])?;
+        while *left > 0 && self.extent(id).chunks > 0 {
+            // A cutoff would be noted as an expiry of the whole collection, whose other series keep older readings.
+            self.remove_first(rows, id, None, cause_for_surplus(self.reached_ms))?;
+            *left -= 1;
+        }
+        self.end_gaps_before(id, i64::MAX);
+        Ok(self.extent(id).chunks == 0)
     }
 
     fn keep_retention(

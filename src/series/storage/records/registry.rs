@@ -249,15 +249,27 @@ impl Registry {
         if let Some(id) = self.find(collection, Some(origin)) {
             return (id, false);
         }
-        let full = self.totals.get(collection).is_some_and(|totals| totals.series >= series_max)
-            || origin.is_long()
-            || self.origins_bytes + origin.bytes() > ORIGINS_BYTES_MAX;
+        let full = self.is_full(collection, series_max) || !self.has_room_for_name(origin);
         if full && let Some(id) = self.find(collection, None) {
             return (id, false);
         }
         let id = SeriesId(self.next);
         self.add(id, collection.into(), (!full).then(|| origin.clone()));
         (id, true)
+    }
+
+    pub fn is_full(&self, collection: &str, series_max: u32) -> bool {
+        self.own_series(collection) >= series_max
+    }
+
+    /// The number of a collection's series, without the shared one.
+    pub fn own_series(&self, collection: &str) -> u32 {
+        let own = |totals: &Totals| totals.series.saturating_sub(totals.shared.is_some().into());
+        self.totals.get(collection).map_or(0, own)
+    }
+
+    pub fn has_room_for_name(&self, origin: &Origin) -> bool {
+        !origin.is_long() && self.origins_bytes + origin.bytes() <= ORIGINS_BYTES_MAX
     }
 
     /// The collection's shared series if that is older than the series `id`. It may then hold readings of the

@@ -8,6 +8,7 @@
 mod ceiling;
 pub mod copy;
 pub(crate) mod damage;
+mod displacement;
 pub(crate) mod dropped;
 mod estimates;
 pub(crate) mod intake;
@@ -54,6 +55,7 @@ use crate::storage::records::registry::{Extent, Registry, Series, SeriesId, acce
 use crate::storage::records::retention::{Removal, RetentionClock};
 use crate::storage::records::tail::{Pending, Tail};
 use crate::storage::store::copy::Copying;
+use crate::storage::store::displacement::Displacement;
 use crate::storage::store::intake::freshness::Fronts;
 use crate::storage::store::intake::repeats::Repeats;
 use crate::storage::store::intake::revisions::TakenOver;
@@ -128,6 +130,8 @@ pub struct SeriesStore {
     counters: SeriesCounters,
     /// By collection, readings that came since the start and went to its shared series.
     shared: BTreeMap<Box<str>, u64>,
+    /// By collection, once it has been at its limit of series.
+    displacements: BTreeMap<Box<str>, Displacement>,
     damage: Vec<String>,
     /// Warnings for the operator that are not reported yet.
     warnings: Vec<String>,
@@ -208,6 +212,7 @@ impl SeriesStore {
             disk_counters: Arc::new(Counters::default()),
             counters: SeriesCounters::default(),
             shared: BTreeMap::new(),
+            displacements: BTreeMap::new(),
             damage: Vec::new(),
             warnings: Vec::new(),
             copying: None,
@@ -261,6 +266,11 @@ impl SeriesStore {
         let now_ms = self.advance_retention(flush.now_ms);
         let now_ms = now_ms.filter(|now_ms| self.retention.is_due(*now_ms, self.registry.len()));
         let flush = Flush { now_ms, ..flush };
+        // This comes first, so that no power cut leaves the new series beside those that have yielded.
+        if self.remove_displaced().is_err() {
+            // The claims stay for the next flush.
+            self.reopen()?;
+        }
         let repairs = self.integrity.repairs;
         let chunk_bytes_before = room::chunk_bytes(self);
         self.lift_hold_if_disk_has_room();

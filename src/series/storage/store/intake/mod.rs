@@ -188,7 +188,11 @@ impl SeriesStore {
 
     /// The reading's series and, if that is the shared one, its identity there.
     fn series_of(&mut self, reading: &Reading, series_max: u32) -> (SeriesId, Option<Bytes>) {
-        let (id, new) = self.registry.of(&reading.collection, &reading.origin, series_max);
+        let Reading { collection, origin, .. } = reading;
+        let has_claimed = self.registry.is_full(collection, series_max)
+            && self.registry.has_room_for_name(origin)
+            && self.claim_place(collection, series_max);
+        let (id, new) = self.registry.of(collection, origin, if has_claimed { u32::MAX } else { series_max });
         if new {
             self.unwritten.insert(id);
         }
