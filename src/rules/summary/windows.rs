@@ -70,7 +70,8 @@ impl Windows {
 
     /// Calls `each` with the starts of the windows of `query` from which a late reading may have taken a counter's step,
     /// as long as it returns true. The late reading shortens the step, which then counts later. A window that is longer
-    /// than the lead keeps a step or gets that reading, but a shorter one may be left with nothing.
+    /// than the lead keeps a step or gets that reading, but a shorter one may be left with nothing. No step has ever
+    /// counted before the middle between the series' first reading and its own.
     pub(super) fn each_before_short_step(
         &self,
         scan: &mut Scan<'_>,
@@ -82,13 +83,26 @@ impl Windows {
         let span = query.since.zip(query.until).filter(|_| self.every_ms <= lead_ms);
         let Some((mut next_ms, end_ms)) = span else { return Ok(()) };
         let (since, until) = (next_ms.saturating_sub(2 * lead_ms), end_ms.saturating_add(lead_ms));
-        let mut last_ms = i64::MIN;
+        let mut first_ms = None;
+        let earlier = Query { until: Some(since), newest_first: true, ..Query::default() };
+        scan.fields(&[member], &earlier, &[], &mut |item, _| {
+            first_ms = Some(item.time);
+            false
+        })?;
+        let mut last_ms = None;
         scan.readings(
             &[member],
             &Query { since: Some(since), until: Some(until), ..query.clone() },
             &mut |_, item| {
-                if item.time.saturating_sub(std::mem::replace(&mut last_ms, item.time)) < 2 * lead_ms {
-                    next_ms = next_ms.max(self.containing(item.time.saturating_sub(lead_ms)).start);
+                // A step was shortened only if a reading lies between its two ends.
+                let longest_ms = first_ms.map(|first_ms| item.time.saturating_sub(first_ms));
+                let step_ms = last_ms.replace(item.time).map(|last_ms| item.time.saturating_sub(last_ms));
+                first_ms.get_or_insert(item.time);
+                if let Some((step_ms, longest_ms)) = step_ms.zip(longest_ms)
+                    && step_ms < longest_ms.min(2 * lead_ms)
+                {
+                    let earliest_ms = item.time.saturating_sub(lead_ms.min(longest_ms - longest_ms / 2));
+                    next_ms = next_ms.max(self.containing(earliest_ms).start);
                     while next_ms < self.containing(item.time).start.min(end_ms) {
                         if !each(next_ms) {
                             return false;
