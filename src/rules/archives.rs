@@ -50,16 +50,13 @@ impl ArchiveRule {
     /// The series that holds the summaries of `source`.
     #[must_use]
     pub fn summaries_of(&self, source: &Origin) -> Option<Origin> {
-        let topic = self.0.topic_for(source).ok().filter(|_| self.0.takes_series(source))?;
-        Some(Origin { topic, tags: source.tags.clone() })
+        self.0.summaries_of(source)
     }
 
     /// The reverse, for a rule that publishes on the default topic.
     #[must_use]
     pub fn source_of(&self, summaries: &Origin) -> Option<Origin> {
-        let topic = summaries.topic.strip_prefix(self.collection())?.strip_prefix('/')?;
-        let source = Origin { topic: topic.into(), tags: summaries.tags.clone() };
-        (self.summaries_of(&source)? == *summaries).then_some(source)
+        self.0.source_of(summaries)
     }
 
     /// The key of the readings' field whose mean a field of the summaries is. `None` for all that the rule adds, such as
@@ -98,7 +95,8 @@ impl ArchiveRule {
     }
 
     /// The window that holds a time.
-    pub(crate) fn window(&self, time_ms: i64) -> Range<i64> {
+    #[must_use]
+    pub fn window(&self, time_ms: i64) -> Range<i64> {
         Windows::of(&self.0).containing(time_ms)
     }
 

@@ -170,6 +170,19 @@ impl Plan {
             && condition.is_none_or(|condition| condition.value.decide(origin) != Some(false))
     }
 
+    /// The series in which a summary rule keeps the summaries of `source`.
+    pub fn summaries_of(&self, source: &Origin) -> Option<Origin> {
+        let topic = self.topic_for(source).ok().filter(|_| self.takes_series(source))?;
+        Some(Origin { topic, tags: source.tags.clone() })
+    }
+
+    /// The reverse, for a rule that publishes on the default topic.
+    pub fn source_of(&self, summaries: &Origin) -> Option<Origin> {
+        let topic = summaries.topic.strip_prefix(self.name.as_str())?.strip_prefix('/')?;
+        let source = Origin { topic: topic.into(), tags: summaries.tags.clone() };
+        (self.summaries_of(&source)? == *summaries).then_some(source)
+    }
+
     /// A query that has only the rule's `where`, so that rules and queries agree on every reading.
     pub fn selection(&self) -> Option<Query> {
         let condition = self.settings.condition.as_ref()?;

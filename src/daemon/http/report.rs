@@ -20,7 +20,7 @@ use crate::stores::errors::PieceError;
 use crate::stores::series_thread::{PIECES_MAX, Piece};
 use gatewayd_http::record::parse_request;
 use gatewayd_http::routes::Call;
-use gatewayd_points::report::{self, ReportWriter, Row};
+use gatewayd_points::report::{self, Copies, ReportWriter, Row};
 use gatewayd_points::{Catalog, Subject};
 use gatewayd_series::{Format, QueryError};
 
@@ -41,9 +41,16 @@ pub(super) async fn answer(state: &HttpState, call: &Call, caller: Caller) -> Re
     let index = state.tiles.index(core).await?;
     let group = call.parameter("group").map(str::to_owned);
     let (catalog, now) = (Catalog::new(&core.gateway(), index, caller.allowed.as_ref()), core.now().wall);
-    let select = spawn_blocking(move || (report::begin(&catalog, group, &request, now), catalog, request));
+    let (_, config) = state.reloader()?.loaded();
+    let select = spawn_blocking(move || {
+        let begun = report::begin(&catalog, group, &request, now).map(|(report, subjects)| {
+            let copies = Copies::new(&catalog, &config, &subjects, &request.span);
+            (report, subjects, copies)
+        });
+        (begun, catalog, request)
+    });
     let (begun, catalog, request) = select.await.map_err(ApiError::unavailable)?;
-    let (report, subjects) = begun?;
+    let (report, subjects, copies) = begun?;
 
     let writer = ReportWriter::new(report, &request, with_days);
     let media_type = request.format.media_type();
@@ -55,7 +62,7 @@ pub(super) async fn answer(state: &HttpState, call: &Call, caller: Caller) -> Re
         let client = Client { pieces, hang_up: caller.hang_up };
         // The permit ends with the connection, so the work must too.
         tokio::select! {
-            last = write(&reader, subjects, writer, &client) => {
+            last = write(&reader, subjects, copies, writer, &client) => {
                 client.send(last).await;
             }
             () = client.pieces.closed() => {}
@@ -68,12 +75,22 @@ pub(super) async fn answer(state: &HttpState, call: &Call, caller: Caller) -> Re
 async fn write(
     reader: &RecordReader<'_>,
     subjects: Vec<Subject>,
+    mut copies: Copies,
     mut writer: ReportWriter,
     client: &Client,
 ) -> Piece {
+    for subject in &subjects {
+        if copies.is_preferred(subject) {
+            copies.add_fields(&reader.point(subject.clone()).await.map_err(broken_off)?);
+        }
+    }
+
     for subject in subjects {
         let point = reader.point(subject).await.map_err(broken_off)?;
         for field in report::fields_of(&point) {
+            if copies.is_counted_elsewhere(&point, &field) {
+                continue;
+            }
             let record = reader.read(&point, &field).await.map_err(broken_off)?;
             let Some(row) = Row::of(&point, record) else { continue };
 

@@ -1,5 +1,6 @@
 //! The monthly report of a group or a site: which points and fields it has. Their records are read one at a time.
 
+mod copies;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ use gatewayd_series::sparkplug;
 use crate::record::RecordRequest;
 use crate::tiles::{Entry, distinct_fields};
 use crate::{Catalog, Point, Refused, Subject};
+pub use copies::Copies;
 pub use writer::ReportWriter;
 
 /// A report without rows, and the points that it is to have. The time that this takes grows with the site.
