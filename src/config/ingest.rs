@@ -10,7 +10,7 @@ use gatewayd_base::units::{DAY, HOUR, KIB, MIB, MINUTE, TIB, parse_duration, sho
 use gatewayd_ingest::binary::{Encoding, Fields, Parsed, Position, Prefix};
 use gatewayd_ingest::route::{
     Decimal, Durability, Filter, GATEWAY_NAME, Path, Pattern, PayloadFormat, Route, TimeFormat, TimePattern,
-    Zone, parse_pattern, references, tag_name,
+    Zone, gateway_tags, parse_pattern, references, tag_name,
 };
 use gatewayd_series::{Condition, EXTRA_RETENTION_MS, OldTimestamps, Rules};
 
@@ -117,6 +117,9 @@ keys! {
         /// Regular expression whose groups `(?P<name>...)` become tags.
         topic_regex: Option<Pattern>,
             OrEmpty(Text("a regular expression", parse_pattern, |pattern| pattern.as_str().to_owned()), "none");
+        /// Each topic is one sensor that moves between sites, such as a vehicle. Its readings stay in one series,
+        /// whichever gateway forwards them.
+        roaming: bool, Flag;
         /// With `"ack"`, data is on flash before it is acknowledged. With an interval, it is synced that often, and
         /// a power cut may lose the last interval.
         durability: Durability, DURABILITY;
@@ -314,6 +317,7 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
             findings.refuse(&key("replace"), "readings replace each other by their time, so set `time` too");
         }
         check_old_timestamps(route, has_own_times, findings);
+        check_roaming(route, &config.routes, findings);
         if !matches!(route.format, PayloadFormat::Json | PayloadFormat::Cbor) && route.each.is_some() {
             findings.refuse(&key("each"), "only JSON and CBOR have arrays");
         }
@@ -371,6 +375,36 @@ fn check_old_timestamps(route: &Route, has_own_times: bool, findings: &mut Findi
         findings.refuse(
             &key("old_timestamps"),
             "with `replace` the timestamp identifies a reading, so it is always kept",
+        );
+    }
+}
+
+/// Refuses `roaming` where a tag of the first gateway would give each site its own series all the same.
+fn check_roaming(route: &Route, routes: &[Route], findings: &mut Findings) {
+    if !route.roaming {
+        return;
+    }
+    // The first route of a collection that takes a topic gives it its tags.
+    let up_to_own = routes.iter().take_while(|other| other.name != route.name).chain([route]);
+    let overlaps = |other: &&Route| {
+        let mut pairs = other.filters.iter().flat_map(|one| route.filters.iter().map(move |own| (one, own)));
+        other.collection == route.collection
+            && pairs.any(|(one, own)| is_related(filters_overlap, &one.plain, &own.plain))
+    };
+    if let Some((other, tag)) =
+        up_to_own.filter(overlaps).find_map(|other| Some((other, gateway_tags(other).next()?)))
+    {
+        let remedy = if other.name == route.name {
+            "remove that tag".to_owned()
+        } else {
+            format!(
+                "give this route a name that sorts before {}, so that it takes its topics first",
+                other.name
+            )
+        };
+        findings.refuse(
+            &join(&join("ingest", &route.name), "roaming"),
+            format!("the tag {tag} of the route {} gives each site its own series: {remedy}", other.name),
         );
     }
 }

@@ -13,7 +13,7 @@ documents! {
 
     /// A time span in which old readings were removed, or in which a counter was irregular or jumped.
     pub struct ReadingsNotice {
-        /// One of `retention`, `bytes_max`, `archive`, `approximate`, `not_archived`, `hidden`, `invalid`, `alarm_history`, `site_alarms`, `no_value`, `other_type`, `omitted_fields`, `irregular_counter` and `counter_jump`. Later versions may add others.
+        /// One of `retention`, `bytes_max`, `archive`, `approximate`, `not_archived`, `hidden`, `invalid`, `alarm_history`, `site_alarms`, `no_value`, `other_type`, `omitted_fields`, `several_sites`, `summaries`, `irregular_counter` and `counter_jump`. Later versions may add others.
         pub kind: String,
         /// The topic of the series; null if it may be any series of the answer.
         pub topic: Option<String>,
@@ -26,7 +26,7 @@ documents! {
         /// For `counter_jump`, the largest jump of the span. Left out if the notice names no series.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub jump: Option<CounterJump>,
-        /// For `no_value`, why results are null, for `other_type`, which types differ, for `not_archived`, why a condition has no answer, for `bytes_max`, the limit unless it is the collection's own, and for `omitted_fields`, a field that is left out, as part of a sentence.
+        /// For `no_value`, why results are null, for `other_type`, which types differ, for `not_archived`, why a condition has no answer, for `bytes_max`, the limit unless it is the collection's own, for `summaries`, what a deletion has done to them, and for `omitted_fields`, a field that is left out, as part of a sentence.
         /// Left out if the notice is of another kind.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub reason: Option<String>,
@@ -64,6 +64,8 @@ impl ReadingsNotice {
     pub const NO_VALUE: &str = "no_value";
     pub const OTHER_TYPE: &str = "other_type";
     pub const OMITTED_FIELDS: &str = "omitted_fields";
+    pub const SEVERAL_SITES: &str = "several_sites";
+    pub const SUMMARIES: &str = "summaries";
     pub const HIDDEN: &str = "hidden";
     pub const BYTES_MAX: &str = "bytes_max";
     pub const IRREGULAR_COUNTER: &str = "irregular_counter";
@@ -137,7 +139,12 @@ impl ReadingsNotice {
                     self.reason.as_deref().unwrap_or("its value has another type")
                 )
             }
-            Self::OMITTED_FIELDS => self.reason.clone().unwrap_or_default(),
+            Self::OMITTED_FIELDS | Self::SUMMARIES => self.reason.clone().unwrap_or_default(),
+            Self::SEVERAL_SITES => format!(
+                "several sites have forwarded {series} {when}, and the result adds up a counter for each (tag from_site). \
+                 If that is one sensor that moves between them, the result is too high: set roaming = true in an \
+                 [ingest.NAME] of that topic, which applies to new readings"
+            ),
             Self::HIDDEN => format!("the access rules hide readings {when}"),
             other => format!("{other}: {series} {when}"),
         }

@@ -159,7 +159,7 @@ impl Collector {
             return;
         }
 
-        self.sites.prepare(&taken, outlet.store);
+        self.sites.prepare(&taken, &self.routes, outlet.store);
         let (origin, mut route) = self.origin_of_message(&taken);
         let own_route = route.map(|at| &self.routes[at]);
         let twins = twins(&taken, own_route);

@@ -124,6 +124,8 @@ pub struct Route {
     /// The member of a reading that holds further tags.
     pub tags_from: Option<Path>,
     pub topic_regex: Option<Pattern>,
+    /// Each of its topics is one sensor, whichever site forwards it.
+    pub roaming: bool,
     pub durability: Durability,
     pub format: PayloadFormat,
     /// Names of the columns of CSV.
@@ -158,6 +160,7 @@ impl Default for Route {
             tag_fields: Vec::new(),
             tags_from: None,
             topic_regex: None,
+            roaming: false,
             durability: Durability::Ack,
             format: PayloadFormat::Json,
             columns: Vec::new(),

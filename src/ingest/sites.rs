@@ -1,5 +1,6 @@
 //! Parts the readings of gateways that take turns in one series. The earliest of them keeps the series, and each later
-//! one gets its own, with [`SITE_TAG`]. A gateway that only follows another is the same site under a new ID.
+//! one gets its own, with [`SITE_TAG`]. A gateway that only follows another is the same site under a new ID. A route
+//! with `roaming` declares that its topics are never parted.
 //!
 //! The tagged series are the record of that decision, so it lasts as long as they do. Who writes to an untagged series
 //! is in a note of the store, so that a restart gives the series to nobody else.
@@ -12,12 +13,12 @@ use std::sync::Arc;
 
 use gatewayd_base::freshness::Freshness;
 use gatewayd_base::hash_map::Map;
+pub use gatewayd_series::SITE_TAG;
 use gatewayd_series::{FlushTo, Note, NoteChange, Origin, Reading, SeriesStore, has_reading};
 
 use super::collector::{Collector, Taken};
+use super::route::Route;
 
-/// The tag of a series that was parted from another. Its value is the ID of the first gateway of its readings.
-pub const SITE_TAG: &str = "from_site";
 /// The most forwarded series that are watched, and the most gateways that are remembered for each.
 const WATCHED_MAX: usize = 1 << 16;
 const GATEWAYS_MAX: usize = 256;
@@ -68,6 +69,14 @@ pub fn take_parted(collector: &mut Collector) -> Option<Parted> {
     (!unreported.0.is_empty()).then(|| std::mem::take(unreported))
 }
 
+/// Whether a route declares that a message is of one sensor at any site. That need not be the route that decodes it.
+#[must_use]
+pub fn is_roaming(routes: &[Route], message: &Taken) -> bool {
+    routes
+        .iter()
+        .any(|route| route.roaming && *route.collection == *message.collection && route.takes(&message.topic))
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Sites {
     /// By [`series_key`].
@@ -79,6 +88,8 @@ pub(super) struct Sites {
     /// The series whose notes are outdated, each with the collection and the sequence of a message that has changed it.
     unsaved: BTreeMap<u64, Option<(Arc<str>, u64)>>,
     has_read_store: bool,
+    /// [`is_roaming`] of the message that was last prepared.
+    is_roaming: bool,
 }
 
 impl Sites {
@@ -125,7 +136,9 @@ impl Sites {
 
     /// Is called before each message.
     #[inline]
-    pub fn prepare(&mut self, message: &Taken, store: &SeriesStore) {
+    pub fn prepare(&mut self, message: &Taken, routes: &[Route], store: &SeriesStore) {
+        self.is_roaming =
+            (message.gateway.is_some() || !self.watched.is_empty()) && is_roaming(routes, message);
         if message.gateway.is_some() && !self.has_read_store {
             self.read_store(store);
         }
@@ -164,6 +177,9 @@ impl Sites {
     /// Gives a reading the tag of its site if it needs one. A gateway to which nothing is forwarded has nothing to do.
     #[inline]
     pub fn part(&mut self, reading: &mut Reading, message: &Taken, store: Option<&mut SeriesStore>) {
+        if self.is_roaming {
+            return;
+        }
         // A gateway may replay what it has got from others, which says nothing about where the sensor is.
         let is_evidence = message.freshness != Freshness::History;
         let Some(site) = message.gateway.as_deref() else {

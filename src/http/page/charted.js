@@ -48,6 +48,7 @@ function noticeText({ kind, last_at_ms: last, jump }, label) {
     ["approximate", `Some figures of ${label} are approximate: its summaries are older than its settings, or its sensor was replaced.`],
     ["not_archived", `The archive lacks the states of ${label} before ${until}. A state is archived once it has state words.`],
     ["invalid", `Invalid values of ${label} are left out.`],
+    ["several_sites", `Several sites have forwarded ${label}, and their counters are added up. If it is one sensor that moves between them, set roaming = true in its route.`],
     ["irregular_counter", `The counter of ${label} was irregular; only its plausible steps are counted.`],
     ["counter_jump", `The counter of ${label} ${jumped}, which counts as consumption. To exclude it, record a new meter with Replace sensor, or declare a largest rate with gatewayd point set --rate-max.`],
   ]).get(kind);

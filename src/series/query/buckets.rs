@@ -18,7 +18,7 @@ use crate::query::condition::FieldRef;
 use crate::query::grid::Grid;
 use crate::query::held::{HeldField, HeldValues, Portion};
 use crate::query::merge::{Flow, Merge, Run};
-use crate::query::notices::Notice;
+use crate::query::notices::{Notice, report_parted_counters};
 use crate::query::open_windows::OpenWindows;
 use crate::query::order::{END, Order};
 use crate::query::pending_notices::PendingNotices;
@@ -89,6 +89,8 @@ pub(crate) fn run(
             each(&Bucket { values: &asked.values(bucket.values, &mut |_, _| {}), ..*bucket }, details)
         });
     }
+
+    report_parted_counters(members, query, &context.file.watchers);
 
     // Aggregates of one field share a cell, unless they see other values, or those hold for different times.
     let mut columns = Vec::new();

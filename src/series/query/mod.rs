@@ -29,7 +29,7 @@ pub(crate) mod memory;
 pub(crate) mod merge;
 pub(crate) mod meters;
 pub(crate) mod misreadings;
-mod notices;
+pub(crate) mod notices;
 pub(crate) mod omissions;
 mod open_windows;
 pub(crate) mod order;

@@ -2,6 +2,7 @@
 //!
 //! Unlike a gap, none is a fault of the gateway. So a notice changes no body and no exit status.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use gatewayd_base::sort::{CollectTree, CompactSort};
@@ -9,11 +10,12 @@ use gatewayd_documents::{CounterJump, ReadingsNotice, ReadingsNotices};
 
 use crate::query::Query;
 use crate::query::aggregate::Function;
+use crate::query::condition::FieldRef;
 use crate::query::gaps::Gaps;
-use crate::query::snapshot::Snapshot;
+use crate::query::snapshot::{Member, Snapshot};
 use crate::storage::records::retention::Expiry;
 use crate::storage::store::outlook::Limit;
-use crate::terms::origin::Origin;
+use crate::terms::origin::{Origin, SITE_TAG};
 
 /// The notices that name their series, and their bytes in a header, which they share with the gaps.
 const NAMED_MAX: usize = 8;
@@ -160,6 +162,54 @@ pub(super) fn document(notices: &[Notice]) -> Option<ReadingsNotices> {
         notice.merge_into(&mut shown);
     }
     (!shown.is_empty()).then(|| ReadingsNotices { notices: shown.iter().map(Notice::document).collect() })
+}
+
+/// Tells what a deletion has done to the summaries of a snapshot's readings.
+pub fn report_summaries(snapshot: &Snapshot, what: String) {
+    let notice = Notice::of_span(ReadingsNotice::SUMMARIES, &(i64::MIN..i64::MAX));
+    Notice { reason: Some(what), ..notice }.tell(&snapshot.file.watchers);
+}
+
+/// Tells of the counters that a query adds up although only the forwarding site sets their series apart. If they are one
+/// sensor that moves between the sites, each series has a part of the same rise.
+pub(super) fn report_parted_counters(members: &[&Member], query: &Query, watchers: &[Gaps]) {
+    let is_site = |by: &FieldRef| {
+        *by == FieldRef::Tag(SITE_TAG.into()) || FieldRef::parse(SITE_TAG).as_ref() == Some(by)
+    };
+    if members.len() < 2 || !query.has_counters() || query.by.iter().any(is_site) {
+        return;
+    }
+    let span = query.span().start.ms..query.span().end.ms;
+    let times_of = |member: &Member| {
+        let extent = member.series.stored_extent();
+        let stored = (extent.readings > 0).then_some([extent.first, extent.last]).into_iter().flatten();
+        let times = stored.chain(member.tail().iter().map(|pending| pending.row.time));
+        let times = times.clone().min()?.max(span.start)..times.max()?.saturating_add(1).min(span.end);
+        Some(times).filter(|times| !times.is_empty())
+    };
+    let shared = |origin: &Origin| {
+        let mut shared = origin.clone();
+        shared.tags.retain(|(name, _)| **name != *SITE_TAG);
+        shared
+    };
+
+    let series = || members.iter().filter_map(|member| Some((member.origin()?, *member)));
+    let mut parted = BTreeMap::new();
+    for (origin, member) in series().filter(|(origin, _)| origin.tag(SITE_TAG).is_some()) {
+        if let Some(times) = times_of(member) {
+            parted.entry(shared(origin)).or_insert_with(|| (times, 0)).1 += 1;
+        }
+    }
+    if parted.is_empty() {
+        return;
+    }
+    for (origin, _) in series().filter(|(origin, _)| origin.tag(SITE_TAG).is_none()) {
+        parted.entry(shared(origin)).and_modify(|(_, count)| *count += 1);
+    }
+    for (origin, (times, _)) in parted.into_iter().filter(|(_, (_, count))| *count > 1) {
+        Notice { origin: Some(origin), ..Notice::of_span(ReadingsNotice::SEVERAL_SITES, &times) }
+            .tell(watchers);
+    }
 }
 
 /// Tells of the readings within a query's span that were removed for their age or for lack of room.

@@ -4,6 +4,8 @@ use gatewayd_base::message::record::{Reader, put_bytes};
 
 /// The tag that holds the measurement of a reading that came as line protocol.
 pub const MEASUREMENT_TAG: &str = "_measurement";
+/// The tag of a series that was parted from another. Its value is the ID of the first gateway of its readings.
+pub const SITE_TAG: &str = "from_site";
 
 /// A write to InfluxDB's HTTP API is a message on this topic and the name of its database.
 pub const DATABASE_TOPICS: &str = "influx/";

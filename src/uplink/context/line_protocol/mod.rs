@@ -20,7 +20,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, SpoolIndex};
 use gatewayd_config::uplink::{Body, Uplink};
 use gatewayd_config::{Config, FieldNames};
-use gatewayd_ingest::sites::Parted;
+use gatewayd_ingest::sites::{Parted, is_roaming};
 use gatewayd_ingest::{Collector, Points, Route, Taken, import};
 use gatewayd_series::{LinePoint, LineStyle, LineWriter, MEASUREMENT_TAG, Reading};
 
@@ -205,7 +205,7 @@ pub(crate) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
                     .iter_mut()
                     .for_each(|point| rename_claimed_measurement(&mut point.reading, routes));
             }
-            if let Some(site) = &taken.gateway {
+            if let Some(site) = taken.gateway.as_ref().filter(|_| !is_roaming(routes, taken)) {
                 points.points.iter_mut().for_each(|point| parted.tag(&mut point.reading, site));
             }
             all_points.push(points);
