@@ -12,7 +12,7 @@ use crate::local_time;
 use crate::printer::Layout::{self, Columns, Count, MoreOnTerminal, TextInZone};
 use crate::table::render_table;
 use crate::verb::{Given, Verb, ask, group, routed};
-use gatewayd_documents::{Alarm, Mute, RuleRun};
+use gatewayd_documents::{Alarm, Mute, RuleRun, SummaryChanges};
 use gatewayd_host::display::{about_bytes, printable};
 use gatewayd_http::routes::Operation::Rule;
 use gatewayd_http::rules::RuleOperation::{
@@ -222,6 +222,8 @@ pub(super) fn run_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Re
     });
     let saved = saved.unwrap_or_default();
     lines.push(format!("{} readings ({read}) made {} messages ({made}){saved}", run.readings, run.messages));
+    let without_readings = run.summaries.as_ref().filter(|summaries| summaries.kept + summaries.emptied > 0);
+    lines.extend(without_readings.map(SummaryChanges::describe));
     if let Some(since_ms) = run.unfinished_since_ms.filter(|_| run.readings == 0) {
         lines.push(format!(
             "! the window from {} has not ended, and no earlier one has readings: the rule summarises it when it ends, \

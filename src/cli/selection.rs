@@ -14,7 +14,7 @@ use gatewayd_base::text::excerpt;
 use gatewayd_base::time::moment::{self, Assumption, Moment};
 use gatewayd_base::time::{Wall, zone};
 use gatewayd_base::topic::doubt;
-use gatewayd_documents::Removals;
+use gatewayd_documents::{Deleted, Removals};
 use gatewayd_host::display::printable;
 use gatewayd_host::terminal::Io;
 use gatewayd_http::routes::{Call, Operation, Route};
@@ -26,7 +26,8 @@ const SAMPLED_READINGS: &str = "100";
 /// Gets a path of the gateway's API. Returns the body if the status is 200.
 pub type Get<'a> = dyn Fn(&str) -> Option<String> + 'a;
 
-/// Prints the notes on standard error, and asks before a deletion. Returns false when the user declines it.
+/// Prints the notes on standard error, and asks before a deletion. Returns false when the user declines it, or
+/// has to say what becomes of summaries.
 pub(crate) fn print_notes(
     request: &ApiRequest,
     now: Wall,
@@ -69,12 +70,16 @@ pub(crate) fn print_notes(
     }
     let count = count(&call, get);
     let what = describe(&call, &bounds, count, shown_zone);
-    let warnings = deletion_warnings(&call, get).unwrap_or_default();
+    let Removals { warnings, summaries, refusal } = removals(&call, get).unwrap_or_default();
+    if let Some(refusal) = refusal {
+        return writeln!(io.err, "{}", printable(&refusal)).map(|()| false);
+    }
+    let emptied = summaries.map_or(0, |summaries| summaries.emptied);
     for warning in &warnings {
         writeln!(io.err, "note: {}", printable(warning))?;
     }
 
-    let removes_nothing = count == Some(0) && warnings.is_empty();
+    let removes_nothing = count == Some(0) && warnings.is_empty() && emptied == 0;
     if request.is_confirmed || io.ask.is_none() || removes_nothing {
         // Without a count the gateway probably refuses the request, and says why.
         if count.is_some() {
@@ -83,7 +88,19 @@ pub(crate) fn print_notes(
         return Ok(true);
     }
     let kept = if warnings.is_empty() { "" } else { ", and these last values" };
-    confirm(&format!("{what}{kept}"), io)
+    let emptied = if emptied == 0 { String::new() } else { format!(", and empty {emptied} summaries") };
+    confirm(&format!("{what}{kept}{emptied}"), io)
+}
+
+/// Renders the answer to a deletion.
+pub(crate) fn deleted_text(answer: &[u8]) -> serde_json::Result<String> {
+    // A document takes a missing count for 0, which would pass for an answer.
+    if serde_json::from_slice::<Value>(answer)?.get("deleted").is_none() {
+        return Err(serde::de::Error::missing_field("deleted"));
+    }
+    let Deleted { deleted, summaries } = serde_json::from_slice(answer)?;
+    let summaries = summaries.map(|summaries| summaries.describe() + "\n").unwrap_or_default();
+    Ok(format!("deleted {deleted} readings\n{summaries}"))
 }
 
 /// Says so if a recent reading has a text or a boolean where an aggregate needs a number.
@@ -173,12 +190,12 @@ fn count(call: &Call, get: &Get<'_>) -> Option<u64> {
 }
 
 /// What a deletion removes beside readings. `None` if the gateway does not answer.
-fn deletion_warnings(call: &Call, get: &Get<'_>) -> Option<Vec<String>> {
-    let keys = ["since", "until", "topic", "tags"];
+fn removals(call: &Call, get: &Get<'_>) -> Option<Removals> {
+    let keys = ["since", "until", "topic", "tags", "summaries"];
     let parameters: Vec<_> =
         keys.iter().filter_map(|key| Some((*key, call.parameter(key)?.to_owned()))).collect();
     let body = get(&Route::of(Operation::PreviewDeletion).target(&[call.name()], &parameters))?;
-    Some(serde_json::from_str::<Removals>(&body).ok()?.warnings)
+    serde_json::from_str(&body).ok()
 }
 
 fn describe(call: &Call, bounds: &[(&str, Moment)], count: Option<u64>, zone: &TimeZone) -> String {

@@ -97,6 +97,12 @@ documents! {
     pub struct Removals {
         /// A sentence for each key that would remove stored readings.
         pub warnings: Vec<String>,
+        /// For a deletion, the summaries that would stay or be emptied; none counts as revised. Left out if there are none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub summaries: Option<SummaryChanges>,
+        /// Why the deletion would be refused. Left out if it would not.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub refusal: Option<String>,
     }
 
     /// The answer to a part of an import.
@@ -177,6 +183,19 @@ documents! {
     pub struct Deleted {
         /// Readings deleted.
         pub deleted: u64,
+        /// What has become of their summaries. Left out if the deletion has concerned none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub summaries: Option<SummaryChanges>,
+    }
+
+    /// What a deletion or a replay has done to summaries.
+    pub struct SummaryChanges {
+        /// Summaries that were made from the stored readings.
+        pub revised: u64,
+        /// Summaries that have lost their values, since their windows have no readings for the rule.
+        pub emptied: u64,
+        /// Summaries that stay, although their readings are gone.
+        pub kept: u64,
     }
 
     /// The newest reading of a topic.
@@ -193,6 +212,27 @@ documents! {
         pub first_at_ms: i64,
         /// Time of the topic's newest reading.
         pub last_at_ms: i64,
+    }
+}
+
+impl SummaryChanges {
+    pub const fn add(&mut self, other: &Self) {
+        self.revised += other.revised;
+        self.emptied += other.emptied;
+        self.kept += other.kept;
+    }
+
+    /// `None` if it counts nothing.
+    #[must_use]
+    pub fn if_any(self) -> Option<Self> {
+        (self != Self::default()).then_some(self)
+    }
+
+    /// The counts in words.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        let Self { revised, emptied, kept } = self;
+        format!("summaries: {revised} revised, {emptied} emptied, {kept} kept without their readings")
     }
 }
 

@@ -92,7 +92,7 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
                 query.time_limit = Some(units::parse_duration(&value).map_err(wrong)?.min(units::HOUR))
             }
             "zone" | "separator" | "decimal" | "bom" | "dates" | "tile" | "captions" | "rate_max"
-            | "means" => {}
+            | "means" | "summaries" => {}
             "step_over" => query.step_over = Some(value == "yes"),
             "all" => all = value == "true",
             _ => debug_assert!(false, "the route has a parameter {key} that is not read"),

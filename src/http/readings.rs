@@ -11,6 +11,9 @@ pub(super) const SINCE: Parameter =
 pub(super) const UNTIL: Parameter = text("until", "End time, exclusive");
 const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter such as sensors/+/temp");
 const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
+const SUMMARIES: Parameter =
+    text("summaries", "Keep or empty the archived summaries of windows that lose all their readings")
+        .of(Kind::OneOf(&["keep", "empty"]));
 const WHERE: Parameter = text(
     "where",
     "Condition such as \"value >= 25 and unit = 'C'\"; and, or, not, exists(field), contains, + - * /",
@@ -187,14 +190,15 @@ pub(super) static ROUTES: &[Route] = &[
             TOPIC,
             TAGS,
             text("all", "Delete all readings of the collection").of(Kind::Flag),
+            SUMMARIES,
         ],
         answer: Answer::Json(documents::Deleted::SHAPE),
-        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        errors: &[BAD_PARAMETER, NOT_FOUND, (409, "Summaries would lose all their readings; give summaries"), FLASH],
         ..PLAIN
     },
     Route {
         access: Access::Admin,
-        parameters: &[SINCE, UNTIL, TOPIC, TAGS],
+        parameters: &[SINCE, UNTIL, TOPIC, TAGS, SUMMARIES],
         errors: &[BAD_PARAMETER, NOT_FOUND],
         ..json::<documents::Removals>(
             Operation::PreviewDeletion,

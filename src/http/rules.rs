@@ -75,6 +75,11 @@ pub(super) static ROUTES: &[Route] = &[
         parameters: &[
             text("from", "Start time: 7d (ago), 2026-11-29T10:00:00Z, or Unix time").required(),
             text("to", "End time, exclusive [default: now]"),
+            text(
+                "summaries",
+                "Keep or empty the archived summaries of windows without readings [default: keep]",
+            )
+            .of(Kind::OneOf(&["keep", "empty"])),
         ],
         errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The rule is an alarm, or waits for the clock"), FLASH],
         ..control::<RuleRun>(

@@ -2,7 +2,10 @@
 //! and the caller carries that out.
 
 use gatewayd_base::sort::CollectTree;
-use gatewayd_series::{FieldRef, KeptValues, Member, Origin, Query, Scan, Source, check_collection_name};
+use gatewayd_documents::SummaryChanges;
+use gatewayd_series::{
+    FieldRef, KeptValues, Member, Origin, Query, Scan, Source, check_collection_name, report_summaries,
+};
 
 use super::catalogue;
 use super::filter::Filter;
@@ -24,11 +27,12 @@ pub trait Changes {
     /// The client may not, or there are too many.
     fn create(&mut self, collection: &str) -> Result<(), String>;
 
-    /// Deletes the readings of the query's origins within its exact span. The collection stays.
+    /// Deletes the readings of the query's origins within its exact span. The collection stays. Returns what has become
+    /// of their summaries.
     ///
     /// # Errors
     /// The flash fails.
-    fn delete(&mut self, query: Query) -> Result<(), String>;
+    fn delete(&mut self, query: Query) -> Result<Option<SummaryChanges>, String>;
 }
 
 /// Changes nothing. A database is left for its first write to create.
@@ -43,8 +47,8 @@ impl Changes for ReadOnly {
         Ok(())
     }
 
-    fn delete(&mut self, _: Query) -> Result<(), String> {
-        self.may_delete()
+    fn delete(&mut self, _: Query) -> Result<Option<SummaryChanges>, String> {
+        self.may_delete().map(|()| None)
     }
 }
 
@@ -97,5 +101,8 @@ pub(super) fn delete(
     }
     let meant = series.iter().filter(|series| query.takes_all_of(&series.origin));
     let origins = meant.map(|series| Origin::clone(&series.origin)).collect_tree();
-    changes.delete(Query { origins: Some(origins), ..span }).map_err(Error)
+    if let Some(summaries) = changes.delete(Query { origins: Some(origins), ..span }).map_err(Error)? {
+        report_summaries(&snapshot, summaries.describe());
+    }
+    Ok(())
 }

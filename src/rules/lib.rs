@@ -96,9 +96,9 @@ pub use status::{
     rule_inputs, rule_statuses, waits_for_flash,
 };
 pub use step::{Output, arrival_hash};
-pub use summary::{Overlapped, RevisionHold, SummaryProperties};
+pub use summary::{Coverage, OrphanPolicy, Overlapped, RevisionHold, SummaryProperties};
 pub use trial::{
-    ReplayRefused, Trial, joins_series, removed_until_ms, restrict_to_deleted, run_replay, run_trial,
+    ReplayRefused, SummaryRule, Trial, joins_series, removed_until_ms, run_replay, run_trial,
     take_revision_hold,
 };
 use turn::Turn;

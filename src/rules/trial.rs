@@ -12,7 +12,7 @@ use gatewayd_base::topic::matches_text;
 use gatewayd_broker::Broker;
 use gatewayd_config::Config;
 use gatewayd_config::rules::Input;
-use gatewayd_documents::RuleRun;
+use gatewayd_documents::{RuleRun, SummaryChanges};
 use gatewayd_series::{
     Allowed, Calendar, Charge, Member, Origin, Query, QueryError, Scan, Snapshot, Source,
     report_nameless_gaps, sparkplug,
@@ -20,7 +20,7 @@ use gatewayd_series::{
 
 mod revisions;
 
-pub use revisions::{removed_until_ms, restrict_to_deleted};
+pub use revisions::{SummaryRule, removed_until_ms};
 
 use crate::Rules;
 use crate::alarm::Timers;
@@ -29,7 +29,10 @@ use crate::meters::DeclaredMeters;
 use crate::plan::{Plan, millis};
 use crate::rule::{Machine, Rule, Surroundings};
 use crate::step::{Counters, Delivery, Moment, Output};
-use crate::summary::{Overlapped, Pass, RevisionHold, Scope, Seam, Summarised, SummaryJob, Windows};
+use crate::summary::{
+    Coverage, OrphanPolicy, Overlapped, Pass, RevisionHold, Scope, Seam, Summarised, SummaryJob, SummaryPage,
+    Survey, Windows,
+};
 use crate::turn::Turn;
 
 /// About so many stored outputs of each collection are in memory during a replay.
@@ -69,7 +72,9 @@ pub struct Trial {
     /// Where a replay of summaries was cut short, because the windows from there on have not ended.
     unfinished_since_ms: Option<i64>,
     /// After a deletion, the only series and times that a replay of summaries covers.
-    deleted: Option<Arc<BTreeMap<Origin, Range<i64>>>>,
+    deleted: Option<Arc<Coverage>>,
+    /// What any other replay does to the kept summaries whose readings are gone.
+    pub orphans: OrphanPolicy,
     seed: u64,
     meters: DeclaredMeters,
     /// The topics that the caller may read; `None`: all.
@@ -95,6 +100,7 @@ impl Rules {
             unfinished_since_ms: None,
             replaced: None,
             deleted: None,
+            orphans: OrphanPolicy::Keep,
             seed: self.seed,
             meters: DeclaredMeters::new(self),
             allowed: None,
@@ -155,6 +161,7 @@ impl Rules {
             unfinished_since_ms,
             replaced,
             deleted: None,
+            orphans: OrphanPolicy::Keep,
             seed,
             meters,
             allowed: None,
@@ -225,14 +232,16 @@ impl Trial {
         source: &mut dyn Source,
         each: &mut dyn FnMut(Output) -> bool,
     ) -> Result<(RuleRun, Overlapped), QueryError> {
-        let mut overlapped = Overlapped::default();
+        let (mut overlapped, mut summaries) = (Overlapped::default(), None);
         let source = &mut Restricted { source, allowed: &self.allowed };
         let mut rule = Rule::new(Arc::clone(&self.plan), Group::FIRST_SERIES, None, 0, self.seed);
         let mut span = self.span.clone();
         if matches!(rule.machine, Machine::Summaries(_)) && !span.is_empty() {
             let windows = Windows::of(&self.plan);
             span = windows.containing(span.start).start..windows.containing(span.end - 1).end;
-            overlapped = self.summarise(source, &mut rule, span.clone(), each)?;
+            let changes;
+            (overlapped, changes) = self.summarise(source, &mut rule, span.clone(), each)?;
+            summaries = self.is_replay.then_some(changes);
         }
         if self.plan.is_computed() {
             self.compute(source, &mut rule, each)?;
@@ -253,6 +262,7 @@ impl Trial {
             fault: counters.fault,
             first: Vec::new(),
             unfinished_since_ms: self.unfinished_since_ms,
+            summaries,
         };
         Ok((run, overlapped))
     }
@@ -393,9 +403,15 @@ impl Trial {
         rule: &mut Rule,
         span: Range<i64>,
         each: &mut dyn FnMut(Output) -> bool,
-    ) -> Result<Overlapped, QueryError> {
+    ) -> Result<(Overlapped, SummaryChanges), QueryError> {
+        let has_archive = self.is_replay && self.plan.settings.keep.is_some();
+        let coverage = match &self.deleted {
+            Some(coverage) => Arc::clone(coverage),
+            None if has_archive => Arc::new(self.survey(source, &span)?),
+            None => Arc::default(),
+        };
         let mut pass = Pass { span, after: None };
-        let mut summarised = Summarised::default();
+        let mut summarised = Summarised::new(&coverage);
         let mut emit = |rule: &mut Rule, output: Output| {
             rule.counters.count_message(&output);
             each(output)
@@ -407,30 +423,41 @@ impl Trial {
                 None => Scope::Pass(pass.clone()),
             };
             let meters = self.meters.clone();
-            let job =
-                SummaryJob { plan: Arc::clone(&self.plan), scope, revision, now_ms, meters, seam: self.seam };
-            let page = job.next_page(source)?;
+            let (plan, coverage) = (Arc::clone(&self.plan), Arc::clone(&coverage));
+            let job = SummaryJob { plan, scope, coverage, revision, now_ms, meters, seam: self.seam };
+            let page = match job.next_page(source) {
+                // A collection goes with its last reading.
+                Err(QueryError::NoCollection(_)) if self.deleted.is_some() => {
+                    SummaryPage { is_last: true, ..SummaryPage::default() }
+                }
+                page => page?,
+            };
             page.fault.into_iter().for_each(|fault| rule.counters.note_fault(fault));
             page.withheld.into_iter().for_each(|spans| summarised.withhold(spans));
             for summary in page.summaries {
-                summarised.add(&summary);
+                summarised.add(&job.coverage, &summary);
                 pass.after = Some((summary.origin, summary.end_ms));
                 if !emit(rule, summary.output) {
                     return Err(QueryError::Abandoned);
                 }
             }
-            if page.is_last && revision > 0 && self.plan.settings.keep.is_some() {
-                return summarised.empty_others(
-                    &job,
-                    source,
-                    self.replaced.as_ref(),
-                    pass.span.end,
-                    &mut |output| emit(rule, output),
-                );
+            if page.is_last && has_archive {
+                let (replaced, each) = (self.replaced.as_ref(), &mut |output| emit(rule, output));
+                let overlapped = summarised.empty_others(&job, source, replaced, pass.span.end, each)?;
+                return Ok((overlapped, summarised.changes));
             } else if page.is_last {
-                return Ok(Overlapped::default());
+                return Ok((Overlapped::default(), summarised.changes));
             }
         }
+    }
+
+    fn survey(&self, source: &mut dyn Source, span: &Range<i64>) -> Result<Coverage, QueryError> {
+        // To a caller who may not read a series, all its summaries would seem to lack readings.
+        let allowed = self.allowed.clone();
+        let selection =
+            &Query { since: Some(span.start), until: Some(span.end), allowed, ..Query::default() };
+        let replaced = self.replaced.as_ref();
+        Survey { plan: &self.plan, selection, is_deletion: false, policy: self.orphans, replaced }.run(source)
     }
 }
 

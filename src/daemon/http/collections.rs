@@ -8,17 +8,18 @@ use super::error::ApiError;
 use super::gaps::{with_gaps, with_query_gaps};
 use super::messages::read_body;
 use super::response::{HttpResponse, ok, stream, stream_after_first_piece, whole};
+use super::rules::{orphan_policy, revise_after_deletion};
 use super::state::HttpState;
 use crate::core::Core;
 use crate::stores::collections::flush_received;
 use crate::stores::query_thread::QueryGaps;
 use crate::stores::removals::ProposedLimits;
 use crate::stores::running_query::JobOwner;
-use gatewayd_documents::{Collection, Deleted, Removals};
+use gatewayd_documents::{Collection, Deleted, Removals, SummaryChanges};
 use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::{Response, collections, meanings};
 use gatewayd_ingest::last_values::Latest;
-use gatewayd_rules::DeclaredMeters;
+use gatewayd_rules::{Coverage, DeclaredMeters, OrphanPolicy, SummaryRule};
 use gatewayd_series::{Format, KeptValues, Query};
 
 const LATEST_ROWS_DEFAULT: usize = 100;
@@ -106,20 +107,29 @@ pub(super) async fn tail(state: &HttpState, call: &Call, caller: Caller) -> Resu
 pub(super) async fn delete(state: &HttpState, call: &Call) -> Result<Response, ApiError> {
     let may_list = true;
     let query = query_of_existing(state.core(), call, may_list).await?;
-    Ok(ok(&Deleted { deleted: delete_selected(state, query).await? }))
+    Ok(ok(&delete_selected(state, query, orphan_policy(call)).await?))
 }
 
-/// Warns of the kept values that a deletion would remove, which no count of readings includes.
+/// Warns of the kept values that a deletion would remove, which no count of readings includes, and counts the
+/// summaries that would lose all their readings.
 pub(super) async fn preview_deletion(core: &Core, call: &Call) -> Result<Response, ApiError> {
     let may_list = true;
     let query = Box::new(query_of_existing(core, call, may_list).await?);
+    let policy = orphan_policy(call);
+    let surveys = survey_summaries(core, rules_to_revise(core, &query, policy), &query, policy).await?;
+    let refusal = undecided_summaries(&surveys, policy);
+    let mut summaries = SummaryChanges::default();
+    for (_, coverage) in &surveys {
+        summaries.add(&SummaryChanges { revised: 0, emptied: coverage.to_empty, kept: coverage.kept });
+    }
+
     let warning = core
         .series()
         .compute(JobOwner::Client, move |source| {
             Ok(source.snapshot(&query)?.and_then(|snapshot| KeptValues::deletion_warning(&snapshot, &query)))
         })
         .await?;
-    Ok(ok(&Removals { warnings: warning.into_iter().collect() }))
+    Ok(ok(&Removals { warnings: warning.into_iter().collect(), summaries: summaries.if_any(), refusal }))
 }
 
 /// Counts the readings and messages that the limits in the body would remove.
@@ -137,24 +147,89 @@ pub(super) async fn removals(
     if let Some(tables) = queues {
         warnings.extend(core.gateway().view().overdue_warnings_under(core.now(), tables));
     }
-    Ok(ok(&Removals { warnings }))
+    Ok(ok(&Removals { warnings, ..Removals::default() }))
 }
 
-/// Deletes the readings of the series that a query selects, within its span, and revises their summaries. Returns how many.
-pub(super) async fn delete_selected(state: &HttpState, query: Query) -> Result<u64, ApiError> {
-    let deleted = delete_stored(state, query.clone()).await?;
+/// Deletes the readings of the series that a query selects, within its span, and revises their summaries. Without a
+/// policy it refuses if a kept summary would lose all its readings.
+pub(super) async fn delete_selected(
+    state: &HttpState,
+    query: Query,
+    policy: Option<OrphanPolicy>,
+) -> Result<Deleted, ApiError> {
+    let rules = rules_to_revise(state.core(), &query, policy);
+    if !rules.is_empty() {
+        // The survey must see all readings and summaries that have been acknowledged.
+        let archives = rules.iter().filter(|rule| rule.has_archive()).map(SummaryRule::name);
+        for collection in archives.chain([&*query.collection]) {
+            store_received(state, collection).await?;
+        }
+    }
+    let surveys = survey_summaries(state.core(), rules, &query, policy).await?;
+    if let Some(refusal) = undecided_summaries(&surveys, policy) {
+        return Err(ApiError::Conflict(refusal));
+    }
+
+    let deleted = delete_stored(state, query).await?;
     // Also if none was deleted, because a power cut may have interrupted an earlier request.
-    super::rules::revise_after(state, &query).await?;
+    let mut summaries = SummaryChanges::default();
+    for (rule, coverage) in surveys {
+        summaries.add(&revise_after_deletion(state, rule.name(), coverage).await?);
+    }
     state.tiles.clear().await;
-    Ok(deleted)
+    Ok(Deleted { deleted, summaries: summaries.if_any() })
+}
+
+/// A deletion without a start makes room, and leaves all summaries alone unless it is told to empty them.
+fn rules_to_revise(core: &Core, deletion: &Query, policy: Option<OrphanPolicy>) -> Vec<SummaryRule> {
+    if deletion.since.is_none() && policy != Some(OrphanPolicy::Empty) {
+        return Vec::new();
+    }
+    core.with_services(|services, _| services.rules.rules.summarising(&deletion.collection))
+}
+
+async fn survey_summaries(
+    core: &Core,
+    rules: Vec<SummaryRule>,
+    deletion: &Query,
+    policy: Option<OrphanPolicy>,
+) -> Result<Vec<(SummaryRule, Coverage)>, ApiError> {
+    let mut surveys = Vec::new();
+    for rule in rules {
+        let (surveyed, deletion) = (rule.clone(), Box::new(deletion.clone()));
+        let survey = core.series().compute(JobOwner::Client, move |source| {
+            surveyed.survey(source, &deletion, policy.unwrap_or_default())
+        });
+        surveys.push((rule, survey.await?));
+    }
+    Ok(surveys)
+}
+
+/// The refusal of a deletion that takes all readings from kept summaries, and does not say what becomes of those.
+fn undecided_summaries(surveys: &[(SummaryRule, Coverage)], policy: Option<OrphanPolicy>) -> Option<String> {
+    let concerned = surveys.iter().filter(|(_, coverage)| policy.is_none() && coverage.kept > 0);
+    let counts: Vec<String> = concerned
+        .map(|(rule, coverage)| format!("{} summaries of the archive {}", coverage.kept, rule.name()))
+        .collect();
+    (!counts.is_empty()).then(|| {
+        format!(
+            "nothing was deleted: {} would have no readings left. To make room and keep them, add --summaries keep. \
+             If the readings were wrong, add --summaries empty. Over HTTP, add summaries=keep or summaries=empty",
+            counts.join(" and ")
+        )
+    })
+}
+
+async fn store_received(state: &HttpState, collection: &str) -> Result<(), ApiError> {
+    flush_received(&state.rounds, collection)
+        .await
+        .map_err(|why| ApiError::Unavailable(format!("nothing is deleted, readings are not stored: {why}")))
 }
 
 /// As [`delete_selected`], but no summary is revised.
 pub(super) async fn delete_stored(state: &HttpState, query: Query) -> Result<u64, ApiError> {
     // Readings that still wait in the row log would come back after a power cut, so they are stored first.
-    flush_received(&state.rounds, &query.collection).await.map_err(|why| {
-        ApiError::Unavailable(format!("nothing is deleted, readings are not stored: {why}"))
-    })?;
+    store_received(state, &query.collection).await?;
     let ticket = state
         .core()
         .with_gateway(|gateway, now| gatewayd_gateway::announce_deletion(gateway, now, &query.collection));

@@ -9,7 +9,9 @@ use super::error::ApiError;
 use super::state::HttpState;
 use crate::stores::running_query::Running;
 use gatewayd_auth::Role;
+use gatewayd_documents::SummaryChanges;
 use gatewayd_influx::Changes;
+use gatewayd_rules::OrphanPolicy;
 use gatewayd_series::Query;
 
 enum Change {
@@ -20,7 +22,7 @@ enum Change {
 /// A change that a statement waits for.
 pub(super) struct ChangeRequest {
     change: Change,
-    reply: oneshot::Sender<Result<(), String>>,
+    reply: oneshot::Sender<Result<Option<SummaryChanges>, String>>,
 }
 
 /// The statements' end of the channel to their handler.
@@ -46,7 +48,7 @@ impl ChangeSender {
         QueryChanges { sender: self, running }
     }
 
-    fn ask(&self, change: Change) -> Result<(), String> {
+    fn ask(&self, change: Change) -> Result<Option<SummaryChanges>, String> {
         let (reply, answer) = oneshot::channel();
         // If the handler is gone, so is `reply`.
         drop(self.requests.blocking_send(ChangeRequest { change, reply }));
@@ -71,10 +73,10 @@ impl Changes for QueryChanges<'_> {
     }
 
     fn create(&mut self, collection: &str) -> Result<(), String> {
-        self.sender.ask(Change::Create(collection.to_owned()))
+        self.sender.ask(Change::Create(collection.to_owned())).map(drop)
     }
 
-    fn delete(&mut self, query: Query) -> Result<(), String> {
+    fn delete(&mut self, query: Query) -> Result<Option<SummaryChanges>, String> {
         self.may_delete()?;
         self.sender.ask(Change::Delete(Box::new(query)))
     }
@@ -83,7 +85,7 @@ impl Changes for QueryChanges<'_> {
 impl ChangeRequest {
     pub async fn carry_out(self, state: &HttpState, caller: &Caller) {
         let done = match self.change {
-            Change::Create(name) => create(state, caller, &name).await,
+            Change::Create(name) => create(state, caller, &name).await.map(|()| None),
             Change::Delete(query) => delete(state, caller, *query).await,
         };
         drop(self.reply.send(done.map_err(ApiError::into_text)));
@@ -98,13 +100,18 @@ async fn create(state: &HttpState, caller: &Caller, name: &str) -> Result<(), Ap
     admit(state, name).await
 }
 
-async fn delete(state: &HttpState, caller: &Caller, query: Query) -> Result<(), ApiError> {
+async fn delete(
+    state: &HttpState,
+    caller: &Caller,
+    query: Query,
+) -> Result<Option<SummaryChanges>, ApiError> {
     let name = query.collection.clone();
     let series = query.origins.as_ref().map_or(0, |origins| origins.len());
     caller.audit_notes.borrow_mut().push(format!("deletes from {series} series of {name}"));
-    delete_selected(state, query).await?;
+    let deleted = delete_selected(state, query, Some(OrphanPolicy::EmptyAfterReading)).await?;
     // A collection goes with its last reading, but a database does not.
-    admit(state, &name).await
+    admit(state, &name).await?;
+    Ok(deleted.summaries)
 }
 
 async fn admit(state: &HttpState, name: &str) -> Result<(), ApiError> {

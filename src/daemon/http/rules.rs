@@ -22,7 +22,7 @@ use gatewayd_base::topic::TopicFilter;
 use gatewayd_broker::Broker;
 use gatewayd_documents::{
     Alarm, AlarmsAcknowledged, Document, Forgotten, Mute, Page, ReadingsNotice, ReadingsNotices, RuleMessage,
-    RuleRun, Selection, Unmuted,
+    RuleRun, Selection, SummaryChanges, Unmuted,
 };
 use gatewayd_http::Response;
 use gatewayd_http::collections::tag_pairs;
@@ -30,11 +30,11 @@ use gatewayd_http::routes::{Call, Operation};
 use gatewayd_http::rules::RuleOperation;
 use gatewayd_points::selection::{alarm_filters, muted_filters};
 use gatewayd_rules::{
-    ActionRefused, Actor, AlarmFilter, Output, ReplayRefused, RevisionHold, Rules, SeriesFilter, Trial,
-    history_complete_after_ms, removed_until_ms, restrict_to_deleted, run_replay, run_trial,
+    ActionRefused, Actor, AlarmFilter, Coverage, OrphanPolicy, Output, ReplayRefused, RevisionHold, Rules,
+    SeriesFilter, Trial, history_complete_after_ms, removed_until_ms, run_replay, run_trial,
     take_revision_hold,
 };
-use gatewayd_series::{Gaps, Query};
+use gatewayd_series::Gaps;
 
 const ALARMS_DEFAULT: usize = 1000;
 const SPAN_DEFAULT_MS: i64 = 86_400_000;
@@ -350,45 +350,43 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<HttpR
     })?;
     let _running = RunningReplay { core, _hold: take_revision_hold(&mut trial) };
     restrict(core, caller, &mut trial)?;
-    let (run, gaps) = finish_replay(state, call.name(), trial, None).await?;
+    trial.orphans = orphan_policy(call).unwrap_or_default();
+    let (run, gaps) = finish_replay(state, call.name(), trial).await?;
     Ok(with_gaps(whole(ok(&run)), &gaps))
 }
 
-/// Replays the summaries that a deletion has outdated, and answers when they are on flash.
-pub(super) async fn revise_after(state: &HttpState, deletion: &Query) -> Result<(), ApiError> {
+/// What a request says about the kept summaries whose windows have no readings.
+pub(super) fn orphan_policy(call: &Call) -> Option<OrphanPolicy> {
+    call.parameter("summaries")
+        .map(|word| if word == "empty" { OrphanPolicy::Empty } else { OrphanPolicy::Keep })
+}
+
+/// Replays the summaries of a rule that a deletion has outdated, and answers when they are on flash.
+pub(super) async fn revise_after_deletion(
+    state: &HttpState,
+    name: &str,
+    coverage: Coverage,
+) -> Result<SummaryChanges, ApiError> {
     let core = state.core();
-    if deletion.since.is_none() {
-        return Ok(());
-    }
-    for name in core.with_services(|services, _| services.rules.rules.summarising(&deletion.collection)) {
-        let _turn = state.request_limits.acquire_replay(&name).await;
-        let trial = core.with_services(|services, context| {
-            services.rules.rules.begin_revision(context.now, context.broker, &name)
-        });
-        let Some(mut trial) = trial else { continue };
-        let _running = RunningReplay { core, _hold: take_revision_hold(&mut trial) };
-        finish_replay(state, &name, trial, Some(deletion.clone())).await.map_err(|_| {
-            ApiError::Unavailable(format!(
-                "the readings are deleted, but the summaries of the rule {name} are not revised: delete them again"
-            ))
-        })?;
-    }
-    Ok(())
+    let _turn = state.request_limits.acquire_replay(name).await;
+    let trial = core.with_services(|services, context| {
+        services.rules.rules.begin_revision(context.now, context.broker, name, coverage)
+    });
+    let Some(mut trial) = trial else { return Ok(SummaryChanges::default()) };
+    let _running = RunningReplay { core, _hold: take_revision_hold(&mut trial) };
+    let (run, _) = finish_replay(state, name, trial).await.map_err(|_| {
+        ApiError::Unavailable(format!(
+            "the readings are deleted, but the summaries of the rule {name} are not revised: delete them again"
+        ))
+    })?;
+    Ok(run.summaries.unwrap_or_default())
 }
 
 /// Publishes the messages of a replay, and then deletes the summaries that they overlap.
-async fn finish_replay(
-    state: &HttpState,
-    name: &str,
-    mut trial: Trial,
-    deletion: Option<Query>,
-) -> Result<(RuleRun, Gaps), ApiError> {
+async fn finish_replay(state: &HttpState, name: &str, trial: Trial) -> Result<(RuleRun, Gaps), ApiError> {
     let core = state.core();
     let (sender, batches) = mpsc::channel(1);
     let run = core.series().compute(JobOwner::Client, move |source| {
-        if let Some(deletion) = &deletion {
-            restrict_to_deleted(&mut trial, source, deletion)?;
-        }
         let mut batch = Vec::new();
         let mut bytes = 0;
         let gaps = Gaps::default();

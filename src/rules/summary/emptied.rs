@@ -1,4 +1,4 @@
-//! Revises, in a replay, the kept summaries of windows that no longer have a reading, and those of an earlier
+//! Empties the kept summaries that a replay has not made again, as far as its [`Coverage`] says, and those of an earlier
 //! calendar that the new ones overlap.
 
 use std::collections::BTreeMap;
@@ -6,10 +6,13 @@ use std::ops::Range;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
-use gatewayd_series::{Calendar, FieldRef, Member, Origin, Query, QueryError, Scan, Source, Value, members};
+use gatewayd_documents::SummaryChanges;
+use gatewayd_series::{Calendar, FieldRef, Origin, Query, QueryError, Scan, Source, Value, members};
 
+use super::coverage::{Coverage, Covered};
 use super::cut::Cut;
-use super::job::{COUNT, Scope, Summary, SummaryJob, of_nothing};
+use super::job::{COUNT, Summary, SummaryJob, of_nothing};
+use super::orphans::{Content, append, overlap};
 use super::windows::Windows;
 use crate::step::Output;
 
@@ -20,6 +23,7 @@ pub(crate) struct Summarised {
     made: BTreeMap<Origin, Vec<Range<i64>>>,
     /// The spans that lack readings. Their kept summaries are all that is left of those.
     withheld: BTreeMap<Origin, Vec<Range<i64>>>,
+    pub changes: SummaryChanges,
 }
 
 /// The kept summaries that a replay has emptied because they belong to other windows than its own. They are to be deleted.
@@ -47,32 +51,36 @@ impl Overlapped {
     }
 }
 
-/// `spans` are in ascending order.
-fn overlap(spans: &[Range<i64>], window: &Range<i64>) -> bool {
-    spans
-        .get(spans.partition_point(|span| span.end <= window.start))
-        .is_some_and(|span| span.start < window.end)
-}
-
 impl Summarised {
-    pub fn add(&mut self, Summary { origin, end_ms, output }: &Summary) {
-        let spans =
-            self.made.entry(Origin { topic: output.topic.clone(), tags: origin.tags.clone() }).or_default();
-        match spans.last_mut().filter(|last| last.end == output.time_ms) {
-            Some(last) => last.end = *end_ms,
-            None => spans.push(output.time_ms..*end_ms),
+    pub fn new(coverage: &Coverage) -> Self {
+        Self {
+            changes: SummaryChanges { kept: coverage.kept, ..SummaryChanges::default() },
+            ..Self::default()
         }
+    }
+
+    pub fn add(&mut self, coverage: &Coverage, Summary { origin, end_ms, output }: &Summary) {
+        let own = Origin { topic: output.topic.clone(), tags: origin.tags.clone() };
+        let window = output.time_ms..*end_ms;
+        // A held value gives a window without readings a summary too.
+        let orphans =
+            coverage.series.get(origin).filter(|_| coverage.empties).map(|covered| &covered.orphans);
+        if orphans.is_some_and(|orphans| overlap(&orphans.windows, &window)) {
+            self.changes.emptied += 1;
+        } else {
+            self.changes.revised += 1;
+        }
+        append(self.made.entry(own).or_default(), window);
     }
 
     pub fn withhold(&mut self, (origin, spans): (Origin, Vec<Range<i64>>)) {
         self.withheld.entry(origin).or_default().extend(spans);
     }
 
-    /// Calls `each` with an empty summary for each kept one that the replay has not made again, until that
-    /// returns false. Only windows after the series' first reading count, since the readings of earlier ones may have
-    /// been deleted to make room.
+    /// Calls `each` with an empty summary for each kept one that is outdated and that the replay has not made again, until
+    /// that returns false.
     pub fn empty_others(
-        mut self,
+        &mut self,
         job: &SummaryJob,
         source: &mut dyn Source,
         replaced: Option<&Calendar>,
@@ -80,51 +88,51 @@ impl Summarised {
         each: &mut dyn FnMut(Output) -> bool,
     ) -> Result<Overlapped, QueryError> {
         // Readings may have gone since the replay's first page, and later pages have then passed over their windows.
-        let collection = job.plan.settings.collection.as_str();
-        let of_readings = Query { collection: collection.into(), ..Query::default() };
-        let Some(readings) = source.snapshot(&of_readings)? else { return Ok(Overlapped::default()) };
-        let cut = Cut::of(&readings, collection, job.now_ms);
-        let evicted = readings.members().iter().filter_map(|member| {
-            let (origin, evicted_ms) = member.origin().zip(member.evicted_ms())?;
-            Some((Origin { topic: job.plan.topic_for(origin).ok()?, tags: origin.tags.clone() }, evicted_ms))
-        });
-        let evicted: BTreeMap<Origin, i64> = evicted.collect_tree();
-
-        // These series have earlier readings, and may have none left in their spans.
-        let mut deleted = BTreeMap::new();
-        if let Scope::Deleted(_, all) = &job.scope {
-            for (origin, span) in all.iter() {
-                let Ok(topic) = job.plan.topic_for(origin) else { continue };
-                let own = Origin { topic, tags: origin.tags.clone() };
-                self.made.entry(own.clone()).or_default();
-                deleted.insert(own, span);
-            }
-        }
+        let (plan, coverage) = (&*job.plan, &*job.coverage);
+        let collection = plan.settings.collection.as_str();
+        let readings = source.snapshot(&Query { collection: collection.into(), ..Query::default() })?;
+        let cut = readings.as_ref().map(|readings| Cut::of(readings, collection, job.now_ms));
+        let expired_ms = cut.and_then(|cut| cut.expiry).map(|expiry| expiry.last_ms);
+        let overdue_until_ms = cut.and_then(|cut| cut.overdue_until_ms);
+        let stored = readings.iter().flat_map(|readings| readings.members());
+        let evicted: BTreeMap<&Origin, i64> =
+            stored.filter_map(|member| member.origin().zip(member.evicted_ms())).collect_tree();
+        let sources =
+            coverage.series.iter().filter_map(|source| Some((plan.summaries_of(source.0)?, source)));
+        let sources: BTreeMap<Origin, (&Origin, &Covered)> = sources.collect_tree();
 
         let mut overlapped = BTreeMap::new();
         let mut query =
-            Query { collection: job.plan.name.as_str().into(), until: Some(until_ms), ..Query::default() };
+            Query { collection: plan.name.as_str().into(), until: Some(until_ms), ..Query::default() };
         let Some(snapshot) = source.snapshot(&query)? else { return Ok(Overlapped::default()) };
         let mut scan = Scan::new(&snapshot, source);
-        let windows = Windows::of(&job.plan);
+        let windows = Windows::of(plan);
         let former = replaced.cloned().unwrap_or_else(|| windows.calendar());
         let count = FieldRef::of_listed(COUNT);
-        let spans_of = |member: &Member| self.made.get_key_value(member.origin()?);
-        for (member, (origin, spans)) in
-            snapshot.members().iter().filter_map(|one| Some((one, spans_of(one)?)))
-        {
-            let removed_ms = cut.expiry.map(|expiry| expiry.last_ms).max(evicted.get(origin).copied());
-            let whole_ms = removed_ms.map(|removed_ms| removed_ms.saturating_add(1));
-            let (emptied_from_ms, end_ms) = match deleted.get(origin) {
-                Some(span) => (Some(windows.containing(span.start).start), span.end.min(until_ms)),
-                None => (spans.first().map(|span| span.end), until_ms),
+        for member in snapshot.members() {
+            let Some((origin, (of_readings, covered))) =
+                member.origin().and_then(|own| sources.get_key_value(own))
+            else {
+                continue;
             };
-            let emptied_from_ms = emptied_from_ms.max(whole_ms);
+            let spans = self.made.get(origin).map_or(&[][..], Vec::as_slice);
+            let removed_ms = expired_ms.max(evicted.get(of_readings).copied());
+            let whole_from_ms = removed_ms.map_or(i64::MIN, |removed_ms| removed_ms.saturating_add(1));
+            let emptied_from_ms =
+                windows.containing(covered.span.start).start.max(covered.whole_from_ms).max(whole_from_ms);
             let overlaps_from_ms = spans
                 .first()
                 .map(|span| former.window(span.start).start.min(span.start.saturating_sub(windows.every_ms)));
-            query.since = emptied_from_ms.into_iter().chain(overlaps_from_ms).min();
-            query.until = Some(end_ms);
+            query.since =
+                Some(overlaps_from_ms.map_or(emptied_from_ms, |from_ms| from_ms.min(emptied_from_ms)));
+            query.until = Some(covered.span.end.min(until_ms));
+            // A replay has removed no reading. Unless it is told to, it empties only the windows that `where` leaves out.
+            let lacks_only_readings = |window: &Range<i64>| {
+                !coverage.empties
+                    && !coverage.is_of_deletion
+                    && (plan.settings.condition.is_none()
+                        || overlap(&covered.orphans.without_readings, window))
+            };
             let mut is_wanted = true;
             scan.readings(&[member], &query, &mut |_, item| {
                 let window = former.alignment.summary_window(former.every_ms, item.time);
@@ -136,12 +144,17 @@ impl Summarised {
                     } else if overlap(spans, &own) {
                         return true;
                     }
-                } else if Some(item.time) < emptied_from_ms
+                } else if item.time < emptied_from_ms
+                    || lacks_only_readings(&window)
+                    || overlap(&covered.orphans.protected, &window)
                     || withheld.any(|span| span.start < window.end && window.start < span.end)
                     // It has only a held value, which a replay does not carry through all overdue windows.
-                    || Some(item.time) < cut.overdue_until_ms && count.value(item) == Value::Number(0.0)
+                    || Some(item.time) < overdue_until_ms && count.value(item) == Value::Number(0.0)
+                    || Content::of(plan, item.payload) == Content::Empty
                 {
                     return true;
+                } else {
+                    self.changes.emptied += 1;
                 }
                 let kept = str::from_utf8(item.payload).ok().and_then(members).into_iter().flatten();
                 let names = kept.map(|(name, _)| name);
@@ -162,6 +175,10 @@ impl Summarised {
                 return Err(QueryError::Abandoned);
             }
         }
-        Ok(Overlapped { collection: query.collection, windows: overlapped, made: self.made })
+        Ok(Overlapped {
+            collection: query.collection,
+            windows: overlapped,
+            made: std::mem::take(&mut self.made),
+        })
     }
 }

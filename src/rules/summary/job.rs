@@ -17,10 +17,13 @@ use gatewayd_series::{
 };
 
 use super::calculated::Members;
+use super::coverage::Coverage;
 use super::cut::Cut;
 use super::declared::{DeclaredPoint, digests, has_digests, is_default_archive};
 use super::doubts::Doubts;
 use super::kept::{self, KeptSummaries};
+use super::number_fields::{differs_only_in_values, is_hex_code};
+use super::orphans::append;
 use super::provisional::{Made, Provisional, Review};
 use super::seam::{Seam, mark_as_new};
 use super::windows::Windows;
@@ -55,7 +58,7 @@ pub(crate) enum Scope {
     /// A trial or a replay.
     Pass(Pass),
     /// A replay of only these times of these series, from which readings were deleted.
-    Deleted(Pass, Arc<BTreeMap<Origin, Range<i64>>>),
+    Deleted(Pass, Arc<Coverage>),
     /// The windows that have just closed.
     Closed(Pass, ProvisionalSpans),
     /// The marked windows of some series, and the start of the first window that has no summary yet.
@@ -73,8 +76,8 @@ impl Scope {
                 _ => rest(&pass.span, pass.span.start),
             },
             Self::Deleted(pass, all) => {
-                let rest = Self::Pass(pass.clone()).spans(origin).into_iter().zip(all.get(origin));
-                rest.map(|(rest, own)| rest.start.max(own.start)..rest.end.min(own.end)).collect()
+                let rest = Self::Pass(pass.clone()).spans(origin).into_iter().zip(all.series.get(origin));
+                rest.map(|(rest, own)| rest.start.max(own.span.start)..rest.end.min(own.span.end)).collect()
             }
             Self::Revision(spans, ..) => spans.get(origin).cloned().unwrap_or_default(),
         }
@@ -124,6 +127,8 @@ pub(crate) struct SummaryPage {
 pub(crate) struct SummaryJob {
     pub(crate) plan: Arc<Plan>,
     pub(crate) scope: Scope,
+    /// Empty, except in a replay.
+    pub(crate) coverage: Arc<Coverage>,
     /// 0 for the first summary of a window.
     pub(crate) revision: u64,
     /// The wall clock, which tells what is older than the retention.
@@ -180,7 +185,7 @@ impl SummaryJob {
         let oldest_ms = cut.oldest_ms();
         let needs_kept = self.revision > 0
             && settings.keep.is_some()
-            && (cut.expiry.is_some() || !windows.counters.is_empty() || is_default_archive(&self.plan));
+            && (cut.expiry.is_some() || windows.look_back || is_default_archive(&self.plan));
         let of_kept = Query { collection: self.plan.name.as_str().into(), ..Query::default() };
         let kept_snapshot = if needs_kept { source.snapshot(&of_kept)? } else { None };
         let kept = kept_snapshot.as_ref().map(|all| KeptSummaries::new(all, &self.plan, cut));
@@ -415,6 +420,17 @@ impl SummaryJob {
                     query.steps.unmoved_until_ms = Some(first_ms);
                 }
                 flagged = kept.flagged(scan, &own, &self.unused_name(LEFT_OUT), since_ms..until_ms)?;
+            }
+            if windows.look_back {
+                let mut spans = match self.coverage.series.get(origin) {
+                    Some(covered) => covered.orphans.protected.clone(),
+                    None => {
+                        kept.around_orphans(scan, &self.plan, (&own, member), &windows, since_ms..until_ms)?
+                    }
+                };
+                spans.append(&mut irreplaceable);
+                spans.compact_sort_by_key(|span| span.start);
+                spans.into_iter().for_each(|span| append(&mut irreplaceable, span));
             }
         }
         // A revision is merged into the kept summary, so it must erase what no longer holds.
@@ -665,25 +681,4 @@ fn default_fields(numbers: &BTreeSet<String>, points: &[DeclaredPoint]) -> Vec<(
     }
     fields.push((COUNT.to_owned(), Aggregate::of(Function::Count, None)));
     fields
-}
-
-/// True for a text such as the address `"26011E10"`, which reads as a number only by chance. A number with an exponent
-/// has a point, a sign, or a single digit in front.
-fn is_hex_code(value: &Value) -> bool {
-    let Value::Text(text) = value else { return false };
-    text.bytes().all(|byte| byte.is_ascii_hexdigit())
-        && text.find(['e', 'E']).is_some_and(|at| at > 1 || text.len() > "1e10".len())
-}
-
-/// True when two JSON texts are equal but for the numbers outside their strings, so that they have the same
-/// fields. That is far cheaper than listing the fields of every reading.
-fn differs_only_in_values(one: &[u8], other: &[u8]) -> bool {
-    fn skeleton(json: &[u8]) -> impl Iterator<Item = &u8> {
-        let mut is_in_string = false;
-        json.iter().filter(move |byte| {
-            is_in_string ^= **byte == b'"';
-            is_in_string || !matches!(byte, b'0'..=b'9' | b'.' | b'-')
-        })
-    }
-    one.starts_with(b"{") && !one.contains(&b'\\') && skeleton(one).eq(skeleton(other))
 }

@@ -15,6 +15,7 @@ use gatewayd_series::{
 
 use super::cut::Cut;
 use super::job::COUNT;
+use super::orphans::OrphanSearch;
 use super::seam::NEW_STEPS;
 use super::windows::Windows;
 use crate::plan::Plan;
@@ -118,6 +119,30 @@ impl<'k> KeptSummaries<'k> {
             query.since = Some(end_ms);
         }
         Ok(spans)
+    }
+
+    /// The windows in and around `span` that would count a step or a held value which a summary without readings has
+    /// already, as ascending spans.
+    pub fn around_orphans(
+        &self,
+        scan: &mut Scan<'_>,
+        plan: &Plan,
+        (origin, readings): (&Origin, &Member),
+        windows: &Windows,
+        span: Range<i64>,
+    ) -> Result<Vec<Range<i64>>, QueryError> {
+        let Some(summaries) = self.members.get(origin) else { return Ok(Vec::new()) };
+        let removed_ms = self.cut.expiry.map(|expiry| expiry.last_ms).max(readings.evicted_ms());
+        let search = OrphanSearch {
+            plan,
+            windows,
+            calendar: &windows.calendar(),
+            readings: Some(readings),
+            deleted: 0..0,
+            whole_from_ms: removed_ms.map_or(i64::MIN, |removed_ms| removed_ms.saturating_add(1)),
+        };
+        let empties = false;
+        Ok(search.find(scan, summaries, &span, empties)?.protected)
     }
 
     /// The times of the summaries in `page` that count more readings than are stored.

@@ -11,12 +11,15 @@
 mod calculated;
 mod calendar;
 mod causes;
+mod coverage;
 mod cut;
 mod declared;
 mod doubts;
 mod emptied;
 mod job;
 mod kept;
+mod number_fields;
+mod orphans;
 mod properties;
 mod provisional;
 mod seam;
@@ -38,6 +41,8 @@ use crate::step::{Counters, Moment, Step};
 use crate::table::{Row, Table};
 pub(crate) use calendar::Earlier;
 use causes::Causes;
+pub(crate) use coverage::Survey;
+pub use coverage::{Coverage, OrphanPolicy};
 use declared::DeclaredPoint;
 pub use emptied::Overlapped;
 pub(crate) use emptied::Summarised;
@@ -457,6 +462,7 @@ impl Summaries {
         SummaryJob {
             plan: Arc::clone(plan),
             scope,
+            coverage: Arc::default(),
             revision,
             now_ms,
             meters: DeclaredMeters::default(),

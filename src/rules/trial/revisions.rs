@@ -1,32 +1,68 @@
 //! Prepares the replays that correct summaries: after a change of their windows, and after readings were deleted.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_config::rules::RuleKind;
-use gatewayd_series::{Expiry, Member, Query, QueryError, STEP_LEAD_MS, Scan, Source};
+use gatewayd_series::{Expiry, Member, Query, QueryError, Source};
 
 use super::Trial;
 use crate::Rules;
 use crate::meters::DeclaredMeters;
+use crate::plan::Plan;
 use crate::rule::Machine;
-use crate::summary::Windows;
+use crate::summary::{Coverage, OrphanPolicy, Survey};
+
+/// A summary rule whose readings are about to be deleted. It can go to another thread.
+#[derive(Clone, Debug)]
+pub struct SummaryRule(Arc<Plan>);
+
+impl SummaryRule {
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Whether it keeps its summaries, in the collection of its name.
+    #[must_use]
+    pub fn has_archive(&self) -> bool {
+        self.0.settings.keep.is_some()
+    }
+
+    /// Finds the summaries that a deletion will outdate. The readings must still be there.
+    ///
+    /// # Errors
+    /// A collection cannot be read.
+    pub fn survey(
+        &self,
+        source: &mut dyn Source,
+        deletion: &Query,
+        policy: OrphanPolicy,
+    ) -> Result<Coverage, QueryError> {
+        Survey { plan: &self.0, selection: deletion, is_deletion: true, policy, replaced: None }.run(source)
+    }
+}
 
 impl Rules {
-    /// The names of the summary rules that read a collection.
+    /// The summary rules that read a collection.
     #[must_use]
-    pub fn summarising(&self, collection: &str) -> Vec<String> {
+    pub fn summarising(&self, collection: &str) -> Vec<SummaryRule> {
         let plans = self.rules().map(|(_, rule)| &rule.plan);
         let plans =
             plans.filter(|plan| plan.kind == RuleKind::Summary && plan.settings.collection == collection);
-        plans.map(|plan| plan.name.clone()).collect()
+        plans.cloned().map(SummaryRule).collect()
     }
 
-    /// A replay for [`restrict_to_deleted`]. `None` if the rule has no summaries yet.
-    pub fn begin_revision(&mut self, now: Now, broker: &mut Broker, name: &str) -> Option<Trial> {
+    /// A replay of what [`SummaryRule::survey`] has found. `None` if the rule has no summaries yet.
+    pub fn begin_revision(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        name: &str,
+        coverage: Coverage,
+    ) -> Option<Trial> {
         let (seed, meters) = (self.seed, DeclaredMeters::new(self));
         let (reader, at) = self.find_mut(name)?;
         let rule = &mut reader.rules[at];
@@ -42,7 +78,8 @@ impl Rules {
             hold: Some(hold),
             unfinished_since_ms: None,
             replaced: None,
-            deleted: Some(Arc::default()),
+            deleted: Some(Arc::new(coverage)),
+            orphans: OrphanPolicy::Keep,
             seed,
             meters,
             allowed: None,
@@ -87,47 +124,4 @@ pub fn removed_until_ms(source: &mut dyn Source, collection: &str) -> Result<i64
         evicted.chain(Expiry::of(&snapshot).map(|expiry| expiry.last_ms)).max()
     });
     Ok(removed_ms.map_or(0, |removed_ms| removed_ms.saturating_add(1)))
-}
-
-/// Restricts a replay of summaries to those that a deletion has outdated. A series without an earlier reading keeps its
-/// summaries, since people delete the oldest readings to make room.
-///
-/// # Errors
-/// The collection cannot be read.
-pub fn restrict_to_deleted(
-    trial: &mut Trial,
-    source: &mut dyn Source,
-    deletion: &Query,
-) -> Result<(), QueryError> {
-    let (since_ms, until_ms) = (deletion.since.unwrap_or(i64::MIN), deletion.until.unwrap_or(i64::MAX));
-    let mut spans = BTreeMap::new();
-    if let Some(snapshot) =
-        source.snapshot(&Query { collection: deletion.collection.clone(), ..Query::default() })?
-    {
-        let mut scan = Scan::new(&snapshot, source);
-        for member in snapshot.members() {
-            let is_meant = |origin: &&_| deletion.takes_all_of(origin) && trial.plan.takes_series(origin);
-            let Some(origin) = member.origin().filter(is_meant) else { continue };
-            let mut first_ms = |query: Query| {
-                let mut found_ms = None;
-                scan.fields(&[member], &query, &[], &mut |item, _| {
-                    found_ms = Some(item.time);
-                    false
-                })?;
-                Ok::<_, QueryError>(found_ms)
-            };
-            let earlier = Query { until: Some(since_ms), newest_first: true, ..Query::default() };
-            let Some(previous_ms) = first_ms(earlier)? else { continue };
-            let mut span = since_ms..until_ms;
-            // Steps and held values reach from one reading to the next.
-            if Windows::of_series(&trial.plan, origin).look_back {
-                let next_ms = first_ms(Query { since: Some(until_ms), ..Query::default() })?;
-                span.start = since_ms.saturating_sub(STEP_LEAD_MS).max(previous_ms);
-                span.end = next_ms.map_or(i64::MAX, |next_ms| next_ms.saturating_add(1));
-            }
-            spans.insert(origin.clone(), span);
-        }
-    }
-    trial.deleted = Some(Arc::new(spans));
-    Ok(())
 }
