@@ -3,10 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_base::ids::RowKey;
 use gatewayd_series::{
-    Cause, DefaultLimits, EstimatedBy, KeepPolicy, Origin, Reading, Rules, SeriesOptions, SeriesStore,
+    Cause, DefaultLimits, EstimatedBy, FlushTo, KeepPolicy, Origin, Reading, Rules, SeriesOptions,
+    SeriesStore,
 };
-use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::disk::{Fault, Random, SimDisk};
 use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{DAY, HOUR, NOW, ask, everything, flush, options, reading};
@@ -170,4 +172,38 @@ fn readings_under_a_written_retention_or_of_unknown_age_are_no_surplus() {
     store.add(reading(NOW, "new", 1));
     flush(&mut store, Some(NOW));
     assert_eq!(listed(&store), "unset clock");
+}
+
+#[test]
+fn a_power_cut_or_a_fault_at_any_write_costs_only_the_series_that_yields() {
+    let parts = [FlushTo { collection: "readings".into(), through: 0, row_key: RowKey(2) }];
+    for is_cut in [true, false] {
+        for operation in 0.. {
+            let disk = SimDisk::new(operation);
+            let mut store = full(&disk, false);
+            store.add(reading(NOW, "new", 1));
+            let at = disk.operations() + operation;
+            if is_cut {
+                disk.power_cut_at(at);
+            } else {
+                disk.fail_at(at, Fault::Io);
+            }
+            drop(store.flush(Some(NOW), &parts));
+            if !disk.power_is_off() && disk.faults_met() == 0 {
+                assert!(operation > 0);
+                break;
+            }
+            if is_cut {
+                store = open(&disk.reboot(), 3, false);
+                // The row log brings a reading again unless it is stored.
+                if !topics(&store).contains("new") {
+                    store.add(reading(NOW, "new", 1));
+                }
+                set_alarms(&mut store, &[]);
+            }
+            flush(&mut store, Some(NOW));
+            assert_eq!(listed(&store), "b c new", "operation {operation}, cut: {is_cut}");
+            assert_eq!(ask(&store, &everything()).0.len(), 6);
+        }
+    }
 }
