@@ -1,6 +1,7 @@
 //! Uplinks and bridges to a second gatewayd, through a line that fails and with kill -9 of either end. Other
 //! far ends are in `tests/peers/uplink`.
 
+mod busy_server;
 mod certificates;
 mod completeness;
 mod false_success;

@@ -75,9 +75,17 @@ impl Broker {
         self.in_named(now, |named| named.add_to_spool(spool, lane, message));
     }
 
-    /// Puts a message that was just taken out of the spool into the segment that stands before all others.
-    pub fn set_aside(&mut self, now: Now, spool: SpoolIndex, message: Message) {
-        self.in_named(now, |named| named.set_aside(spool, message));
+    /// Puts a message that was just taken out of the spool's queue `from` into the segment that stands before all others.
+    /// Unless the remote broker has rejected the message, a backfill can replace it there as it could before.
+    pub fn set_aside(
+        &mut self,
+        now: Now,
+        spool: SpoolIndex,
+        from: QueueIndex,
+        message: Message,
+        is_rejected: bool,
+    ) {
+        self.in_named(now, |named| named.set_aside(spool, from, message, is_rejected));
     }
 
     /// The segment that [`Broker::set_aside`] fills, while it exists.

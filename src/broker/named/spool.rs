@@ -221,7 +221,7 @@ impl NamedContext<'_> {
         self.flush_within(UNACKNOWLEDGED_FLUSH);
     }
 
-    pub fn set_aside(&mut self, spool: SpoolIndex, message: Message) {
+    pub fn set_aside(&mut self, spool: SpoolIndex, from: QueueIndex, message: Message, is_rejected: bool) {
         let segment = self.queues.set_aside_segment(spool).unwrap_or_else(|| {
             let name = format!("{}{SET_ASIDE_SUFFIX}", self.queues.spool_queue(spool.0).name);
             let segment = self.open_spool_queue(&name);
@@ -229,8 +229,11 @@ impl NamedContext<'_> {
             self.queues.spool_mut(spool).queues.segments.insert(0, segment);
             segment
         });
-        // The remote broker has refused it, and would refuse its reading too.
-        self.account_for_entry(spool, &message, Entrance::Added);
+        // What a backfill can replace was noted when the message entered its segment. But the remote broker would reject
+        // the reading of a rejected message too, and the messages of other queues have no readings.
+        if is_rejected || !self.queues.get(from).is_some_and(Queue::is_segment) {
+            self.account_for_entry(spool, &message, Entrance::Added);
+        }
         // The message has had its room in the spool, so the segment must not refuse it.
         self.queues.spool_queue_mut(segment).bounds = UNBOUNDED;
         let held = Held::new(message, self.context.memory);

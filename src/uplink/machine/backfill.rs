@@ -29,8 +29,9 @@ impl Machine {
         let UplinkContext { now, spool, config, .. } = *context;
         let Some(spans) = context.broker.loss_spans(spool) else { return };
         let Some(at) = spans.open.iter().position(|span| span.cause == SpanCause::Size) else { return };
-        // During an outage the span still grows.
-        if !config.enabled || has_ready_messages(context.broker, spool) {
+        // During an outage, and while the remote server is busy, the span still grows.
+        if !config.enabled || has_ready_messages(context.broker, spool) || self.sender.is_trying_busy_remote()
+        {
             return;
         }
 

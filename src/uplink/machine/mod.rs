@@ -382,7 +382,7 @@ impl Machine {
             return;
         }
         let drops = Some(context.broker.spool_account(context.spool).dropped);
-        if drops != self.reported_drops {
+        if drops != self.reported_drops && !self.sender.has_deferred_report(context) {
             if now < self.report_not_before {
                 self.wake(Some(self.report_not_before));
             } else {

@@ -56,14 +56,22 @@ impl Machine {
 
     fn spooled(&self, broker: &Broker, spool: SpoolIndex) -> Spooled {
         let queue = broker.spool_queues(spool).replay;
+        let waiting = waiting_replayed(broker, spool);
+        // A reading that waits with its deferred topic is still under way.
+        let has_rejected = || {
+            self.sender.objections.deferred() > 0 && waiting > self.sender.busy_topics.messages_from(queue)
+        };
         if broker
             .loss_spans(spool)
             .is_some_and(|spans| spans.open.iter().any(|span| span.cause == SpanCause::Replay))
         {
             Spooled::PartlyDropped
-        } else if waiting_replayed(broker, spool) == 0 {
+        } else if waiting == 0 {
             Spooled::Confirmed
-        } else if self.sender.is_empty() && broker.queue_facts(queue).is_some_and(|facts| facts.ready == 0) {
+        } else if self.sender.is_empty()
+            && broker.queue_facts(queue).is_some_and(|facts| facts.ready == 0)
+            && has_rejected()
+        {
             Spooled::PartlyRefused
         } else {
             Spooled::UnderWay

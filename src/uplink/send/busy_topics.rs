@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
+use gatewayd_broker::QueueIndex;
 use gatewayd_config::uplink::{Backoff, Uplink};
 
 use crate::alarms::rank_of;
@@ -18,7 +19,7 @@ use crate::terms::reason::Reason;
 /// The most topics that wait. A further one pauses the whole uplink.
 pub(super) const TOPICS_MAX: usize = 1000;
 /// The messages that wait in memory. Alarms and replays may take twice as much.
-const ROOM: Load = Load { messages: 500, bytes: 512 << 10 };
+pub(super) const ROOM: Load = Load { messages: 500, bytes: 512 << 10 };
 /// No further topic waits while the messages in memory have this size.
 const BYTES_MAX: u64 = 4 << 20;
 /// A round has one message, and one more for each so many confirms since the topic's last refusal.
@@ -138,6 +139,12 @@ impl BusyTopics {
     /// The messages of a topic that are in memory.
     pub fn parcels(&self, key: &str) -> impl Iterator<Item = &Parcel> {
         self.topics.get(key).into_iter().flat_map(|topic| &topic.parcels)
+    }
+
+    /// How many of the messages in memory come from this queue of the spool.
+    pub fn messages_from(&self, queue: QueueIndex) -> u64 {
+        let parcels = self.topics.values().flat_map(|topic| &topic.parcels);
+        parcels.filter(|parcel| parcel.first().queue == queue).count() as u64
     }
 
     /// True when the topic's last answer was a refusal.

@@ -332,7 +332,8 @@ impl Objections {
             context.settle(parcel.tags(), Settlement::Return);
             return;
         }
-        move_aside(context, parcel);
+        let is_rejected = true;
+        move_aside(context, parcel, is_rejected);
     }
 
     /// Takes the deferred parcels whose next try is due.
@@ -408,10 +409,16 @@ impl Objections {
 }
 
 /// Moves the messages of a parcel to the end of the spool's segment for messages set aside.
-pub(super) fn move_aside(context: &mut UplinkContext<'_>, parcel: &Parcel) {
+pub(super) fn move_aside(context: &mut UplinkContext<'_>, parcel: &Parcel, is_rejected: bool) {
     context.settle(parcel.tags(), Settlement::Accept);
     for item in parcel.items.iter() {
-        context.broker.set_aside(context.now, context.spool, item.held.message.clone());
+        context.broker.set_aside(
+            context.now,
+            context.spool,
+            item.queue,
+            item.held.message.clone(),
+            is_rejected,
+        );
     }
 }
 

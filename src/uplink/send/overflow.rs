@@ -11,6 +11,7 @@ use gatewayd_base::time::Mono;
 use gatewayd_base::units::SECOND;
 
 use super::Sender;
+use super::busy_topics::ROOM;
 use super::lanes::OpenLanes;
 use super::objections::move_aside;
 use crate::context::UplinkContext;
@@ -68,9 +69,14 @@ impl Sender {
         if !self.overflow.is_passing() {
             self.count_passed_message();
         }
-        if must_move {
+        if must_move && self.can_put_off_move(context) {
+            // When the search has ended, the message returns to the spool. It is moved then if its topic is still busy.
+            self.busy_release_at = context.now.mono;
+            self.busy_topics.hold(parcel);
+        } else if must_move {
             self.note_overflow(parcel.key(), is_set_aside);
-            move_aside(context, &parcel);
+            let is_rejected = false;
+            move_aside(context, &parcel, is_rejected);
         } else {
             self.busy_topics.hold(parcel);
         }
@@ -96,6 +102,19 @@ impl Sender {
         let has_room = self.busy_topics.has_room(context.config)
             || is_preferred && self.busy_topics.has_spare_room(context.config);
         older.is_some() || has_head && !has_room
+    }
+
+    /// True while a search has not shown that the far end takes any topic, and the whole spool fits into memory. So a far
+    /// end that is busy for all topics costs a small spool no writes.
+    fn can_put_off_move(&self, context: &UplinkContext<'_>) -> bool {
+        let fits = || {
+            let spool = context.broker.spool_account(context.spool);
+            spool.waiting <= ROOM.messages as u64 && spool.waiting_bytes <= ROOM.bytes
+        };
+        self.search.is_some()
+            && self.busy_topics.due_at().is_none()
+            && ready_set_aside(context).is_none()
+            && fits()
     }
 
     /// Notes that a message of this key moves to the end of the segment.

@@ -186,6 +186,18 @@ impl Sender {
         }
     }
 
+    /// True while messages are out of the spool only to find out whether the far end is still busy.
+    pub fn is_trying_busy_remote(&self) -> bool {
+        self.throttle.is_some() && !(self.is_empty() && self.busy_topics.is_empty())
+    }
+
+    /// True while the far end is busy, and has not taken the last loss report. The next report can sum up all drops.
+    pub fn has_deferred_report(&self, context: &UplinkContext<'_>) -> bool {
+        let lane = context.broker.spool_queues(context.spool).receipts;
+        self.throttle.is_some()
+            && context.broker.status_of_queue(lane).is_some_and(|queue| queue.messages > 0)
+    }
+
     /// True during a search for a topic that an earlier search has tried.
     pub(super) fn search_skips(&self, key: &str) -> bool {
         self.search.is_some() && self.tried_topics.contains(key)

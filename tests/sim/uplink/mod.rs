@@ -12,6 +12,7 @@ mod answers;
 mod audience;
 mod behind;
 mod bounds;
+mod busy_backfill;
 mod busy_topics;
 mod certificates;
 mod cloud;
