@@ -23,9 +23,9 @@ table! {
         /// off at night.
         off_after: Option<Duration> = Some(15 * MINUTE), OrEmpty(Time(Duration::from_mins(15), 366 * DAY), "never");
         /// With `"warning"`, only serious losses are critical and need `losses ack`. A minor one is a warning that ends
-        /// by itself, and one that a client asked for has only its receipt. With `"critical"`, all losses are critical.
+        /// by itself. With `"critical"`, all losses are critical, even those that a client asked for.
         tolerates_minor_losses as "minor_losses": Option<bool> = None,
-            OrEmpty(Words(&[("critical", false), ("warning", true)]), "critical, unless a backfill can replace them");
+            OrEmpty(Words(&[("critical", false), ("warning", true)]), "critical, unless they were asked for or a backfill can replace them");
     }
 }
 

@@ -184,7 +184,7 @@ documents! {
         pub first_received_at_ms: u64,
         /// When the gateway received the last dropped message.
         pub last_received_at_ms: u64,
-        /// Messages whose loss no operator has acknowledged; expired messages need no acknowledgement, nor by default do those that a backfill owes. With `health.minor_losses = "warning"`, only serious losses do.
+        /// Messages whose loss no operator has acknowledged; expired messages need no acknowledgement, nor by default do those that were asked for or that a backfill owes. With `health.minor_losses = "warning"`, only serious losses do.
         pub unacknowledged: u64,
         /// How much it matters: `asked_for`, `minor` or `serious`. The worst since the last acknowledgement counts.
         pub grade: String,

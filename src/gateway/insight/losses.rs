@@ -38,8 +38,8 @@ pub(crate) struct Dropping {
 pub(crate) struct LossWatch {
     /// `health.minor_losses` is `"warning"`.
     pub(crate) tolerates_minor: bool,
-    /// It is not `"critical"`, so a drop that a backfill can replace is a warning.
-    pub(crate) tolerates_owed: bool,
+    /// It is `"critical"`, so even a drop that was asked for, or that a backfill can replace, is critical.
+    pub(crate) is_strict: bool,
     /// Each receipt's count at the last look.
     seen: BTreeMap<(Box<str>, LossReason), u64>,
     pub(crate) dropping: BTreeMap<Box<str>, Dropping>,
@@ -54,22 +54,18 @@ impl LossWatch {
     }
 
     pub fn configure(&mut self, tolerates_minor_losses: Option<bool>, broker: &Broker) {
-        self.tolerates_owed = tolerates_minor_losses.unwrap_or(true);
-        let tolerates_minor = tolerates_minor_losses.unwrap_or(false);
-        if self.tolerates_minor != tolerates_minor {
-            self.tolerates_minor = tolerates_minor;
+        self.tolerates_minor = tolerates_minor_losses == Some(true);
+        let is_strict = tolerates_minor_losses == Some(false);
+        if self.is_strict != is_strict {
+            self.is_strict = is_strict;
             self.remember(&self.counts(broker));
         }
-    }
-
-    pub const fn tolerates_minor(&self) -> bool {
-        self.tolerates_minor
     }
 
     /// A count that rises with each drop for the log. Damage is logged where it is found, and the receipt `*` only
     /// sums up old ones.
     pub(crate) fn count(&self, loss: &GradedLoss<'_>) -> Option<u64> {
-        let count = if self.tolerates_minor { loss.unasked_drops() } else { loss.drops() };
+        let count = if self.is_strict { loss.drops() } else { loss.unasked_drops() };
         (count > 0 && &*loss.receipt.queue != "*" && loss.receipt.reason != LossReason::Damage)
             .then_some(count)
     }

@@ -27,7 +27,9 @@ fn signs(daemon: &Daemon) -> Value {
 #[test]
 fn a_queue_counts_as_lost_only_what_is_a_problem() {
     let last_value = "[queue.last]\narguments = { x-max-length = 1 }\n[[queue.last.bind]]\nexchange = 'amq.topic'\nkey = 'log'";
-    for (minor_losses, lost, verdict) in [("critical", 2, "dropping messages"), ("warning", 0, "healthy")] {
+    for (minor_losses, lost, verdict) in
+        [("critical", 2, "dropping messages"), ("warning", 0, "healthy"), ("", 0, "healthy")]
+    {
         let settings = format!("[health]\nminor_losses = '{minor_losses}'\n{last_value}");
         let daemon = Daemon::started(&format!("lost-{minor_losses}"), &settings);
         (0..3).for_each(|_| drop(publish(&daemon, "topic=log", "x")));

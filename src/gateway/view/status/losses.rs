@@ -79,15 +79,19 @@ impl<'a> View<'a> {
 
     /// The messages of a receipt that an operator has still to acknowledge.
     pub(crate) const fn critical_messages(&self, loss: &GradedLoss<'_>) -> u64 {
-        if self.insight.losses.tolerates_minor {
-            return loss.serious;
+        let watch = &self.insight.losses;
+        if watch.is_strict {
+            loss.receipt.unacknowledged
+        } else if watch.tolerates_minor {
+            loss.serious
+        } else {
+            loss.serious + loss.minor
         }
-        loss.receipt.unacknowledged - loss.owed + self.critical_owed(loss)
     }
 
     /// How many of those a backfill can still make up for.
     pub(crate) const fn critical_owed(&self, loss: &GradedLoss<'_>) -> u64 {
-        if self.insight.losses.tolerates_owed { 0 } else { loss.owed }
+        if self.insight.losses.is_strict { loss.owed } else { 0 }
     }
 
     /// The messages of a receipt that are a warning now.
@@ -100,12 +104,15 @@ impl<'a> View<'a> {
     /// The lost messages of all runs that have needed no acknowledgement, for a site's report.
     pub(crate) fn tolerated_losses(&self) -> Option<u64> {
         let watch = &self.insight.losses;
-        // A spool's drops are not serious only if a backfill owes them, or has replaced them.
-        let is_tolerated = |loss: &GradedLoss<'_>| {
-            watch.tolerates_minor || watch.tolerates_owed && uplink_of(&loss.receipt.queue).is_some()
+        let tolerated = |loss: GradedLoss<'_>| {
+            // A spool's drops are not serious only if a backfill owes them, or has replaced them.
+            if watch.tolerates_minor || uplink_of(&loss.receipt.queue).is_some() {
+                loss.not_serious_total()
+            } else {
+                loss.receipt.unacknowledged - self.critical_messages(&loss)
+            }
         };
-        let total =
-            self.broker.graded_losses().filter(is_tolerated).map(|loss| loss.not_serious_total()).sum();
+        let total = if watch.is_strict { 0 } else { self.broker.graded_losses().map(tolerated).sum() };
         (watch.tolerates_minor || total > 0).then_some(total)
     }
 }
