@@ -13,6 +13,7 @@ use gatewayd_test_support::setup::parse_config;
 use serde_json::{Value, json};
 
 const KEY: &str = "minor_losses = 'warning'\n";
+const STRICT: &str = "minor_losses = 'critical'\n";
 
 /// Each queue takes the topic of its name, and holds at most two messages.
 fn queue(name: &str, keys: &str) -> String {
@@ -104,7 +105,7 @@ fn each_new_serious_loss_pages_once_whatever_is_open() {
                     let queue = format!("{grade}{}", random.below(8));
                     overflow(world, &queue);
                     let last = dropped.insert(queue.clone(), hour);
-                    may_page = !has_key && last.is_none();
+                    may_page = !has_key && grade == "minor" && last.is_none();
                     expected =
                         (grade == "serious" && last.is_none_or(|last| hour - last >= 24)).then_some(queue);
                 }
@@ -119,7 +120,9 @@ fn each_new_serious_loss_pages_once_whatever_is_open() {
             };
             assert!(is_right, "step {step}: expected a page for {expected:?}, got {pages:?}");
 
-            let needs_person = dropped.keys().any(|queue| !has_key || queue.starts_with("serious"));
+            let needs_person = dropped
+                .keys()
+                .any(|queue| queue.starts_with("serious") || !has_key && queue.starts_with("minor"));
             assert_eq!(
                 [has_problem(world, "loss"), world.figure("lost.unacknowledged") > 0],
                 [needs_person; 2]
@@ -182,6 +185,9 @@ fn each_limit_has_its_grade() {
         world.pass(Duration::from_hours(2));
         let losses = world.gateway.view().losses();
         assert_eq!(json!(losses.iter().find(|loss| loss.reason == reason))["grade"], grade, "{terms}");
+        // The session's end may have a grade of its own.
+        let is_asked_for = losses.iter().all(|loss| loss.grade == "asked_for");
+        assert_eq!(has_problem(world, "loss"), !is_asked_for, "{terms}");
     }
 
     let world = &mut world(KEY);
@@ -189,6 +195,23 @@ fn each_limit_has_its_grade() {
         overflow(world, queue);
         assert_eq!(receipt(world, queue)["grade"], grade);
         assert_eq!(world.gateway.view().problems(world.now).is_empty(), grade == "asked_for");
+    }
+}
+
+#[test]
+fn a_session_that_ends_by_its_own_expiry_pages_nobody_and_hides_no_serious_loss() {
+    for (key, pages) in [("", 0), (KEY, 0), (STRICT, 1)] {
+        let world = &mut world(key);
+        world.send("c", "CONNECT version=5 client=c clean=0 keep_alive=0 session_expiry=60");
+        world.send("c", "SUBSCRIBE id=1 filter=t qos=1");
+        world.reset("c");
+        world.send("p", "PUBLISH topic=t qos=1 id=1 payload=1");
+        assert_eq!(pages_after(world, 1).len(), pages, "{key}");
+        assert_eq!(receipt(world, "c")["messages"], 1);
+        assert_eq!(world.figure("lost.unacknowledged"), pages as u64, "{key}");
+
+        overflow(world, "serious0");
+        assert!(pages_after(world, 0).concat().contains("loss:serious0"), "{key}");
     }
 }
 
@@ -244,7 +267,7 @@ fn a_limit_in_the_arguments_of_a_configured_queue_is_serious() {
 
 #[test]
 fn a_collection_that_is_limited_only_by_size_is_meant_to_be_full() {
-    for key in [KEY, ""] {
+    for key in [KEY, "", STRICT] {
         let world = &mut world(&format!("{key}[collection.readings]\nretention = ''\nbytes_max = '64KiB'"));
         let random = &mut Random::new(1);
         for _ in 0..10 {
@@ -254,7 +277,7 @@ fn a_collection_that_is_limited_only_by_size_is_meant_to_be_full() {
         }
         world.stop();
         assert_eq!(receipt(world, "readings")["grade"], "asked_for");
-        assert_eq!([has_problem(world, "minor_loss"), has_problem(world, "loss")], [false, key.is_empty()]);
+        assert_eq!([has_problem(world, "minor_loss"), has_problem(world, "loss")], [false, key == STRICT]);
     }
 }
 
