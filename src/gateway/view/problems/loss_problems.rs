@@ -206,6 +206,9 @@ impl View<'_> {
                 };
                 format!("{step}; the caller has to repeat its command")
             }
+            (LossReason::Unrouted, _) if ["bridge.", "uplink."].iter().any(|kind| name.starts_with(kind)) => {
+                format!("{name} has rejected inbound messages: the problem downlink_rejecting and the log say why, and what to change")
+            }
             _ if missed_by(receipt).is_some() => {
                 "its uplink was removed; gatewayd replay sends stored readings through another".to_owned()
             }
