@@ -8,6 +8,7 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 
 use crate::Broker;
+use crate::queue::Offered;
 use crate::queue::spool::SpoolIndex;
 use crate::routing::{Envelope, WantsTopic};
 use crate::terms::queue::QueueIndex;
@@ -46,6 +47,30 @@ impl Broker {
         self.route_dead_letters(now);
         self.ledger.request_commit_soon(now.mono);
         !outcome.refused
+    }
+
+    /// Calls `publish`, and gives the spools `for_spools` in place of what that publishes on the same topic. Returns
+    /// false if a spool has refused it.
+    pub fn substituting_in_spools(
+        &mut self,
+        now: Now,
+        for_spools: Message,
+        publish: impl FnOnce(&mut Self),
+    ) -> bool {
+        let mut spools = self.takers(&for_spools.address);
+        spools.retain(|index| self.queue(*index).is_some_and(|queue| queue.spool().is_some()));
+        let ids = spools.iter().filter_map(|index| Some(self.queue(*index)?.id)).collect_tree();
+        self.leaving_out(&for_spools.address, &ids, publish);
+
+        // Routing is bypassed, because a shared subscription would pass from a member that is left out to another.
+        let held = self.hold(for_spools);
+        let mut is_taken = true;
+        for head in spools {
+            let offered = self.in_named(now, |named| named.offer_spool(head, &held, &mut None));
+            is_taken &= !matches!(offered, Some(Offered::Refused));
+        }
+        self.ledger.request_commit_soon(now.mono);
+        is_taken
     }
 
     /// An empty receiver counts as having room, since it would never have more.

@@ -10,7 +10,7 @@ use gatewayd_http::routes::Call;
 use gatewayd_http::scope::Scope;
 use gatewayd_uplink::link::Step;
 
-const WITHHELD: &str = "the access rules hide the details from you, but an admin sees them";
+const WITHHELD: &str = ProblemKind::WITHHELD;
 
 /// Refuses a request that would remove messages from a queue which the ACL denies to the caller.
 pub(super) fn check(core: &Core, call: &Call, caller: &Caller) -> Result<(), ApiError> {
@@ -34,24 +34,8 @@ pub(super) fn check(core: &Core, call: &Call, caller: &Caller) -> Result<(), Api
 /// Takes the topics and fields of devices out of the problems. Each problem stays, so health is the same for all.
 pub(super) fn redact_status(core: &Core, status: &mut Status) {
     for problem in &mut status.problems {
-        let Some(summary) = ProblemKind::named(&problem.name).and_then(redacted_summary) else { continue };
-        if problem.subject == ProblemKind::SetpointUnknown.subject() {
-            // The levels after the name of its table are those of a topic.
-            problem.about.truncate(problem.about.find('/').unwrap_or(problem.about.len()));
-            problem.remedies.iter_mut().for_each(|remedy| remedy.name.clone_from(&problem.about));
-            "gatewayd setpoint ls lists the devices that you may read".clone_into(&mut problem.advice);
-        }
-        problem.what = format!("{} {}: {summary}; {WITHHELD}", problem.subject, problem.about);
-        if [ProblemKind::PointUnreadable, ProblemKind::WrongType]
-            .map(ProblemKind::name)
-            .contains(&&*problem.name)
-        {
-            // Its commands name the topic.
-            "ask an admin which device it is".clone_into(&mut problem.advice);
-        } else if problem.name == ProblemKind::TileUnwatched.name() {
-            // Its commands name the topic.
-            "gatewayd point ls --state unwatched lists those that you may read"
-                .clone_into(&mut problem.advice);
+        if let Some(kind) = ProblemKind::named(&problem.name) {
+            kind.redact(problem);
         }
     }
     status.uplinks.iter_mut().for_each(redact_scope);
@@ -61,11 +45,6 @@ pub(super) fn redact_status(core: &Core, status: &mut Status) {
             incident.what = incident.what.replace(reason, WITHHELD);
         }
         redact_uplink(uplink);
-        for problem in status.problems.iter_mut().filter(|problem| problem.about == uplink.name) {
-            if ProblemKind::named(&problem.name) == Some(ProblemKind::UplinkTroubled) {
-                problem.what = format!("uplink {} is {}: {WITHHELD}", uplink.name, uplink.state);
-            }
-        }
     }
     status.warnings = status.problems.iter().map(|problem| problem.what.clone()).collect();
     redact_rules(&mut status.rules);
@@ -128,7 +107,9 @@ fn may_quote_message(core: &Core, uplink: &UplinkStatus) -> bool {
         "down" => uplink.reason.as_ref().is_some_and(|reason| reason.starts_with(Step::Transfer.name())),
         "blocked" | "throttled" => true,
         _ => {
-            uplink.returned > 0
+            // An uplink that runs is troubled by a deferred topic, which its reason names.
+            uplink.troubled
+                || uplink.returned > 0
                 || uplink.parked_waiting > 0
                 || core.gateway().uplinks().has_discarded_topic(&uplink.name)
         }
@@ -147,87 +128,5 @@ pub(super) fn redact_uplink_test(test: &mut UplinkTest) {
     for step in test.steps.iter_mut().filter(|step| !step.ok && step.step == Step::Transfer.name()) {
         test.error = test.error.take().map(|error| error.replacen(&step.detail, WITHHELD, 1));
         WITHHELD.clone_into(&mut step.detail);
-    }
-}
-
-/// What stands in for the sentence of a problem that quotes devices. The match has no catch-all, so that each new
-/// kind must say whether it does.
-const fn redacted_summary(kind: ProblemKind) -> Option<&'static str> {
-    use ProblemKind as K;
-    match kind {
-        K::QueueUnreadable => Some("its consumers may read none of its messages"),
-        K::ReadingsDenied => Some("the ACL keeps denying its readings"),
-        K::PayloadCharset => Some("a device sends text that is not UTF-8"),
-        K::DeviceClock => Some("a device sends wrong timestamps"),
-        K::RuleFault => Some("some readings or messages were not handled"),
-        K::RuleWithoutReadings => Some("one of its topics has had no reading"),
-        K::RuleWithoutFields => Some("its readings lack a field that it needs"),
-        K::TileUnwatched => Some("its limits do not watch it"),
-        K::PointUnreadable => Some("its values are unreadable"),
-        K::WrongType => Some("it sends a type that a rule does not accept"),
-        K::DriverProblem => Some("it reports a problem"),
-        K::DriverFieldsFailing => Some("its readings lack fields"),
-        K::SetpointUnknown => Some("the result of a write is unknown"),
-        K::SetpointDiffers => Some("a device has not taken its value"),
-        K::SetpointConflict => Some("rules keep reversing each other"),
-        K::SetpointLimit => Some("a device has reached per_day_max"),
-        K::SetpointFailed => Some("a rule has not set a device"),
-        K::UplinkUnrouted => Some("the remote broker discards messages that nobody has subscribed to"),
-        // These name only queues, users, sites and settings. For a troubled uplink, `may_quote_message` decides.
-        K::UplinkTroubled
-        | K::FlashFails
-        | K::ReadingsNotStored
-        | K::FlashUnreadable
-        | K::FileDamaged
-        | K::FlashWorn
-        | K::NoRoom
-        | K::DiskLow
-        | K::StateInMemory
-        | K::BudgetOverspent
-        | K::Loss
-        | K::MinorLoss
-        | K::MessagesOverdue
-        | K::QueueFilling
-        | K::ConsumerStalled
-        | K::ListenerClosed
-        | K::ClientsRefused
-        | K::ClockUntrusted
-        | K::TimeZoneUnknown
-        | K::CertificateEnded
-        | K::CertificateEnding
-        | K::CertificateUnfit
-        | K::RemoteCertificateEnding
-        | K::SettingsWrong
-        | K::SettingsNotLoaded
-        | K::RestartNeeded
-        | K::FileExposed
-        | K::FileUnusable
-        | K::RightsForNobody
-        | K::NotDeclared
-        | K::FutileBinding
-        | K::RouteMalformed
-        | K::ReadingsOverdue
-        | K::LastValuesFull
-        | K::RuleStalled
-        | K::RuleWaitsForClock
-        | K::RuleInput
-        | K::BusDown
-        | K::UnitSilent
-        | K::FieldsFailing
-        | K::PollSkipping
-        | K::DriverDown
-        | K::DriverSilent
-        | K::DriverBadLines
-        | K::DriverFlooding
-        | K::DriverSkipping
-        | K::UplinkBehind
-        | K::DownlinkRejecting
-        | K::SpoolFilling
-        | K::MessagesParked
-        | K::ReportRefused
-        | K::SiteDark
-        | K::SiteLoss
-        | K::SiteCloned
-        | K::SitesFull => None,
     }
 }

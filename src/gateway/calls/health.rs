@@ -59,9 +59,10 @@ impl Gateway {
         let misread = crate::services::misreadings::pending_problems(self.rules(), now);
         let unproven = fields.chain(topics).chain(misread).collect_tree();
         let sites = self.services.sites.take_loss_news(now, &mut self.broker);
-        self.insight.health.publish_site_news(now, &mut self.broker, &problems, &sites);
+        let acl = self.acl.as_ref();
+        self.insight.health.publish_site_news(now, &mut self.broker, acl, &problems, &sites);
         let parts = if self.insight.health.may_clear() { self.part_states(now) } else { PartStates::new() };
-        self.insight.health.publish(now, &mut self.broker, &problems, &unproven, &parts);
+        self.insight.health.publish(now, &mut self.broker, acl, &problems, &unproven, &parts);
         self.review_own_report(now);
         self.drain(now);
         notices

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gatewayd_auth::Acl;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_base::message::{Assurance, Message};
@@ -11,9 +12,11 @@ use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, Envelope, LossReason, MemoGroup, Source};
 use gatewayd_documents::{AlarmMessage, AlarmSubject, Problem};
+use serde_json::Value;
 
 use super::Id;
 use super::all_clear::{self, PartStates};
+use super::restricted::{Bodies, has_restricted_reader, redacted};
 
 /// The publisher's name in traces, and the name under which its losses are listed.
 const NAME: &str = "health";
@@ -89,14 +92,24 @@ impl Alarm {
     }
 
     /// Publishes that a problem has begun.
-    pub fn raise(now: Now, broker: &mut Broker, index: u32, topic: String, problem: &Problem) -> Self {
-        Self::publish_raised(now, broker, index, topic, problem, "ok")
+    pub fn raise(
+        now: Now,
+        broker: &mut Broker,
+        acl: Option<&Acl>,
+        index: u32,
+        topic: String,
+        problem: &Problem,
+    ) -> Self {
+        let alarm = Self::new(now, index, topic, problem);
+        alarm.publish_raised(now, broker, acl, problem, "ok");
+        alarm
     }
 
     /// Publishes a new incident of the same problem, which begins now.
-    pub fn raise_again(&mut self, now: Now, broker: &mut Broker, problem: &Problem) {
+    pub fn raise_again(&mut self, now: Now, broker: &mut Broker, acl: Option<&Acl>, problem: &Problem) {
         let problem = Problem { since_ms: now.wall.0, ..problem.clone() };
-        *self = Self::publish_raised(now, broker, self.index, self.topic.clone(), &problem, "raised");
+        *self = Self::new(now, self.index, self.topic.clone(), &problem);
+        self.publish_raised(now, broker, acl, &problem, "raised");
     }
 
     /// The time that has surely passed since it was last published.
@@ -106,47 +119,86 @@ impl Alarm {
         now.mono.since(self.published_at.unwrap_or(started)).max(by_date)
     }
 
-    fn publish_raised(
-        now: Now,
-        broker: &mut Broker,
-        index: u32,
-        topic: String,
-        problem: &Problem,
-        was: &str,
-    ) -> Self {
-        let Problem { name, about, since_ms, critical, what, advice, .. } = problem;
-        let is_estimated = !now.wall_trusted;
-        let since = Wall(*since_ms);
-        let alarm = Self {
+    fn new(now: Now, index: u32, topic: String, problem: &Problem) -> Self {
+        Self {
             index,
             topic,
-            since,
-            is_estimated,
-            what: what.clone(),
+            since: Wall(problem.since_ms),
+            is_estimated: !now.wall_trusted,
+            what: problem.what.clone(),
             published_at: Some(now.mono),
             is_of_earlier_run: false,
             absent_since: None,
-        };
-        let message = AlarmMessage {
-            since_ms: since.0.cast_signed(),
-            critical: Some(*critical),
-            severity: Some(if *critical { "critical" } else { "warning" }),
-            advice: Some(advice),
-            ..change(now, AlarmSubject::Problem { name, about }, "raised", was, what)
-        };
-        alarm.publish(now, broker, message.to_json());
-        broker.put_memo(now, MemoGroup::Health.memo(index), Some(&alarm.memo(name, about)));
-        alarm
+        }
+    }
+
+    fn publish_raised(&self, now: Now, broker: &mut Broker, acl: Option<&Acl>, problem: &Problem, was: &str) {
+        let [whole, reduced] = [problem, &redacted(problem.clone())].map(|one| raised_body(now, one, was));
+        self.publish(now, broker, &Bodies::new(acl, &self.topic, whole, reduced));
+        let memo = self.memo(&problem.name, &problem.about);
+        broker.put_memo(now, MemoGroup::Health.memo(self.index), Some(&memo));
+    }
+
+    /// Takes the details out of the retained message, if a restricted user has got the right to read it since it was
+    /// published. This is no news, so no subscriber gets the new message.
+    pub fn redact_retained(&self, now: Now, broker: &mut Broker, acl: Option<&Acl>, id: &Id) {
+        if acl.is_none()
+            || redacted(self.problem(id)).what == self.what
+            || !has_restricted_reader(acl, &self.topic)
+        {
+            return;
+        }
+        let retained = broker.retained_value(&self.topic);
+        let members = retained.and_then(|held| serde_json::from_slice::<Value>(&held.message.body).ok());
+        let Some(members) = members.filter(|members| members["text"] == *self.what) else { return };
+
+        let text = |name: &str| members[name].as_str().unwrap_or_default();
+        let critical = members["critical"] == true;
+        let problem = Problem { critical, advice: text("advice").to_owned(), ..self.problem(id) };
+        let wall = members["time"].as_u64().map_or(now.wall, Wall);
+        let then = Now { wall, wall_trusted: !self.is_estimated, ..now };
+        let message = self.message(now, raised_body(then, &redacted(problem), text("was")));
+        let everybody = broker.receiver_ids();
+        broker.leaving_out(&self.topic, &everybody, |broker| publish(now, broker, message));
+    }
+
+    /// What the alarm knows of its problem.
+    fn problem(&self, (name, about): &Id) -> Problem {
+        let (name, about, what) = (name.clone(), about.clone(), self.what.clone());
+        Problem { name, about, what, since_ms: self.since.0, ..Problem::default() }
     }
 
     /// The message that its problem has ended.
-    pub fn ok_body(&self, now: Now, id: &Id, open: &[Problem], parts: &PartStates) -> Vec<u8> {
-        last_body(now, id, "ok", &all_clear::sentence(id, &self.what, open, parts))
+    pub fn ok_bodies(
+        &self,
+        now: Now,
+        acl: Option<&Acl>,
+        id: &Id,
+        open: &[Problem],
+        parts: &PartStates,
+    ) -> Bodies {
+        let body = |own: Problem, open: &[Problem]| {
+            let id = (own.name, own.about);
+            last_body(now, &id, "ok", &all_clear::sentence(&id, &own.what, open, parts))
+        };
+        // An all-clear may quote the problem that has taken this one's place.
+        let redacted_open: Vec<_> = open.iter().cloned().map(redacted).collect();
+        let (whole, reduced) =
+            (body(self.problem(id), open), body(redacted(self.problem(id)), &redacted_open));
+        Bodies::new(acl, &self.topic, whole, reduced)
     }
 
-    /// The message that nothing more will be told on its topic, because `health.publish` has changed.
-    pub fn forgotten_body(&self, now: Now, id: &Id) -> Vec<u8> {
-        last_body(now, id, "forgotten", &format!("no longer reported here: {}", self.what))
+    /// The message that nothing more will be told on its topic, because the alarm has another topic now, or none.
+    pub fn forgotten_bodies(&self, now: Now, acl: Option<&Acl>, id: &Id) -> Bodies {
+        let [whole, reduced] = [self.problem(id), redacted(self.problem(id))].map(|own| {
+            last_body(
+                now,
+                &(own.name, own.about),
+                "forgotten",
+                &format!("no longer reported here: {}", own.what),
+            )
+        });
+        Bodies::new(acl, &self.topic, whole, reduced)
     }
 
     pub fn message(&self, now: Now, body: Vec<u8>) -> Message {
@@ -158,8 +210,13 @@ impl Alarm {
         }
     }
 
-    pub fn publish(&self, now: Now, broker: &mut Broker, body: Vec<u8>) {
-        publish(now, broker, self.message(now, body));
+    pub fn publish(&self, now: Now, broker: &mut Broker, bodies: &Bodies) {
+        let message = self.message(now, bodies.published.clone());
+        let Some(whole) = &bodies.for_uplinks else { return publish(now, broker, message) };
+        let for_uplinks = self.message(now, whole.clone());
+        if !broker.substituting_in_spools(now, for_uplinks, |broker| publish(now, broker, message)) {
+            report_refusal(now, broker, self.topic.len() + whole.len());
+        }
     }
 }
 
@@ -183,6 +240,18 @@ fn publish(now: Now, broker: &mut Broker, message: Message) {
 /// Writes the loss receipt for a message that a receiver has refused.
 pub(super) fn report_refusal(now: Now, broker: &mut Broker, bytes: usize) {
     broker.report_service_loss(now, NAME, LossReason::QueueBound, bytes as u64);
+}
+
+fn raised_body(now: Now, problem: &Problem, was: &str) -> Vec<u8> {
+    let Problem { name, about, since_ms, critical, what, advice, .. } = problem;
+    let message = AlarmMessage {
+        since_ms: since_ms.cast_signed(),
+        critical: Some(*critical),
+        severity: Some(if *critical { "critical" } else { "warning" }),
+        advice: Some(advice),
+        ..change(now, AlarmSubject::Problem { name, about }, "raised", was, what)
+    };
+    message.to_json()
 }
 
 fn last_body(now: Now, (name, about): &Id, state: &str, text: &str) -> Vec<u8> {

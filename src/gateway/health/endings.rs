@@ -13,6 +13,7 @@ use gatewayd_broker::{Broker, MemoGroup, MemoOwner};
 
 use super::Id;
 use super::alarm::{Alarm, report_refusal};
+use super::restricted::Bodies;
 
 /// The most messages that wait. Each review looks up the receivers of all of them.
 const WAITING_MAX: usize = 256;
@@ -79,26 +80,35 @@ impl Endings {
 
     /// Publishes that an alarm's problem has ended. Queues and sessions come and go, so only an `ok` about the
     /// gateway as a whole stays retained.
-    pub fn clear(&mut self, now: Now, broker: &mut Broker, id: Id, alarm: Alarm, body: Vec<u8>) {
+    pub fn clear(&mut self, now: Now, broker: &mut Broker, id: Id, alarm: Alarm, bodies: Bodies) {
         let stays_retained = id.1.is_empty();
-        self.end(now, broker, Ending { id, alarm, body, untold: BTreeSet::new() }, stays_retained);
+        self.end(now, broker, id, alarm, bodies, stays_retained);
     }
 
     /// Publishes that nothing more will be told on an alarm's topic.
-    pub fn withdraw(&mut self, now: Now, broker: &mut Broker, id: Id, alarm: Alarm) {
-        let body = alarm.forgotten_body(now, &id);
+    pub fn withdraw(&mut self, now: Now, broker: &mut Broker, id: Id, alarm: Alarm, bodies: Bodies) {
         let stays_retained = false;
-        self.end(now, broker, Ending { id, alarm, body, untold: BTreeSet::new() }, stays_retained);
+        self.end(now, broker, id, alarm, bodies, stays_retained);
     }
 
-    fn end(&mut self, now: Now, broker: &mut Broker, mut ending: Ending, stays_retained: bool) {
-        let Ending { alarm, body, untold, .. } = &mut ending;
-        let receivers = broker.receivers(&alarm.topic, alarm.bytes_max(body)).into_iter();
-        untold.extend(receivers.filter(|(_, has_room)| !has_room).map(|(receiver, _)| receiver));
-        broker.leaving_out(&alarm.topic, untold, |broker| alarm.publish(now, broker, body.clone()));
+    fn end(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        id: Id,
+        alarm: Alarm,
+        bodies: Bodies,
+        stays_retained: bool,
+    ) {
+        let whole_bytes = bodies.for_uplinks.as_ref().map_or(0, |whole| alarm.bytes_max(whole));
+        let receivers = broker.receivers(&alarm.topic, alarm.bytes_max(&bodies.published).max(whole_bytes));
+        let full = receivers.into_iter().filter(|(_, has_room)| !has_room);
+        let untold = full.map(|(receiver, _)| receiver).collect_tree();
+        broker.leaving_out(&alarm.topic, &untold, |broker| alarm.publish(now, broker, &bodies));
         if !stays_retained {
             broker.clear_retained(now, &alarm.topic);
         }
+        let ending = Ending { id, alarm, body: bodies.published, untold };
         ending.save(now, broker);
         if ending.untold.is_empty() {
             return;

@@ -9,11 +9,13 @@ mod collections;
 mod device_clocks;
 mod downtime;
 mod endings;
+mod restricted;
 mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gatewayd_auth::Acl;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_base::topic::TopicName;
@@ -183,6 +185,7 @@ impl Health {
         &mut self,
         now: Now,
         broker: &mut Broker,
+        acl: Option<&Acl>,
         problems: &[Problem],
         unproven: &BTreeSet<Id>,
         parts: &PartStates,
@@ -202,6 +205,8 @@ impl Health {
                 Some(
                     ProblemKind::ClientsRefused
                     | ProblemKind::ReadingsDenied
+                    | ProblemKind::WritesRefused
+                    | ProblemKind::PolicyConflict
                     | ProblemKind::PointUnreadable
                     | ProblemKind::WrongType,
                 ) => alarm.is_of_earlier_run && now.mono < self.started + REFUSALS_SETTLING,
@@ -211,39 +216,42 @@ impl Health {
             alarm.absent_since = if is_present { None } else { alarm.absent_since.or(Some(now.mono)) };
             let has_ended =
                 alarm.absent_since.is_some_and(|since| now.mono >= since + self.clear_delay(kind));
-            let is_moved = self.topic_of(&id).is_none_or(|topic| topic != alarm.topic);
+            let is_moved = self.alarm_topic(acl, &id, alarm.index).is_none_or(|topic| topic != alarm.topic);
             if is_moved {
-                self.endings.withdraw(now, broker, id, alarm);
+                let bodies = alarm.forgotten_bodies(now, acl, &id);
+                self.endings.withdraw(now, broker, id, alarm, bodies);
             } else if has_ended {
-                let body = alarm.ok_body(now, &id, problems, parts);
-                self.endings.clear(now, broker, id, alarm, body);
+                let bodies = alarm.ok_bodies(now, acl, &id, problems, parts);
+                self.endings.clear(now, broker, id, alarm, bodies);
             } else {
+                alarm.redact_retained(now, broker, acl, &id);
                 self.alarms.insert(id, alarm);
             }
         }
 
-        self.publish_loss_news(now, broker, problems);
+        self.publish_loss_news(now, broker, acl, problems);
 
         let raised = self.alarms.values().map(|alarm| alarm.index);
         let taken: BTreeSet<_> = raised.chain(self.endings.indices()).collect_tree();
-        let mut free_indices = (0..u32::MAX).filter(|index| !taken.contains(index));
+        let mut free_indices = (0..u32::MAX).filter(|index| !taken.contains(index)).peekable();
         for problem in problems {
             let id = id_of(problem);
             if let Some(alarm) = self.alarms.get_mut(&id) {
                 alarm.is_of_earlier_run = false;
-            } else if let Some(topic) = self.topic_of(&id)
+            } else if let Some(&index) = free_indices.peek()
+                && let Some(topic) = self.alarm_topic(acl, &id, index)
                 && !(is_settling && waits_for_clock(&problem.name))
                 && self.has_lasted(now.mono, &id)
             {
                 self.endings.deliver_before_raise(now, broker, &topic);
-                let index = free_indices.next().unwrap_or_default();
-                self.alarms.insert(id, Alarm::raise(now, broker, index, topic, problem));
+                free_indices.next();
+                self.alarms.insert(id, Alarm::raise(now, broker, acl, index, topic, problem));
             }
         }
     }
 
     /// Publishes the open alarms again that stand for a new serious loss. The caller raises those that are not open.
-    fn publish_loss_news(&mut self, now: Now, broker: &mut Broker, problems: &[Problem]) {
+    fn publish_loss_news(&mut self, now: Now, broker: &mut Broker, acl: Option<&Acl>, problems: &[Problem]) {
         let losses = || problems.iter().filter(|problem| problem.name == ProblemKind::Loss.name());
         let problem_of = |queue: &str| {
             losses().find(|one| one.about == queue).or_else(|| losses().find(|one| one.about == REST))
@@ -266,7 +274,7 @@ impl Health {
         });
         for (id, problem) in due {
             if let Some(alarm) = self.alarms.get_mut(&id) {
-                alarm.raise_again(now, broker, problem);
+                alarm.raise_again(now, broker, acl, problem);
             }
         }
     }
@@ -276,13 +284,14 @@ impl Health {
         &mut self,
         now: Now,
         broker: &mut Broker,
+        acl: Option<&Acl>,
         problems: &[Problem],
         sites: &[String],
     ) {
         let is_news = |one: &&Problem| one.name == ProblemKind::SiteLoss.name() && sites.contains(&one.about);
         for problem in problems.iter().filter(is_news) {
             if let Some(alarm) = self.alarms.get_mut(&id_of(problem)) {
-                alarm.raise_again(now, broker, problem);
+                alarm.raise_again(now, broker, acl, problem);
             }
         }
     }
@@ -291,6 +300,8 @@ impl Health {
     fn has_lasted(&self, now: Mono, id: &Id) -> bool {
         let delay = match ProblemKind::named(&id.0) {
             Some(ProblemKind::SettingsNotLoaded) => EDITING,
+            // The status shows a single refusal for a few minutes, and that is to page nobody.
+            Some(ProblemKind::PolicyConflict) => Duration::from_mins(30),
             // A new device may send its fields one by one, and an operator may be setting it up.
             Some(ProblemKind::TileUnwatched) => self.raise_after,
             Some(kind) if is_often_transient(kind) => self.raise_after,
@@ -312,7 +323,18 @@ impl Health {
         }
     }
 
-    /// The topic of a problem's alarm. `{problem}` is one level, such as `uplink_troubled:cloud`.
+    /// The topic of the alarm with the memo `index`. Where a restricted user could read a device's name in the topic, the
+    /// index stands in for that name.
+    fn alarm_topic(&self, acl: Option<&Acl>, id @ (name, about): &Id, index: u32) -> Option<String> {
+        let topic = self.topic_of(id)?;
+        let shown = ProblemKind::named(name).map_or(about.as_str(), |kind| kind.redacted_about(about));
+        if shown != about && restricted::has_restricted_reader(acl, &topic) {
+            return self.topic_of(&(name.clone(), format!("{shown}:{index}")));
+        }
+        Some(topic)
+    }
+
+    /// The topic that names a problem. `{problem}` is one level, such as `uplink_troubled:cloud`.
     fn topic_of(&self, (name, about): &Id) -> Option<String> {
         let topic = self.template.as_ref()?.expand(|placeholder, topic| match placeholder {
             "problem" if about.is_empty() => topic.push_str(name),

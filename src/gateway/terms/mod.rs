@@ -8,6 +8,7 @@ pub(crate) mod payload;
 mod policy;
 mod problem;
 mod publish_refused;
+mod redaction;
 mod tickets;
 
 pub use close_reason::CloseReason;

@@ -12,6 +12,7 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_message, read_messag
 use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, MemoGroup, MemoOwner, SpoolLane};
+use serde_json::Value;
 
 use super::{Key, Keys, has_parked, rank_of, ranked};
 use crate::context::UplinkContext;
@@ -289,12 +290,22 @@ impl Unconfirmed {
 fn is_to_be_sent(context: &UplinkContext<'_>, message: &Message) -> bool {
     let retained = context.broker.retained_value(&message.address).filter(|_| message.retain);
     let site = |message| context.shared.protocols.first_gateway(message);
-    let is_replaced = retained
-        .is_some_and(|held| held.message.body != message.body && site(&held.message) == site(message));
+    let is_replaced = retained.is_some_and(|held| {
+        !is_same_change(&held.message.body, &message.body) && site(&held.message) == site(message)
+    });
     !is_replaced
         && !has_no_form(context.config, message)
         && !is_too_late(context, message)
         && !context.shared.has_passed_here(message)
+}
+
+/// True if two bodies tell of one change. The retained message of a problem may lack details that the spool's copy has.
+fn is_same_change(one: &[u8], other: &[u8]) -> bool {
+    let change = |body: &[u8]| {
+        let members: Value = serde_json::from_slice(body).ok()?;
+        members["problem"].is_string().then(|| ["state", "since", "time"].map(|name| members[name].clone()))
+    };
+    one == other || change(one).is_some_and(|one| Some(one) == change(other))
 }
 
 fn free_memo(broker: &Broker) -> Option<u64> {

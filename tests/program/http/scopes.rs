@@ -16,6 +16,8 @@ use serde_json::{Value, json};
 use crate::daemon::{Daemon, wait_until};
 use crate::support::http::{Answer, Request};
 use crate::support::mqtt::Client;
+use crate::support::verbs::done;
+use crate::support::web::serve;
 
 const NORTH: &str = "sensors/north/own";
 const SOUTH: &str = "sensors/south/kraken";
@@ -77,15 +79,23 @@ fn failing_uplink() -> String {
 }
 
 /// `far` is a broker without subscribers, to which a bridge sends the south.
-fn site(far: &Daemon) -> Daemon {
+fn site(far: &Daemon, more_rules: &str, more_tables: &str) -> Daemon {
     let mut daemon = Daemon::new("scopes", "");
     let (bus, _meter) = crate::polls::meter();
     let driver = crate::drivers::answering(&daemon, r#"{"_problem": "kraken is dry"}"#);
     let bridge =
         format!("[bridge.far]\nurl = 'mqtt://{}'\ntopics = 'sensors/south/# out 1 \"\" lost/'\n", far.mqtt());
     daemon.configure(
-        &[&daemon.write_users(&["boss", "otto"], ACL), SITE, &bus, &driver, &failing_uplink(), &bridge]
-            .concat(),
+        &[
+            &daemon.write_users(&["boss", "otto"], &format!("{ACL}{more_rules}")),
+            SITE,
+            &bus,
+            &driver,
+            &failing_uplink(),
+            &bridge,
+            more_tables,
+        ]
+        .concat(),
     );
     daemon.start_listening();
 
@@ -299,7 +309,7 @@ fn south(daemon: &Daemon) -> Value {
 #[test]
 fn no_route_shows_or_changes_what_the_access_rules_keep_from_its_caller() {
     let far = Daemon::started("scopes-far", "");
-    let daemon = site(&far);
+    let daemon = site(&far, "", "");
     let _actuator = silent_actuator(&daemon);
     let mut faults = Vec::new();
 
@@ -345,4 +355,118 @@ fn no_route_shows_or_changes_what_the_access_rules_keep_from_its_caller() {
         }
     }
     assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+/// Goes on with the rules of Otto.
+const READS_PROBLEMS: &str = "topic read alarms/gateway/#\ntopic read $SYS/#\n";
+/// Problems that quote the south.
+const QUOTING: [&str; 5] =
+    ["device_clock", "driver_problem", "setpoint_unknown", "uplink_troubled", "wrong_type"];
+
+fn subscriber(daemon: &Daemon, user: &str) -> Client {
+    let options = ConnectOptions::clean("").with_user(Some((user.to_owned(), "secret".to_owned())));
+    Client::connect(daemon.mqtt(), &options).unwrap().subscribed("alarms/gateway/#", 1)
+}
+
+/// The messages that a subscriber has got so far, or gets as retained ones.
+fn alarms_of(daemon: &Daemon, subscriber: &mut Client) -> String {
+    administer(daemon, "POST", "publish?topic=alarms/gateway/end&qos=1", "end");
+    std::iter::repeat_with(|| subscriber.receive()).take_while(|body| body != "end").collect()
+}
+
+fn wait_for_alarms(daemon: &Daemon) {
+    wait_until("the alarms are raised", || {
+        administer(daemon, "GET", "status", "");
+        let retained = administer(daemon, "GET", "retained?topic=alarms/gateway/%23", "").body;
+        QUOTING.iter().all(|name| retained.contains(name))
+    });
+}
+
+#[track_caller]
+fn assert_has_problems_and_no_secret(text: &str) {
+    assert!(QUOTING.iter().all(|name| text.contains(name)), "{text}");
+    assert!(!SECRETS.iter().any(|secret| text.contains(secret)), "{text}");
+}
+
+#[test]
+fn the_alarm_of_a_problem_tells_a_restricted_user_no_more_than_the_status_and_an_uplink_everything() {
+    let far = Daemon::started("scopes-alarms-far", "");
+    let (url, requests) = serve(|_| vec!["HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n".to_owned()]);
+    let tables = format!(
+        "[health]\nraise_after = '0s'\n[ingest.problems]\ntopics = ['alarms/gateway/#']\n\
+         [uplink.phone]\nurl = '{url}'\nsource = ['alarms/gateway/#']\n"
+    );
+    let daemon = site(&far, READS_PROBLEMS, &tables);
+    let mut otto = subscriber(&daemon, "otto");
+    let _actuator = silent_actuator(&daemon);
+    wait_for_alarms(&daemon);
+    for target in
+        ["retained?topic=alarms/gateway/%23", "topics?topic=alarms/gateway/%23", "collections/problems/query"]
+    {
+        let shown = || request("otto", "GET", &format!("/api/v1/{target}")).send(&daemon).body;
+        wait_until(target, || shown().contains("setpoint_unknown"));
+        assert_has_problems_and_no_secret(&shown());
+    }
+
+    done(&daemon, &["setpoint", "ack", "cold/south/kraken"]);
+    administer(&daemon, "GET", "status", "");
+    let alarms = alarms_of(&daemon, &mut otto);
+    assert_has_problems_and_no_secret(&alarms);
+    assert!(alarms.contains(r#""about":"cold","state":"ok""#), "{alarms}");
+
+    let mut on_phone = Vec::new();
+    wait_until("the phone has the end", || {
+        on_phone.extend(requests.try_iter());
+        on_phone.iter().any(|one| one.contains(r#""about":"cold/south/kraken","state":"ok""#))
+    });
+    for name in QUOTING {
+        assert!(
+            on_phone.iter().any(|one| one.contains(name) && one.contains("kraken")),
+            "{name}: {on_phone:?}"
+        );
+    }
+    assert!(!on_phone.concat().contains("the access rules hide"), "{on_phone:?}");
+}
+
+#[test]
+fn alarms_keep_their_details_until_a_restricted_user_may_read_them() {
+    let far = Daemon::started("scopes-granted-far", "");
+    let daemon = site(&far, "", "[health]\nraise_after = '0s'\n");
+    let _actuator = silent_actuator(&daemon);
+    wait_for_alarms(&daemon);
+    let mut boss = subscriber(&daemon, "boss");
+    let alarms = alarms_of(&daemon, &mut boss);
+    assert!(alarms.contains("kraken") && !alarms.contains("the access rules hide"), "{alarms}");
+
+    std::fs::write(daemon.folder().join("acl"), format!("{ACL}{READS_PROBLEMS}")).unwrap();
+    done(&daemon, &["reload"]);
+    assert_has_problems_and_no_secret(&alarms_of(&daemon, &mut subscriber(&daemon, "otto")));
+    let retained = request("otto", "GET", "/api/v1/retained?topic=alarms/gateway/%23").send(&daemon);
+    assert_has_problems_and_no_secret(&retained.body);
+    assert!(!alarms_of(&daemon, &mut boss).contains("device_clock"), "an open alarm pages again");
+}
+
+#[test]
+fn a_restricted_user_does_not_learn_which_topic_is_deferred() {
+    let (url, _requests) = serve(|request| {
+        let status = if request.contains("kraken") { 503 } else { 204 };
+        vec![format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")]
+    });
+    let mut daemon = Daemon::new("scopes-deferred", "");
+    let users = daemon.write_users(&["boss", "otto"], ACL);
+    daemon.configure(&format!(
+        "{users}admins = ['boss']\noperators = ['otto']\n[uplink.cloud]\nurl = '{url}'\n\
+         backoff = {{ first = '20ms', max = '100ms' }}\n"
+    ));
+    daemon.start_listening();
+    publish(&daemon, SOUTH, "1");
+    publish(&daemon, NORTH, "1");
+    wait_until("the topic is deferred", || {
+        let uplink = &administer(&daemon, "GET", "uplinks", "").json()[0];
+        uplink["state"] == "running" && uplink["reason"].to_string().contains("is deferred")
+    });
+    for target in ["/api/v1/status", "/api/v1/uplinks"] {
+        let shown = request("otto", "GET", target).send(&daemon).body;
+        assert!(shown.contains("the access rules hide") && !shown.contains("kraken"), "{shown}");
+    }
 }
