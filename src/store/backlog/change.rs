@@ -2,7 +2,10 @@
 //!
 //! Removals are made even then: the blocks that they free in the file take newer chunks.
 
+use std::collections::BTreeSet;
+
 use gatewayd_base::ids::ChunkNumber;
+use gatewayd_base::sort::CollectTree;
 use redb::{ReadableTable, Table};
 
 use super::chunk::{self, BacklogChange, BacklogChanged, NewChunk};
@@ -20,6 +23,12 @@ pub(super) const MARGIN_BYTES: u64 = 256 * 1024;
 
 /// New chunks leave this much of the file free. A removal needs free pages too, so a full file would stay full.
 const REMOVAL_RESERVE_BYTES: u64 = 512 * 1024;
+
+/// How often a commit that does not fit makes the file grow. Its free pages may lie too far apart for a chunk.
+const GROWTHS_MAX: usize = 4;
+
+/// If new chunks do not fit although so much more than they need is unused, dropping further ones would not help.
+const FUTILE_UNUSED_BYTES: u64 = 8 << 20;
 
 /// The chunks that were added, with their charges.
 type Added = Vec<(ChunkNumber, u64)>;
@@ -44,6 +53,10 @@ impl Backlog {
         self.charges.extend(added.iter().copied());
 
         let compacting = if lacking_bytes == 0 { self.compact_further(&added) } else { false };
+        if change.releases && !compacting {
+            // The change is made in any case, and the report tells what is left.
+            drop(self.release(u64::MAX));
+        }
         let bytes_written = self.counters.bytes() - written;
         Ok(BacklogChanged { added, bytes_written, lacking_bytes, compacting, space: self.space() })
     }
@@ -51,7 +64,7 @@ impl Backlog {
     fn space(&self) -> Option<BacklogSpace> {
         let disk = FreeSpace { free_bytes: self.disk.free_bytes().ok()?, reserve_bytes: self.reserve_free };
         let (charged_bytes, unused_bytes) = (self.charged_bytes, self.unused_bytes());
-        Some(BacklogSpace { disk, charged_bytes, unused_bytes, can_release: true })
+        Some(BacklogSpace { disk, charged_bytes, unused_bytes, can_release: self.can_release })
     }
 
     /// Commits the change, with its new chunks only if they fit. Returns those chunks, or else the bytes that
@@ -64,45 +77,109 @@ impl Backlog {
         let bytes: u64 = add.iter().flat_map(|new| &new.parts).map(|part| part.len() as u64).sum();
         let needed = if add.is_empty() { 0 } else { 2 * bytes + MARGIN_BYTES };
         if needed <= self.room_bytes()? && self.bytes_beyond_reserve(add) == 0 {
-            match self.commit(add, change) {
-                // redb may have shrunk: opened anew it has the whole file.
+            match self.commit_with_room(add, change, needed) {
                 Err(StoreError::Full(_)) => {}
                 result => return Ok((result?, 0)),
             }
         }
         self.cancel_compaction();
-        self.commit(&[], change)?;
-        match needed.saturating_sub(self.room_bytes()?).max(self.bytes_beyond_reserve(add)) {
-            0 => match self.commit(add, &BacklogChange::default()) {
-                Err(StoreError::Full(_)) => {
-                    // A commit that fails may count all the same.
-                    let remove = add.iter().map(|new| new.number).collect();
-                    self.commit(&[], &BacklogChange { remove, ..BacklogChange::default() })?;
-                    Ok((Added::new(), needed))
-                }
-                result => Ok((result?, 0)),
-            },
-            lacking => Ok((Added::new(), lacking)),
+        self.tidy(&change.remove, &change.restate)?;
+        let lacking = needed.saturating_sub(self.room_bytes()?).max(self.bytes_beyond_reserve(add));
+        if lacking > 0 || add.is_empty() {
+            return Ok((Added::new(), lacking));
         }
+        match self.commit_with_room(add, &BacklogChange::default(), needed) {
+            Err(error @ StoreError::Full(_)) => {
+                // A commit that fails may count all the same.
+                self.tidy(&Vec::from_iter(add.iter().map(|new| new.number)), &[])?;
+                let is_futile = self.unused_bytes() > needed + FUTILE_UNUSED_BYTES;
+                if is_futile { Err(error) } else { Ok((Added::new(), needed)) }
+            }
+            result => Ok((result?, 0)),
+        }
+    }
+
+    /// Removes chunks and writes summaries anew, in as many commits as the free pages of the file ask for.
+    fn tidy(&mut self, remove: &[ChunkNumber], restate: &[(ChunkNumber, Vec<u8>)]) -> Result<(), StoreError> {
+        let change =
+            BacklogChange { remove: remove.to_vec(), restate: restate.to_vec(), ..BacklogChange::default() };
+        let error = match self.commit_with_room(&[], &change, 0) {
+            Err(error @ StoreError::Full(_)) => error,
+            result => return result.map(drop),
+        };
+        let removed: BTreeSet<_> = remove.iter().collect_tree();
+        if self.repair.is_none() && self.charges.keys().all(|number| removed.contains(number)) {
+            return self.replace_with_empty();
+        }
+        let half = (remove.len() + restate.len()) / 2;
+        if half == 0 {
+            return Err(error);
+        }
+        let (first_remove, last_remove) = remove.split_at(half.min(remove.len()));
+        let (first_restate, last_restate) = restate.split_at(half - first_remove.len());
+        self.tidy(first_remove, first_restate)?;
+        self.tidy(last_remove, last_restate)
+    }
+
+    /// Commits a change for whose new chunks the file and the disk together have `needed_bytes`.
+    fn commit_with_room(
+        &mut self,
+        add: &[NewChunk],
+        change: &BacklogChange,
+        needed_bytes: u64,
+    ) -> Result<Added, StoreError> {
+        let is_full = |result: &Result<Added, StoreError>| matches!(result, Err(StoreError::Full(_)));
+        if !add.is_empty() {
+            self.open_with_room(needed_bytes)?;
+        }
+        let mut result = self.commit(add, change);
+        if is_full(&result) {
+            // redb may have shrunk: opened anew it has the whole file.
+            result = self.commit(add, change);
+        }
+        for _ in 0..GROWTHS_MAX {
+            if !is_full(&result) {
+                break;
+            }
+            // A removal makes room, so it may use the reserve.
+            let usable_bytes =
+                if add.is_empty() { self.disk.free_bytes()?.min(MARGIN_BYTES) } else { self.usable_bytes()? };
+            if self.has_holes() && self.disk.free_bytes()? < MARGIN_BYTES
+                || !self.grow(MARGIN_BYTES, usable_bytes)?
+            {
+                break;
+            }
+            result = self.commit(add, change);
+        }
+
+        // In a file with holes, redb may choose pages without blocks. They can have the blocks of other free pages.
+        if is_full(&result)
+            && self.has_holes()
+            && !self.has_lost_released_blocks
+            && self.release(needed_bytes.max(MARGIN_BYTES))?
+        {
+            result = self.commit(add, change);
+            self.has_lost_released_blocks = is_full(&result);
+        }
+        self.has_lost_released_blocks &= add.is_empty() || result.is_err();
+        result
     }
 
     /// The room for new chunks: the disk's free bytes above its reserve, and the file's unused blocks.
     fn room_bytes(&self) -> Result<u64, StoreError> {
-        let usable = self.disk.free_bytes()?.saturating_sub(self.reserve_free);
-        Ok(if self.cap == 0 { 0 } else { usable.saturating_add(self.unused_bytes()) })
+        Ok(if self.cap == 0 { 0 } else { self.usable_bytes()?.saturating_add(self.unused_bytes()) })
+    }
+
+    pub(super) fn usable_bytes(&self) -> Result<u64, StoreError> {
+        Ok(self.disk.free_bytes()?.saturating_sub(self.reserve_free))
     }
 
     /// The bytes that new chunks would take of the file's reserve. Only a small file gets there, with chunks that are
     /// dropped and not removed yet.
     fn bytes_beyond_reserve(&self, add: &[NewChunk]) -> u64 {
         let charge: u64 = add.iter().flat_map(|new| &new.parts).map(|part| chunk::charge(part.len())).sum();
-        let limit = self.cap.saturating_sub(REMOVAL_RESERVE_BYTES).max(backlog_quota_bytes(self.cap));
+        let limit = self.length_max.saturating_sub(REMOVAL_RESERVE_BYTES).max(backlog_quota_bytes(self.cap));
         charge.saturating_sub(limit.saturating_sub(self.charged_bytes))
-    }
-
-    /// Blocks of the file beyond those of the chunks, and a sixteenth more for redb's trees.
-    pub(super) fn unused_bytes(&self) -> u64 {
-        self.allocated_bytes().saturating_sub(self.charged_bytes + self.charged_bytes / 16)
     }
 
     fn commit(&mut self, add: &[NewChunk], change: &BacklogChange) -> Result<Added, StoreError> {

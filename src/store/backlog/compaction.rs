@@ -3,17 +3,18 @@
 //! Once three quarters of `backlog.redb` are unused, the chunks that remain are copied to a new file, a step
 //! with each change, so that batches pass in between. Parts never change and new ones have higher keys, so
 //! one pass finds them all; the summaries follow in the last step. The old file counts until the new one is
-//! renamed over it.
+//! renamed over it. Without room for a copy, the old file returns its blocks in place.
 
 use std::collections::BTreeSet;
 
 use gatewayd_base::ids::ChunkNumber;
 use redb::Database;
 
+use super::blocks::{can_reserve, footprint_bytes};
 use super::change::MARGIN_BYTES;
 use super::tables::Value;
 use super::{BACKLOG, Backlog, CHUNKS, Marker, Opened, SUMMARIES, part_key};
-use crate::disk::Disk;
+use crate::disk::{Disk, File};
 use crate::error::StoreError;
 use crate::folder::replacement_of;
 use crate::log::{drop_database, guarded, redb_error};
@@ -40,9 +41,19 @@ impl Backlog {
         if added.iter().any(|(number, _)| part_key(*number, 0) < next_key) {
             self.cancel_compaction();
         }
-        let is_due = self.compaction.is_some() || self.is_worth_compacting();
-        if !is_due {
-            return false;
+        if self.compaction.is_none() {
+            let is_well = self.database.is_some() && !self.is_read_only && self.repair.is_none();
+            let is_mostly_unused = is_well && self.unused_bytes() >= self.unused_bytes_min();
+            if !(is_mostly_unused || is_well && self.is_small_with_holes()) {
+                return false;
+            }
+            if !self.has_room_for_copy(footprint_bytes(self.charged_bytes) + 2 * MARGIN_BYTES) {
+                if is_mostly_unused {
+                    // After a failure a later change tries again.
+                    drop(self.return_blocks_in_place());
+                }
+                return false;
+            }
         }
         let copied = self.copy_step();
         if let Err(error) = copied {
@@ -60,12 +71,28 @@ impl Backlog {
         }
     }
 
-    fn is_worth_compacting(&self) -> bool {
-        let unused_min = (self.cap / 4).clamp(MARGIN_BYTES, UNUSED_BYTES_MIN).max(3 * self.charged_bytes);
-        let is_well = self.database.is_some() && !self.is_read_only && self.repair.is_none();
-        is_well
-            && self.unused_bytes() >= unused_min
-            && self.has_room_for_copy(self.charged_bytes + MARGIN_BYTES)
+    /// The unused bytes that are worth a new file. A file that has just grown has fewer.
+    fn unused_bytes_min(&self) -> u64 {
+        let after_growth = 2 * (MARGIN_BYTES + self.step_bytes());
+        (self.cap / 4).min(UNUSED_BYTES_MIN).max(after_growth).max(3 * self.charged_bytes)
+    }
+
+    /// Whether a cheap copy would give blocks to all pages of the file.
+    fn is_small_with_holes(&self) -> bool {
+        let has_holes = |file: &dyn File| {
+            file.len().is_ok_and(|len| len >= footprint_bytes(self.charged_bytes) + self.unused_bytes_min())
+        };
+        self.charged_bytes <= UNUSED_BYTES_MIN
+            && self
+                .disk
+                .open(BACKLOG, false)
+                .ok()
+                .flatten()
+                .is_some_and(|file| has_holes(&*file) && can_reserve(&*file))
+    }
+
+    fn return_blocks_in_place(&mut self) -> Result<(), StoreError> {
+        if self.charges.is_empty() { self.replace_with_empty() } else { self.release(u64::MAX).map(drop) }
     }
 
     /// A copy may borrow half of the reserve, since it returns at least as much.
@@ -97,23 +124,28 @@ impl Backlog {
         summaries: Option<&[Value]>,
     ) -> Result<(), StoreError> {
         let write = |copy: &mut Compaction| guarded(|| copy.write(parts, summaries).map_err(redb_error));
-        match write(copy) {
-            // redb may have shrunk: opened anew it has the whole file. The first open repairs, and may shrink again.
-            Err(StoreError::Full(_)) => {
-                for _ in 0..2 {
-                    drop(copy.close());
-                    copy.database = Some(self.open_copy()?);
-                }
-                write(copy)
+        let mut written = write(copy);
+        // redb may have shrunk: opened anew it has the whole file. If that is not enough, chunks were added meanwhile.
+        for growth_bytes in [0, STEP_BYTES as u64, 2 * STEP_BYTES as u64] {
+            if !matches!(written, Err(StoreError::Full(_))) {
+                break;
             }
-            written => written,
+            self.lengthen(&replacement_of(BACKLOG), growth_bytes)?;
+            // The first open repairs, and may shrink again.
+            for _ in 0..2 {
+                drop(copy.close());
+                copy.database = Some(self.open_copy()?);
+            }
+            written = write(copy);
         }
+        written
     }
 
     pub(super) fn begin_compaction(&self) -> Result<Compaction, StoreError> {
         let fresh = replacement_of(BACKLOG);
         self.disk.remove(&fresh)?;
         self.create_as(&fresh, Marker { chunks: 0, ..self.marker })?;
+        self.lengthen(&fresh, footprint_bytes(self.charges.values().sum()) + MARGIN_BYTES)?;
         Ok(Compaction { database: Some(self.open_copy()?), next_key: 0, copied: BTreeSet::new() })
     }
 

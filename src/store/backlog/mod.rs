@@ -18,6 +18,7 @@
 //! | 16 | | summary | | 24 | 8 | highest row key ever |
 //! | | | | | 32 | 4 | CRC-32 of 0 to 31 |
 
+mod blocks;
 mod change;
 pub mod chunk;
 pub(super) mod cold;
@@ -37,7 +38,7 @@ use std::sync::Arc;
 
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_base::sort::CollectTree;
-use redb::{Builder, Database, ReadableDatabase, TableDefinition};
+use redb::{Builder, Database, ReadableDatabase, StorageBackend, TableDefinition};
 
 use super::DamageCause;
 use super::counters::{Counted, Counters};
@@ -88,8 +89,10 @@ pub(super) struct Backlog {
     /// The same disk, as the watcher of failed reads.
     guard: ReadGuard,
     counters: Arc<Counters>,
-    /// Length of the file; 0: no chunk is taken.
+    /// The full length of the file; 0: no chunk is taken.
     cap: u64,
+    /// How far the file may grow: `cap`, unless the former quota is still in force.
+    length_max: u64,
     /// The quota of the configured length, which `cap` may exceed.
     quota: u64,
     reserve_free: u64,
@@ -99,6 +102,10 @@ pub(super) struct Backlog {
     marker: Marker,
     /// Bytes that the chunks take of the quota.
     charged_bytes: u64,
+    /// False once the file system has refused to make a hole.
+    can_release: bool,
+    /// Blocks that the file has returned were gone before it could use them, and no chunk has been added since.
+    has_lost_released_blocks: bool,
     compaction: Option<compaction::Compaction>,
     /// The live chunks, so that a repair brings no removed one back.
     charges: BTreeMap<ChunkNumber, u64>,
@@ -154,6 +161,9 @@ impl Backlog {
             disk: Arc::clone(disk),
             counters: Arc::clone(counters),
             cap: options.backlog_bytes_max / PAGE * PAGE,
+            length_max: options.backlog_bytes_max / PAGE * PAGE,
+            can_release: true,
+            has_lost_released_blocks: false,
             quota: backlog_quota_bytes(options.backlog_bytes_max),
             reserve_free: options.reserve_free,
             database: None,
@@ -251,14 +261,15 @@ impl Backlog {
         self.disk.sync_folder().inspect_err(|_| self.abandon())
     }
 
-    /// A file with more chunks than a lowered quota allows keeps its length for this run, because the broker keeps the
-    /// former quota for a day.
+    /// A file with more chunks than a lowered quota allows keeps its room for this run, because the broker keeps the
+    /// former quota for a day. A file that grows in steps does not show its former cap, so only the broker limits it.
     fn keep_former_length(&mut self) -> std::io::Result<()> {
         if self.cap > 0
             && self.charged_bytes > self.quota
             && let Some(file) = self.disk.open(BACKLOG, false)?
         {
             self.cap = self.cap.max(file.len()? / PAGE * PAGE);
+            self.length_max = if blocks::can_reserve(&*file) { u64::MAX } else { self.cap };
         }
         Ok(())
     }
@@ -271,12 +282,6 @@ impl Backlog {
     /// Bytes that chunks may take of the file.
     pub(super) const fn quota_bytes(&self) -> u64 {
         self.quota
-    }
-
-    /// Blocks that the file holds.
-    pub(super) fn allocated_bytes(&self) -> u64 {
-        let file = self.disk.open(BACKLOG, false).ok().flatten();
-        file.and_then(|file| file.allocated_bytes().ok()).unwrap_or(0)
     }
 
     /// Closes the file.
@@ -347,7 +352,7 @@ impl Backlog {
         let fresh = replacement_of(BACKLOG);
         self.disk.remove(&fresh)?;
         let marker = Marker { chunks: 0, ..marker };
-        self.create_as(&fresh, marker)?;
+        self.create_as(&fresh, marker).inspect_err(|_| drop(self.disk.remove(&fresh)))?;
         self.disk.rename(&fresh, BACKLOG)?;
         self.disk.sync_folder()?;
         match self.try_open(BACKLOG)? {
@@ -359,11 +364,12 @@ impl Backlog {
         }
     }
 
+    /// Makes an empty file that is as short as it can be.
     fn create_as(&self, name: &str, marker: Marker) -> Result<(), StoreError> {
         let file = Counted::new(disk::create(&*self.disk, name)?, &self.counters);
         let backend = Backend::through(file.clone(), self.cap.max(PAGE * 64))?;
         guarded(|| {
-            let database = builder().create_with_backend(backend).map_err(redb_error)?;
+            let database = builder().create_with_backend(backend.clone()).map_err(redb_error)?;
             let mut transaction = database.begin_write().map_err(redb_error)?;
             transaction.set_quick_repair(true);
             {
@@ -374,7 +380,12 @@ impl Backlog {
             transaction.commit().map_err(redb_error)?;
             database.close().map_err(redb_error)
         })?;
-        Ok(file.sync_data()?)
+        let len = backend.len()?;
+        file.file().set_len(len)?;
+        match file.file().allocate_range(0..len) {
+            Err(error) if error.kind() != std::io::ErrorKind::Unsupported => Err(error.into()),
+            _ => Ok(file.sync_data()?),
+        }
     }
 
     /// Opens the file, and verifies the pages of its summaries: no checksum of ours covers their keys.
@@ -394,9 +405,7 @@ impl Backlog {
         if file.file().len()? < PAGE {
             return Ok(Opened::Damaged(DamageCause::Content, "it is cut short".into()));
         }
-        // The file has its full length, of which only what was written takes room: redb never has to double
-        // it.
-        let backend = Backend::held(file, self.cap)?;
+        let backend = Backend::held(file, 0)?;
         let opened = guarded(|| {
             let database = builder().create_with_backend(backend.clone()).map_err(redb_error)?;
             let read = read_summaries(&database);

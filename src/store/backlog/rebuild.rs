@@ -262,17 +262,23 @@ impl<'a> Rebuild<'a> {
 
     /// Opens the new file as an earlier step or start has left it, or else makes it.
     fn open_target(&self) -> Result<(Database, Marker), StoreError> {
+        let file = disk::create(&*self.backlog.disk, SALVAGED)?;
+        // An earlier start may have been cut off before the file had its length.
+        if (PAGE..self.backlog.cap).contains(&file.len()?) {
+            file.set_len(self.backlog.cap)?;
+            file.sync_data()?;
+        }
         if let Some(target) = self.reopen_target()? {
             return Ok(target);
         }
-        let file = disk::create(&*self.backlog.disk, SALVAGED)?;
         file.set_len(0)?;
         self.backlog.create_as(SALVAGED, Marker::default())?;
         // The cap may have been lowered, and chunks that were removed may have come back.
         let needed_bytes = (self.charged_bytes() / 3 * 4 + self.margin_bytes()).next_multiple_of(PAGE);
-        if self.charged_bytes() > self.backlog.quota_bytes() && needed_bytes > file.len()? {
-            file.set_len(needed_bytes)?;
-        }
+        let is_over_quota = self.charged_bytes() > self.backlog.quota_bytes();
+        // The file gets its blocks as the damaged one frees them, so none can be reserved.
+        file.set_len(self.backlog.cap.max(file.len()?).max(if is_over_quota { needed_bytes } else { 0 }))?;
+        file.sync_data()?;
         self.reopen_target()?.ok_or_else(|| StoreError::Io(format!("{SALVAGED} is damaged as it is made")))
     }
 

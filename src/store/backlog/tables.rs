@@ -6,6 +6,8 @@ use std::sync::Arc;
 use gatewayd_base::ids::ChunkNumber;
 use redb::{ReadableDatabase, ReadableTable};
 
+use super::change::MARGIN_BYTES;
+use super::chunk::charge;
 use super::{BACKLOG, Backlog, CHUNKS, MARKER_KEY, Marker, SUMMARIES, builder, read_envelope};
 use crate::counters::{Counted, Counters};
 use crate::disk::Disk;
@@ -97,11 +99,20 @@ impl Backlog {
     /// # Errors
     /// `Full` when they do not fit.
     pub(crate) fn put_raw(&mut self, parts: &[Raw<'_>], summaries: &[Raw<'_>]) -> Result<(), StoreError> {
-        match self.try_put_raw(parts, summaries) {
-            // redb may have shrunk: opened anew it has the whole file.
-            Err(StoreError::Full(_)) => self.try_put_raw(parts, summaries),
-            result => result,
+        let bytes =
+            parts.iter().chain(summaries).filter_map(|(_, value)| Some(charge(value.as_ref()?.len())));
+        let needed_bytes = bytes.sum::<u64>() + MARGIN_BYTES;
+        let mut result = self.try_put_raw(parts, summaries);
+        // redb may have shrunk: opened anew it has the whole file.
+        if matches!(result, Err(StoreError::Full(_))) {
+            result = self.try_put_raw(parts, summaries);
         }
+        while matches!(result, Err(StoreError::Full(_)))
+            && self.grow(needed_bytes, self.disk.free_bytes()?)?
+        {
+            result = self.try_put_raw(parts, summaries);
+        }
+        result
     }
 
     fn try_put_raw(&mut self, parts: &[Raw<'_>], summaries: &[Raw<'_>]) -> Result<(), StoreError> {

@@ -6,6 +6,7 @@
 //! | module | owns |
 //! |---|---|
 //! | `node`, `header`, `allocator` | the bytes of redb's format 3 |
+//! | `free` | the pages whose blocks may go back to the file system |
 //! | `walk` | a verified walk through a range of keys |
 //! | `scrub` | such a walk through a whole file, in steps |
 //! | `reader` | the checks of an open file, for our reads and for redb's |
@@ -13,6 +14,7 @@
 
 mod allocator;
 mod builder;
+mod free;
 mod header;
 mod node;
 mod note;
@@ -24,6 +26,7 @@ mod survey;
 mod walk;
 
 pub(crate) use allocator::PageSet;
+pub(crate) use free::free_ranges;
 pub(crate) use header::hide_damaged_system_tree;
 pub use note::{DamagedRange, SalvageNote};
 pub use reader::{CheckedFile, TableView};
