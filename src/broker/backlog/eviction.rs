@@ -15,7 +15,7 @@ use gatewayd_store::chunk::{BacklogChanged, ChunkPlan};
 use super::BacklogContext;
 use super::gauges::PENDING_CLEANUPS_MAX;
 use super::plan::rows_bytes;
-use crate::context::chunks::{BacklogRequest, MovingChunk, Stuck};
+use crate::context::chunks::{BacklogRequest, FAILURES_MAX, MovingChunk, Stuck};
 use crate::ledger::Urgency;
 use crate::ledger::held::HELD_BYTES;
 use crate::ledger::rows::RecordKey;
@@ -29,6 +29,8 @@ const TICK: Duration = Duration::from_secs(60);
 const PACE: Duration = Duration::from_secs(1);
 /// Pause after the backlog failed or had no room.
 const RETRY: Duration = Duration::from_secs(10);
+/// Pause after several failures in a row, while the window is full. Each try may wear the flash.
+const RETRY_FAILING: Duration = Duration::from_secs(5);
 /// Pause after chunks were dropped to make room on a full disk, while publishers wait.
 const RETRY_SOON: Duration = Duration::from_millis(20);
 /// Pause between the steps of a compaction.
@@ -79,11 +81,16 @@ impl BacklogContext<'_> {
         if is_small && self.context.ledger.small_changes.next_at() > now.mono {
             return;
         }
-        let moving = self.complete_plan(moving, aged);
+        // Each failed change leaves void chunks, which would pile up unless they are removed first.
+        let has_void = self.context.backlog.failures >= FAILURES_MAX && !self.context.backlog.void.is_empty();
+        let moving = if has_void { Vec::new() } else { self.complete_plan(moving, aged) };
         let (mut change, sent) = self.context.backlog.due(self.context.ledger.persisted());
         change.add = moving.iter().map(plan_of).collect();
-        if change.is_empty() && !self.context.backlog.compacting {
+        // An empty change writes nothing, and measures the disk again.
+        let measures = aged && self.context.backlog.lacks_headroom;
+        if change.is_empty() && !self.context.backlog.compacting && !measures {
             self.context.backlog.retry_at = None;
+            self.context.backlog.failures = 0;
             self.context.agenda.end_waits_for_room();
             return;
         }
@@ -179,7 +186,12 @@ impl BacklogContext<'_> {
         let moving = std::mem::take(&mut self.context.backlog.moving);
         self.context.backlog.compacting = changed.as_ref().is_some_and(|changed| changed.compacting);
         let Some(changed) = changed else {
-            self.note_refusal(PACE);
+            self.context.backlog.failures = self.context.backlog.failures.saturating_add(1);
+            self.note_refusal(if self.context.backlog.failures < FAILURES_MAX {
+                PACE
+            } else {
+                RETRY_FAILING
+            });
             for moving in moving {
                 // The change failed, but the chunk may have reached flash all the same.
                 self.context.backlog.void.insert(moving.chunk.number);
@@ -192,6 +204,9 @@ impl BacklogContext<'_> {
         }
         self.context.backlog.refused = false;
         self.context.backlog.retry_at = None;
+        if !moving.is_empty() {
+            self.context.backlog.failures = 0;
+        }
         if changed.compacting {
             self.context.backlog.not_before = now.mono + COMPACTION_PACE;
         }

@@ -2,7 +2,7 @@
 
 use gatewayd_base::time::{Mono, earliest};
 
-use crate::context::usage::{Usage, ceiling};
+use crate::context::usage::{Usage, WORTHWHILE_SHARE, ceiling};
 use crate::ledger::copies::COPY_BYTES;
 use crate::queue::entry::ENTRY_BYTES;
 use crate::queue::table::Queues;
@@ -80,7 +80,7 @@ impl Gauges<'_> {
     pub fn may_read(&self) -> bool {
         let backlog = self.usage.backlog;
         !self.are_reads_paused()
-            || backlog.are_writes_failing
+            || (backlog.are_writes_failing || backlog.blocked_bytes.is_some())
                 && (backlog.stream_wanted.is_some() || self.first_awaited_read().is_some())
     }
 
@@ -100,7 +100,30 @@ impl Gauges<'_> {
     /// The backlog refuses rows and holds older messages than the window does: dropping in the window would
     /// leave a hole.
     pub fn awaits_room(&self) -> bool {
-        self.usage.backlog.retry_at.is_some() && self.is_pressed() && self.is_nearly_full()
+        self.usage.backlog.retry_at.is_some() && self.needs_rows_moved()
+    }
+
+    /// True when publishers or unwritten entries have to wait until rows have left the window.
+    pub fn needs_rows_moved(&self) -> bool {
+        self.is_pressed() && (self.is_nearly_full() || self.waiting_row_bytes().is_some())
+    }
+
+    /// The size of an unwritten entry's row, if it waits for room in the window.
+    fn waiting_row_bytes(&self) -> Option<u64> {
+        let (index, bytes) = self.usage.backlog.unwritten?;
+        let waits = self.queues.get(index)?.has_unwritten() && !self.usage.has_room_for_unawaited(bytes);
+        waits.then_some(bytes)
+    }
+
+    /// The bound of the window. If the backlog has no room and none to make, unwritten entries would stay in memory. The
+    /// bound is lower then, so that the oldest rows make way for them, and are enough to be deleted at once.
+    fn window_bytes_max(&self) -> u64 {
+        let (backlog, quota) = (self.usage.backlog, self.usage.policy.flash_quota_bytes);
+        let is_exhausted = backlog.refused && backlog.retry_at.is_none();
+        match is_exhausted.then(|| self.waiting_row_bytes()).flatten() {
+            Some(bytes) => self.usage.unawaited_bytes_max().saturating_sub(bytes + quota / WORTHWHILE_SHARE),
+            None => quota,
+        }
     }
 
     /// True when the window holds so much that rows should move to the backlog.
@@ -111,7 +134,16 @@ impl Gauges<'_> {
                 || self.is_hotter_than(HOT_BYTES_MAX)
                 || self.would_free_memory()
         };
-        self.usage.backlog.stuck.is_none() && is_due()
+        let backlog = self.usage.backlog;
+        backlog.stuck.is_none() && is_due() && !(backlog.lacks_headroom && self.has_spare_window())
+    }
+
+    /// True while the window and memory can keep rows for a long time, and still have room for all that is assured.
+    pub fn has_spare_window(&self) -> bool {
+        self.usage.ledger.live_bytes() <= self.usage.policy.flash_quota_bytes / 4 * 3
+            && !self.usage.is_memory_short()
+            && !self.is_nearly_full()
+            && self.waiting_row_bytes().is_none()
     }
 
     /// True when memory is short, and the rows of the window with their entries take a part of it that is worth a change.
@@ -139,7 +171,7 @@ impl Gauges<'_> {
             Bound::Window if self.usage.ledger.is_failing() => {
                 (self.usage.ledger.bytes_to_keep(), self.usage.policy.flash_quota_bytes)
             }
-            Bound::Window => (self.usage.ledger.bytes_needed(), self.usage.policy.flash_quota_bytes),
+            Bound::Window => (self.usage.ledger.bytes_needed(), self.window_bytes_max()),
             Bound::Memory => (
                 self.usage.memory.get().saturating_sub(self.usage.ledger.elided_memory_bytes())
                     + self.usage.ledger.fan_out_bytes(),

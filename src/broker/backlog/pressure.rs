@@ -96,6 +96,16 @@ impl BacklogContext<'_> {
         refused
     }
 
+    /// Drops the oldest rows of the window for unwritten entries, if the backlog cannot take them.
+    pub fn make_room_for_unwritten(&mut self) {
+        let mut before = u64::MAX;
+        while self.context.backlog.refused && self.context.ledger.bytes_needed() < before {
+            before = self.context.ledger.bytes_needed();
+            self.relieve(Bound::Window, None);
+            self.context.hasten_room();
+        }
+    }
+
     /// Drops messages until the bound holds. Answers how many were copies of `newest`.
     #[cold]
     fn relieve(&mut self, bound: Bound, newest: Option<&Rc<Held>>) -> usize {

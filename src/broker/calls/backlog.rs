@@ -16,6 +16,7 @@ impl Broker {
         if self.backlog.quota == 0 {
             return None;
         }
+        self.review_blockage();
         if let Some(read) = self.peeks.next_read(&mut self.backlog) {
             return Some(BacklogRequest::Read(read));
         }

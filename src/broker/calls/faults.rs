@@ -15,14 +15,21 @@ use crate::terms::queue::QueueIndex;
 impl Broker {
     /// Says that a write of the row log has failed, or that its files are open again.
     pub fn set_writes_failing(&mut self, are_failing: bool) {
-        if are_failing && !self.has_outage() {
-            for index in Vec::from_iter(self.queues.collections.values().copied()) {
-                self.queues.get_mut(index).into_iter().for_each(Queue::begin_outage);
-            }
+        if are_failing {
+            self.begin_outage();
         }
         // No row moves meanwhile, so the reads for consumers must not wait for that.
         self.backlog.are_writes_failing = are_failing;
         self.ledger.set_writes_failing(are_failing);
+    }
+
+    /// Prepares the collections for an outage, unless there is one already.
+    pub(crate) fn begin_outage(&mut self) {
+        if !self.has_outage() {
+            for index in Vec::from_iter(self.queues.collections.values().copied()) {
+                self.queues.get_mut(index).into_iter().for_each(Queue::begin_outage);
+            }
+        }
     }
 
     /// True from a failed write until all that has waited is on flash.

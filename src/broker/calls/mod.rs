@@ -4,6 +4,7 @@
 pub(crate) mod accounts;
 pub(crate) mod acknowledgements;
 mod backlog;
+mod blockage;
 pub(crate) mod bypass;
 pub(crate) mod collections;
 pub(crate) mod configured_bindings;

@@ -58,6 +58,7 @@ impl Broker {
         if let Some(queue) = queues.get_mut(index) {
             queue.write_unwritten(&mut context, Occasion::Turn);
         }
+        self.backlog_context(now).make_room_for_unwritten();
         Some(())
     }
 

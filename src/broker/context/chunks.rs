@@ -19,6 +19,9 @@ use crate::ledger::held::Held;
 use crate::ledger::summary::Chunk;
 use crate::terms::queue::QueueIndex;
 
+/// After so many failed changes in a row, the backlog counts as failing. Publishers wait out a shorter fault.
+pub(crate) const FAILURES_MAX: u32 = 3;
+
 /// A request to the store about the backlog. One change and one read may be under way at a time.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BacklogRequest {
@@ -95,6 +98,8 @@ pub(crate) struct Backlog {
     pub quota: u64,
     /// How much of the disk the chunks and the readings may take.
     pub disk: DiskRoom,
+    /// Rows could move only in place of stored surplus, so they stay in the window while that has room.
+    pub lacks_headroom: bool,
     /// The file is to release its unused blocks, once this batch is on flash and the dropped chunks can be removed.
     pub release_after: Option<BatchNumber>,
     /// The highest number that was given out.
@@ -143,6 +148,12 @@ pub(crate) struct Backlog {
     /// After a refusal: when to try again for publishers that wait. `None` when they do not, as no chunk
     /// could be dropped.
     pub retry_at: Option<Mono>,
+    /// The changes that have failed since the store last answered one with new chunks.
+    pub failures: u32,
+    /// While those failures cause an outage: the bytes of the window's live rows at its beginning.
+    pub blocked_bytes: Option<u64>,
+    /// The last queue whose unwritten entries found no room in the window, and the bytes of the first of them.
+    pub unwritten: Option<(QueueIndex, u64)>,
     /// Set from a plan that found nothing to move until another one is worth its time.
     pub stuck: Option<Stuck>,
     /// The bytes of the chunks that queues which reject have messages in, until a chunk or its takers change.

@@ -14,7 +14,7 @@ const IN_FLIGHT_SHARE: u64 = 32;
 /// deliveries. So large messages and greedy queues are refused before small ones.
 const MARGIN_SHARE: u64 = 16;
 /// Dead or unwritten rows are worth waiting for when they take this part of the window's quota.
-const WORTHWHILE_SHARE: u64 = 32;
+pub(crate) const WORTHWHILE_SHARE: u64 = 32;
 
 /// A row takes at most twice the bytes of its message, and this many.
 const ROW_OVERHEAD_BYTES_MAX: u64 = 1024;
@@ -72,6 +72,15 @@ impl Usage<'_> {
     pub fn is_window_nearly_full(self) -> bool {
         let (used, quota) = (self.ledger.bytes_to_keep(), self.policy.flash_quota_bytes);
         used > quota / 2 && used > (quota / 8 * 7).min(self.window_limit() - quota / 4)
+    }
+
+    /// Rows for which nobody waits leave the last eighth of the window to the others.
+    pub const fn unawaited_bytes_max(self) -> u64 {
+        self.policy.flash_quota_bytes / 8 * 7
+    }
+
+    pub const fn has_room_for_unawaited(self, bytes: u64) -> bool {
+        self.ledger.bytes_to_keep().saturating_add(bytes) <= self.unawaited_bytes_max()
     }
 
     /// True when every row that can move to the backlog should, also one that is in flight.

@@ -42,7 +42,10 @@ impl Ledger {
 
     /// When the open batch closes, if nothing else happens.
     pub fn deadline(&self) -> Option<Mono> {
-        let may_close = self.in_flight.is_none() && !self.is_paused && (self.is_awaited() || self.has_work());
+        let may_close = self.in_flight.is_none()
+            && !self.is_paused
+            && !self.is_blocked()
+            && (self.is_awaited() || self.has_work());
         if !may_close {
             return None;
         }

@@ -32,6 +32,10 @@ enum Phase {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outage {
     phase: Phase,
+    /// The backlog has caused the outage. The row log works, so no batch may close until the cause is gone.
+    is_blocked: bool,
+    /// A write has failed, and the files are not open again yet.
+    are_files_closed: bool,
     /// `storage.acknowledge_from_memory`.
     may_acknowledge: bool,
     /// The newest batch whose replies have left without it being on flash.
@@ -136,7 +140,21 @@ impl Ledger {
 
     /// Takes the news that a write has failed, or that the files are open again.
     pub fn set_writes_failing(&mut self, are_failing: bool) {
-        if are_failing {
+        self.outage.are_files_closed = are_failing;
+        self.follow_causes();
+    }
+
+    pub fn set_blocked(&mut self, is_blocked: bool) {
+        self.outage.is_blocked = is_blocked;
+        self.follow_causes();
+    }
+
+    pub(super) const fn is_blocked(&self) -> bool {
+        self.outage.is_blocked
+    }
+
+    fn follow_causes(&mut self) {
+        if self.outage.are_files_closed || self.outage.is_blocked {
             self.outage.phase = Phase::Failing;
         } else if self.in_flight.is_none() {
             // No batch is under way whose success could tell.
@@ -146,7 +164,7 @@ impl Ledger {
 
     /// The store has written all that it was given.
     pub(super) fn advance_outage(&mut self) {
-        if !self.has_outage() {
+        if !self.has_outage() || self.outage.is_blocked {
             return;
         }
         if self.acknowledges_from_memory() {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use gatewayd_base::message::Assurance;
 
-use super::unwritten::has_window_room;
 use crate::context::QueueContext;
 use crate::context::agenda::Storing;
 use crate::ledger::held::{Acknowledgement, Held, Stage};
@@ -88,7 +87,7 @@ impl Queue {
         let may_congest = is_asked_for && !held.is_never_acknowledged();
         let has_room = || {
             (may_congest || !ledger.is_busy())
-                && has_window_room(usage, stored_bytes_of(held))
+                && usage.has_room_for_unawaited(stored_bytes_of(held))
                 && (wait == RowWait::Room || ledger.has_spare_budget(context.now.mono))
         };
         if named.unwritten.is_none() && (shares_row || has_room()) {

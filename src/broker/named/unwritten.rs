@@ -14,7 +14,6 @@ use gatewayd_base::time::Mono;
 
 use crate::context::QueueContext;
 use crate::context::agenda::Agenda;
-use crate::context::usage::Usage;
 use crate::ledger::held::{Held, Stage, TAKER_CONNECTED};
 use crate::ledger::stored_bytes_of;
 use crate::queue::Queue;
@@ -44,15 +43,6 @@ pub(crate) enum Occasion {
 enum Place {
     InFlight(usize),
     Waiting(u8, usize),
-}
-
-/// Rows for which nobody waits leave the last eighth of the window to the others.
-pub(super) const fn has_window_room(usage: Usage<'_>, bytes: u64) -> bool {
-    usage.ledger.bytes_to_keep().saturating_add(bytes) <= window_share(usage)
-}
-
-const fn window_share(usage: Usage<'_>) -> u64 {
-    usage.policy.flash_quota_bytes / 8 * 7
 }
 
 impl Queue {
@@ -151,16 +141,20 @@ impl Queue {
             let lacks_budget = wait == RowWait::Budget
                 && occasion != Occasion::Command
                 && !context.ledger.has_spare_budget(context.now.mono);
-            let lacks_window = !has_window_room(usage, bytes + reserved_bytes);
+            let lacks_window = !usage.has_room_for_unawaited(bytes + reserved_bytes);
             let is_busy = context.ledger.is_busy();
             if !is_free && (lacks_budget || lacks_window || is_busy && occasion == Occasion::Turn) {
                 // It must not hold up those behind it for what they do not need, or for ever.
-                let is_passed = lacks_budget && order < state.urgent_below || bytes > window_share(usage);
+                let is_passed =
+                    lacks_budget && order < state.urgent_below || bytes > usage.unawaited_bytes_max();
                 if is_passed || occasion != Occasion::Turn {
                     self.pass(context, place);
                     continue;
                 }
                 if lacks_window {
+                    if !lacks_budget {
+                        context.backlog.unwritten = Some((self.index, bytes));
+                    }
                     context.hasten_room();
                 }
                 state.from = order;

@@ -14,11 +14,22 @@ use crate::maintenance::{MaintenanceRequest, ScrubFigures, ScrubTarget};
 use crate::stores::store_worker::StoreAnswer;
 use crate::terms::StoreCondition;
 
+const BACKLOG_BLOCKS: &str = "the store of recent messages is full, and backlog.redb cannot be changed because the disk is full or fails";
+
 impl Gateway {
     /// The next request to the backlog. The driver calls this in every round.
     pub fn backlog_request(&mut self, now: Now) -> Option<BacklogRequest> {
         let request = self.broker.next_backlog_request(now);
         self.report_peeks();
+        let is_shown =
+            matches!(&self.insight.store.condition, StoreCondition::Failing(why) if why == BACKLOG_BLOCKS);
+        if self.broker.is_blocked_by_backlog() && self.is_healthy() {
+            self.show_condition(StoreCondition::Failing(BACKLOG_BLOCKS.into()));
+            self.resume_congested(now);
+        } else if is_shown && !self.broker.is_blocked_by_backlog() {
+            self.show_condition(StoreCondition::Working);
+            self.resume_congested(now);
+        }
         request
     }
 
@@ -58,11 +69,15 @@ impl Gateway {
 
     /// The store fails, or works again: acknowledgements wait meanwhile, everything else goes on.
     pub fn store_condition(&mut self, condition: StoreCondition) {
+        self.broker.set_writes_failing(condition != StoreCondition::Working);
+        self.show_condition(condition);
+    }
+
+    fn show_condition(&mut self, condition: StoreCondition) {
         let is_failing = condition != StoreCondition::Working;
         self.insight.flash_failures += u64::from(is_failing && self.is_healthy());
         self.insight.store.condition = condition;
         self.insight.maintenance.wake();
-        self.broker.set_writes_failing(is_failing);
         self.has_store_changed |= is_failing;
         self.tell_blocked();
     }
