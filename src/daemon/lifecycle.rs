@@ -60,6 +60,9 @@ const EXIT_TEMPORARY_FAILURE: u8 = 75;
 /// `EX_CONFIG` of sysexits.h. systemd does not start the gateway again.
 const EXIT_CONFIGURATION: u8 = 78;
 
+const FREE_SPACE: &str =
+    "free as much space as storage.gateway_bytes_max, or move the state folder to a larger disk";
+
 /// Why the daemon did not run.
 #[derive(Debug)]
 pub enum RunError {
@@ -79,6 +82,8 @@ pub enum RunError {
         error: FolderError,
     },
     Open(OpenError),
+    /// The disk is full, and the state folder has a backlog that could be deleted.
+    FullWithBacklog(OpenError),
     Replay(StoreError),
     Series(StoreError),
     Bind(BindError),
@@ -100,11 +105,13 @@ impl fmt::Display for RunError {
                 write!(f, "the migration failed on a copy, the state is unchanged: {what}")
             }
             Self::StartAgain => f.write_str("the update stays: the next start migrates the state"),
-            Self::Open(error @ OpenError::Full(_)) => write!(
+            Self::Open(error @ OpenError::Full(_)) => {
+                write!(f, "failed to open the store: {error}; {FREE_SPACE}")
+            }
+            Self::FullWithBacklog(error) => write!(
                 f,
-                "failed to open the store: {error}; free as much space as storage.gateway_bytes_max, or move the \
-                 state folder to a larger disk; as a last resort, delete its backlog.redb, which loses the \
-                 older queued messages"
+                "failed to open the store: {error}; {FREE_SPACE}; as a last resort, delete its backlog.redb, which \
+                 loses the older queued messages"
             ),
             Self::Open(error) => write!(f, "failed to open the store: {error}"),
             Self::Folder { place, error: error @ FolderError::Io { path, error: cause } }
@@ -140,6 +147,7 @@ impl RunError {
             Self::StartAgain => EXIT_TEMPORARY_FAILURE,
             Self::Folder { .. }
             | Self::Open(_)
+            | Self::FullWithBacklog(_)
             | Self::Replay(_)
             | Self::Series(_)
             | Self::Bind(_)
@@ -172,7 +180,8 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
     let disk: Arc<dyn Disk> = Arc::new(disk);
     let watched_disk = Arc::downgrade(&disk);
     let (started, unsaved_name) = recover(uplinks.site(&settings), clock, Arc::clone(&disk))
-        .map_err(|error| blame_denied_file(error, &*disk, &settings))?;
+        .map_err(|error| blame_denied_file(error, &*disk, &settings))
+        .map_err(|error| mention_backlog(error, &*disk))?;
     drop(disk);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -303,6 +312,17 @@ fn warn_without_fadvise(disk: &FileDisk) {
 
 fn folder_error(settings: &LoadedSettings, error: FolderError) -> RunError {
     RunError::Folder { place: settings.places.show("storage.path"), error }
+}
+
+fn mention_backlog(error: RunError, disk: &dyn Disk) -> RunError {
+    match error {
+        RunError::Open(error @ OpenError::Full(_))
+            if matches!(disk.open("backlog.redb", false), Ok(Some(_))) =>
+        {
+            RunError::FullWithBacklog(error)
+        }
+        other => other,
+    }
 }
 
 /// A file that this user may not open is no failure of the disk, as which the store reports it.
