@@ -9,6 +9,7 @@ use gatewayd_store::room::{ReadingsRoom, SeriesSpace};
 use super::BacklogContext;
 use super::plan::rows_bytes;
 use super::pressure::RESERVE_SHARE;
+use super::surplus::Surplus;
 use crate::context::chunks::{Backlog, MovingChunk};
 use crate::ledger::Urgency;
 use crate::ledger::summary::{CHUNK_MEMORY_BYTES, Chunk, PART_MEMORY_BYTES};
@@ -31,13 +32,13 @@ impl BacklogContext<'_> {
     /// window.
     pub fn make_room(&mut self, mut moving: Vec<MovingChunk>) -> Vec<MovingChunk> {
         let quota = self.context.backlog.quota;
+        if !moving.is_empty() && !self.keep_headroom(moving.iter().map(planned_charge).sum()) {
+            return Vec::new();
+        }
         let mut charge: u64 = moving.iter().map(planned_charge).sum();
         let mut memory: u64 = moving.iter().map(|moving| moving.chunk.memory_bytes()).sum();
         // The last quarter is for the messages that are on their way to and from the backlog.
         let memory_max = self.context.policy.memory_max / 4 * 3;
-        if !moving.is_empty() {
-            self.keep_headroom(charge);
-        }
         self.drop_oldest_chunks(quota.saturating_sub(charge));
         let used = self.drop_oldest_parts(memory_max.saturating_sub(memory));
         while (self.context.backlog.bytes + charge > quota || used + memory > memory_max)
@@ -50,14 +51,25 @@ impl BacklogContext<'_> {
         moving
     }
 
-    /// Drops as much surplus as the disk lacks for chunks of `planned_bytes`.
-    fn keep_headroom(&mut self, planned_bytes: u64) {
-        let backlog = &mut *self.context.backlog;
-        let bytes_max =
-            backlog.disk.surplus_limit_bytes(backlog.bytes, planned_bytes).saturating_sub(planned_bytes);
-        if backlog.bytes > bytes_max {
-            self.drop_surplus_chunks(&mut self.survey_surplus(), bytes_max);
+    /// Drops as much surplus as the disk lacks for chunks of `planned_bytes`. False if their rows are to stay in the window
+    /// instead, whose space is taken anyway.
+    fn keep_headroom(&mut self, planned_bytes: u64) -> bool {
+        let excess = self.excess_surplus(planned_bytes);
+        self.context.backlog.lacks_headroom = excess.is_some();
+        let Some((mut surplus, bytes_max)) = excess else { return true };
+        let must_move = !self.gauges().has_spare_window();
+        if must_move {
+            self.drop_surplus_chunks(&mut surplus, bytes_max);
         }
+        must_move
+    }
+
+    /// The surplus, if some of it has to go for chunks of `planned_bytes`, and the bytes of chunks that may stay.
+    fn excess_surplus(&mut self, planned_bytes: u64) -> Option<(Surplus, u64)> {
+        let Backlog { disk, bytes, .. } = &mut *self.context.backlog;
+        let bytes_max = disk.surplus_limit_bytes(*bytes, planned_bytes).saturating_sub(planned_bytes);
+        let surplus = (*bytes > bytes_max).then(|| self.survey_surplus())?;
+        (surplus.bytes() > 0).then_some((surplus, bytes_max))
     }
 
     /// Takes the series store's report, and gives back the space that readings have taken of the headroom.
@@ -66,7 +78,9 @@ impl BacklogContext<'_> {
         if !self.context.backlog.disk.note_series(space, chunk_bytes) {
             return;
         }
-        self.keep_headroom(0);
+        if let Some((mut surplus, bytes_max)) = self.excess_surplus(0) {
+            self.drop_surplus_chunks(&mut surplus, bytes_max);
+        }
         self.context.backlog.request_release();
         if self.context.backlog.release_after > Some(self.context.ledger.persisted()) {
             self.context.ledger.request_commit(self.context.now.mono, Urgency::Now);
