@@ -40,6 +40,7 @@ mod reading_ledger;
 mod redis;
 mod retained;
 mod series;
+mod short_disk;
 mod streams;
 mod trace;
 mod uplink;
