@@ -102,12 +102,12 @@ def test_summaries_forget_deleted_readings_but_not_the_oldest(gateway):
     before = [(2, 20), (2, 20), (2, 6553.5), (1, 6553.5), (1, 20)]
     assert kept("a") == before
     for time_ms in spikes:
-        delete(gateway, "--topic", "influx/d/a", "--since", time_ms, "--until", time_ms + 1000)
+        delete(gateway, "--topic", "influx/d/a", "--since", time_ms, "--until", time_ms + 1000, "--summaries", "empty")
     after = [(2, 20), (2, 20), (1, 20), (0, None), (1, 20)]
     assert (kept("a"), kept("b")) == (after, before)
 
     delete(gateway, "--until", FIRST_MS + 1)
-    delete(gateway, "--since", FIRST_MS - DAY_MS, "--until", FIRST_MS + 5 * HOUR_MS // 2)
+    delete(gateway, "--since", FIRST_MS - DAY_MS, "--until", FIRST_MS + 2 * HOUR_MS, "--summaries", "keep")
     gateway.kill().start()
     assert (kept("a"), kept("b")) == (after, before)
 
@@ -117,7 +117,7 @@ def test_a_counter_forgets_a_deleted_total_in_the_next_window_too(gateway):
     totals = [10, 11, 12, 13, 14]
     write("m", [(FIRST_MS + hour * HOUR_MS + HOUR_MS // 2, f"kwh={total}") for hour, total in enumerate(totals)])
     replay(gateway)
-    delete(gateway, "--since", FIRST_MS + 3 * HOUR_MS, "--until", FIRST_MS + 4 * HOUR_MS)
+    delete(gateway, "--since", FIRST_MS + 3 * HOUR_MS, "--until", FIRST_MS + 4 * HOUR_MS, "--summaries", "empty")
     assert [row["used"] for row in rows("kept")][-2:] == [None, 2]
 
 

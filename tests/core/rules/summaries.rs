@@ -353,7 +353,9 @@ fn a_summary_follows_points_that_are_rewritten_or_deleted() {
     let last =
         Query { collection: "readings".into(), since: Some(first_ms + 2 * HOUR_MS), ..Query::default() };
     site.world.workers.series_mut().delete(&last).unwrap();
-    let trial = site.operate(|rules, now, broker| rules.replay(now, broker, "hourly", 0..i64::MAX)).unwrap();
+    let mut trial =
+        site.operate(|rules, now, broker| rules.replay(now, broker, "hourly", 0..i64::MAX)).unwrap();
+    trial.orphans = gatewayd_rules::OrphanPolicy::Empty;
     let mut outputs = Vec::new();
     let mut each = |output| {
         outputs.push(output);

@@ -60,6 +60,8 @@ fn a_summary_whose_readings_are_deleted_loses_its_digests_in_a_replay() {
     let last = Query { collection: "readings".into(), since: Some(START_MS + HOUR_MS), ..Query::default() };
     site.world.workers.series_mut().delete(&last).unwrap();
     site.replay_archive();
+    assert_eq!(stored_digests(&site, "v"), 2);
+    site.replay_archive_with(gatewayd_rules::OrphanPolicy::Empty);
     assert_eq!(stored_digests(&site, "v"), 1);
 }
 

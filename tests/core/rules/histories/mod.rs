@@ -54,8 +54,13 @@ impl Site {
     }
 
     fn replay_archive(&mut self) {
-        let trial =
+        self.replay_archive_with(gatewayd_rules::OrphanPolicy::Keep);
+    }
+
+    fn replay_archive_with(&mut self, policy: gatewayd_rules::OrphanPolicy) {
+        let mut trial =
             self.operate(|rules, now, broker| rules.replay(now, broker, "hourly", 0..i64::MAX)).unwrap();
+        trial.orphans = policy;
         let mut outputs = Vec::new();
         let mut each = |output| {
             outputs.push(output);
