@@ -4,11 +4,14 @@
 //! With `TRICKLE_EARLIER_PROGRAM`, that program plays them, and this one has to open and drain what is left.
 
 pub mod ahead;
+mod copies;
 mod kept;
+mod orphans;
 mod pumps;
 mod records;
 mod report_cost;
 mod reports;
+mod short_windows;
 mod states;
 mod usage;
 mod wear;
