@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::message::Message;
 use gatewayd_base::random::Random;
-use gatewayd_test_support::driver::World;
+use gatewayd_gateway::ProblemKind;
+use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::Seeds;
 use gatewayd_uplink::{Context, Order, Uplinks};
@@ -449,4 +450,26 @@ fn the_last_change_is_restated_and_never_the_report_of_a_past_spell() {
         site.pass(60);
         assert_eq!(heard(&site, 7), [2, 3, 1, if past == 3 { 2 } else { 3 }]);
     }
+}
+
+#[test]
+fn a_dropped_problem_is_restated_with_the_details_that_its_retained_message_lacks() {
+    let setup = Setup::with_acl("user bob\ntopic read alarms/#");
+    let mut site = Site::with(&format!("{HTTP}source = ['alarms/#']\nage_max = '1m'"), setup);
+    let World { gateway, now, .. } = &mut site.world;
+    gateway.set_host_problems(vec![ProblemKind::RuleFault.about(
+        "warm",
+        "sensors/vault fails".to_owned(),
+        "",
+    )]);
+    gateway.review_problems(*now);
+    let retained = gateway.broker().retained_value("alarms/gateway/rule_fault:warm").unwrap();
+    assert!(!String::from_utf8_lossy(&retained.message.body).contains("vault"));
+
+    site.pass(120);
+    site.restart(World::cut_power);
+    site.go_online();
+    site.pass(20);
+    assert!(site.world.gateway.broker().loss_receipts().count() > 0, "the alarm has not expired");
+    assert_eq!(site.cloud.stored.iter().filter(|one| one.body.contains("sensors/vault fails")).count(), 1);
 }
