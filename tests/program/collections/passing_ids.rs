@@ -54,3 +54,16 @@ fn a_new_sensor_takes_the_place_of_an_old_id_without_a_caption_or_a_limit() {
     assert_eq!(receipts.as_array().map(Vec::len), Some(1), "{receipts}");
     assert!(receipts[0]["reason"] == "expired" && receipts[0]["messages"] == 5, "{receipts}");
 }
+
+#[test]
+fn an_import_of_more_series_than_the_limit_displaces_none() {
+    let daemon = Daemon::started("passing-import", "[collection.readings]\nseries_max = 1");
+    let (now_ms, file) = (now_ms(&daemon), daemon.folder().join("old.jsonl"));
+    for (name, days) in [("a", 90), ("b", 60), ("c", 1)] {
+        let time_ms = now_ms - days * DAY_MS;
+        let line = format!(r#"{{"value": 1, "_topic": "sensors/{name}", "_measured_at": {time_ms}}}"#);
+        std::fs::write(&file, line).unwrap();
+        done(&daemon, &["import", "readings", file.to_str().unwrap()]);
+    }
+    assert_eq!((sensors(&daemon).as_str(), rows(&daemon, &["query", "readings"]).len()), ("a", 3));
+}

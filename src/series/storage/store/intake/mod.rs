@@ -8,6 +8,7 @@ pub(crate) mod revisions;
 use std::cell::OnceCell;
 
 use bytes::Bytes;
+use gatewayd_base::freshness::Freshness;
 
 use crate::encoding::chunk::Row;
 use crate::storage::records::options::Rules;
@@ -189,7 +190,9 @@ impl SeriesStore {
     /// The reading's series and, if that is the shared one, its identity there.
     fn series_of(&mut self, reading: &Reading, series_max: u32) -> (SeriesId, Option<Bytes>) {
         let Reading { collection, origin, .. } = reading;
-        let has_claimed = self.registry.is_full(collection, series_max)
+        // An import would displace the series that it has just stored, while the shared series loses nothing.
+        let has_claimed = reading.freshness != Freshness::History
+            && self.registry.is_full(collection, series_max)
             && self.registry.has_room_for_name(origin)
             && self.claim_place(collection, series_max);
         let (id, new) = self.registry.of(collection, origin, if has_claimed { u32::MAX } else { series_max });
