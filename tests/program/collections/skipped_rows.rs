@@ -59,11 +59,11 @@ fn a_file_gives_the_same_readings_with_and_without_rows_that_are_skipped() {
         all[usize::try_from(random.below(all.len() as u64)).unwrap()]
     }
 
-    Seeds::listed((0..40).chain([99])).run(|seed| {
+    Seeds::new(0..40).run(|seed| {
         let random = &mut Random::new(seed);
         let columns = [pick(random, &COLUMNS), pick(random, &COLUMNS)];
         // A long file is read in several pieces.
-        let count = if seed % 100 == 99 { 12_000 } else { 2 + random.below(20) };
+        let count = if seed % 100 == 39 { 12_000 } else { 2 + random.below(20) };
         let mut clean = "time;a;b\n".to_owned();
         let mut littered = clean.clone();
         for number in 0..count {
