@@ -20,12 +20,13 @@ const VALUES: [(char, &str, &str); 7] = [
 ];
 
 /// Each with the values that it evaluates in `raise` and `clear`, and those that it evaluates in `where`.
-const LEAVES: [(&str, &str, &str); 15] = [
+const LEAVES: [(&str, &str, &str); 16] = [
     ("x = 1", "ndb", "ndb0"),
     ("x != 1", "ndb", "ndb0"),
     ("x > 0", "ndb", "ndb0"),
-    ("0 <= x", "ndb", "ndb0"),
-    ("x < kw", "ndb", "ndb0"),
+    ("1 <= x", "ndb", "ndb0"),
+    ("0 <= x", "nd", "nd0"),
+    ("x < kw", "nd", "nd0"),
     ("kw = x", "ndb", "ndb0"),
     ("x * 2 > kw", "nd", "nd"),
     ("x = true", "nb", "nb0"),
