@@ -333,12 +333,17 @@ def metered_line():
 
 def forward_to_clouds():
     """No cloud is asked: their settings are only checked beside all the others."""
+    pages = "".join((ROOT / f"docs/guides/forward-to-{cloud}.md").read_text() for cloud in ["aws-iot", "azure"])
+    rights = "".join(f"{user}\n{line}\n" for user, line in re.findall(r"add the lines `(.*?)` and `(.*?)`", pages))
     return f"""
+        cp -p /etc/gateway/acl acl.before
+        printf %s {shlex.quote(rights)} >>/etc/gateway/acl
         gatewayd cert device aws
         {commands("forward-to-aws-iot")[1]}{saved("forward-to-aws-iot")}{commands("forward-to-azure")[1]}{saved("forward-to-azure")}
         echo 'HostName=plant-hub.azure-devices.net;DeviceId=north;SharedAccessKey=c2VjcmV0' >/etc/gateway/azure.secret
         gatewayd check-config
         rm /etc/gateway.d/20-aws.toml /etc/gateway.d/20-azure.toml
+        cat acl.before >/etc/gateway/acl
     """
 
 
