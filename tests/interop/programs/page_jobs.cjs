@@ -246,8 +246,8 @@ exports.overview = async (page, { channel }) => {
   await charted(page, /received: [1-9]\d* points?.*forwarded/);
   await inspect(page, "overview");
   // The problem of a full queue has the button that empties it.
-  await channel.assertQueue(`full ${page.screen}`, { maxLength: 1 });
-  channel.sendToQueue(`full ${page.screen}`, Buffer.from("only"));
+  await channel.assertQueue(`full ${page.screen}`, { maxLength: 2 });
+  for (const body of ["first", "last"]) channel.sendToQueue(`full ${page.screen}`, Buffer.from(body));
   await go(page, "System");
   await page.locator(".problem [aria-expanded]", { hasText: `full ${page.screen}` }).click();
   await press(page, `Purge queue full ${page.screen}`);
