@@ -22,6 +22,7 @@ gateway() { # NUMBER
     cat >"gw$1.toml" <<END
 gateway.id = "plant-$1"
 storage.path = "$PWD/s$1"
+health.minor_losses = "critical"
 listener.http.bind = "0.0.0.0:8380"
 listener.https = { kind = "http", bind = "0.0.0.0:8443", tls = "own", client_cert = "optional" }
 tls.own = { cert = "gw$1.pem", key = "gw$1.key", client_ca = "ca.pem" }
