@@ -26,7 +26,7 @@ use super::number_fields::{differs_only_in_values, is_hex_code};
 use super::orphans::append;
 use super::provisional::{Made, Provisional, Review};
 use super::seam::{Seam, mark_as_new};
-use super::windows::Windows;
+use super::windows::{Windows, last_reading_ms};
 use crate::meters::DeclaredMeters;
 use crate::plan::Plan;
 use crate::step::Output;
@@ -447,6 +447,9 @@ impl SummaryJob {
             matches!(self.scope, Scope::Revision(..)) && self.plan.tagging.may_replace(&origin.topic);
         let unfiltered =
             (may_be_emptied && query.condition.is_some()).then(|| Query { condition: None, ..query.clone() });
+        // A revision is merged into the kept summary, which may have values of readings that are gone.
+        let has_lost_readings = self.coverage.is_of_deletion || self.coverage.empties;
+        let erases = may_be_emptied || has_lost_readings;
         let fields = &self.plan.aggregates;
         let mut numbers = BTreeSet::new();
         let named: Vec<(String, Aggregate)> = if fields.is_empty() {
@@ -454,6 +457,12 @@ impl SummaryJob {
             let until = query.until.map(|until_ms| until_ms.saturating_add(windows.lead_ms()));
             let all = &Query { until, ..unfiltered.as_ref().unwrap_or(query).clone() };
             numbers = self.numbers(scan, (gaps, &irreplaceable), member, all, page)?;
+            if has_lost_readings && windows.has_held_fields() {
+                // A held value fills windows without readings. The reading that it is from has their numbers too.
+                let since = last_reading_ms(scan, member, query.since)?.or(query.since);
+                let earlier = Query { since, until: query.since, ..all.clone() };
+                numbers.extend(self.numbers(scan, (gaps, &irreplaceable), member, &earlier, page)?);
+            }
             default_fields(&numbers, &windows.points)
         } else {
             fields.clone().into_iter().collect()
@@ -514,8 +523,7 @@ impl SummaryJob {
                 page.fault.clone_from(&page.doubt);
             }
             let values = members.values(&terms, self.revision > 0);
-            payloads
-                .insert(time_ms, self.payload(origin, time_ms, names, &values, &left_out, may_be_emptied));
+            payloads.insert(time_ms, self.payload(origin, time_ms, names, &values, &left_out, erases));
             found += 1;
             found < room
         })?;

@@ -83,12 +83,8 @@ impl Windows {
         let span = query.since.zip(query.until).filter(|_| self.every_ms <= lead_ms);
         let Some((mut next_ms, end_ms)) = span else { return Ok(()) };
         let (since, until) = (next_ms.saturating_sub(2 * lead_ms), end_ms.saturating_add(lead_ms));
-        let mut first_ms = None;
-        let earlier = Query { until: Some(since), newest_first: true, ..Query::default() };
-        scan.fields(&[member], &earlier, &[], &mut |item, _| {
-            first_ms = Some(item.time);
-            false
-        })?;
+        // Any reading before the scan is as good as the first.
+        let mut first_ms = last_reading_ms(scan, member, Some(since))?;
         let mut last_ms = None;
         scan.readings(
             &[member],
@@ -127,6 +123,20 @@ impl Windows {
     pub fn containing(&self, time_ms: i64) -> Range<i64> {
         self.alignment.window(self.every_ms, time_ms)
     }
+}
+
+/// The time of a series' last reading before `until`.
+pub(super) fn last_reading_ms(
+    scan: &mut Scan<'_>,
+    member: &Member,
+    until: Option<i64>,
+) -> Result<Option<i64>, QueryError> {
+    let mut last_ms = None;
+    scan.fields(&[member], &Query { until, newest_first: true, ..Query::default() }, &[], &mut |item, _| {
+        last_ms = Some(item.time);
+        false
+    })?;
+    Ok(last_ms)
 }
 
 /// A set of windows, as ascending spans that do not touch.

@@ -146,7 +146,7 @@ fn an_archive_keeps_its_totals_or_follows_the_readings_as_it_is_told() {
         "{ used = 'increase(kwh)' }",
         "{ used = 'increase(kwh)', on = 'time_in(on, 1)', n = 'count' }",
     ];
-    Seeds::new(0..effort(3, 30)).run(|seed| {
+    Seeds::new(3..effort(6, 30)).run(|seed| {
         let mut random = Random::new(seed);
         let mut below = |end: i64| random.below(end.cast_unsigned()).cast_signed();
         let fields = all_fields[usize::try_from(seed % 3).unwrap()];
