@@ -12,7 +12,7 @@ use gatewayd_ingest::route::{
     Decimal, Durability, Filter, GATEWAY_NAME, Path, Pattern, PayloadFormat, Route, TimeFormat, TimePattern,
     Zone, gateway_tags, parse_pattern, references, tag_name,
 };
-use gatewayd_series::{Condition, EXTRA_RETENTION_MS, OldTimestamps, Rules};
+use gatewayd_series::{Condition, OldTimestamps, Rules, SURPLUS_RETENTION_MS};
 
 use super::Config;
 use super::binary::{ADVERTISEMENT, PAYLOAD_BYTES, PORTS};
@@ -192,9 +192,10 @@ impl Collection {
     /// How long readings are kept while there is room.
     #[must_use]
     pub fn retention_with_room(&self) -> Option<Duration> {
-        let has_extra = !self.retention.is_written && !self.is_archive;
-        let extra = Duration::from_millis(if has_extra { EXTRA_RETENTION_MS.unsigned_abs() } else { 0 });
-        self.retention.value.map(|retention| retention.max(extra))
+        let has_surplus = !self.retention.is_written && !self.is_archive;
+        let surplus =
+            Duration::from_millis(if has_surplus { SURPLUS_RETENTION_MS.unsigned_abs() } else { 0 });
+        self.retention.value.map(|retention| retention.max(surplus))
     }
 }
 
@@ -205,8 +206,8 @@ keys! {
         retention: Setting<Option<Duration>>, IfWritten(OrEmpty(Time(MINUTE, 36_525 * DAY), "unlimited"));
         /// Maximum compressed size. If it is not set, only `storage.series_bytes_max` limits the collection.
         bytes_max: Setting<u64>, IfWritten(Size(64 * KIB, TIB));
-        /// Maximum number of series (combinations of topic and tags). Each takes about 1 KiB of memory. Further
-        /// topics are stored in one shared, slower series.
+        /// Maximum number of series (combinations of topic and tags). Each takes about 1 KiB of memory. A further
+        /// topic takes the place of a series that holds only surplus, or is stored in one shared, slower series.
         series_max: u32, Count(1, 1_000_000);
     }
 }

@@ -56,7 +56,7 @@ pub use query::{
     times_stored_before, wants,
 };
 pub use storage::contents::kept::{KeepPolicy, KeptValues};
-pub use storage::contents::limits::{DefaultLimits, EXTRA_RETENTION_MS};
+pub use storage::contents::limits::{DefaultLimits, SURPLUS_RETENTION_MS};
 pub use storage::records::arrivals::{ArrivalSpan, offset_of};
 pub use storage::records::clock::Start;
 pub use storage::records::copies::replayed_fraction_ns;

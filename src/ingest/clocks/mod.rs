@@ -345,7 +345,7 @@ fn settle(reading: &mut Reading, fallback: Option<Timestamp>, faults: &mut Clock
     reading.timestamp = fallback.unwrap_or(reading.timestamp);
 }
 
-/// Whether a reading is too old even to be kept as an extra one.
+/// Whether a reading is too old even to be kept as a surplus one.
 fn has_expired(reading: &Reading, store: &SeriesStore) -> bool {
     Some(reading.time().ms) < store.earliest_ms(&reading.collection, reading.received_at)
 }

@@ -1,5 +1,5 @@
 //! The part of a transaction that removes chunks: those beyond their retention, and the oldest while a
-//! collection or the file is too large. Extra readings, which `contents::limits` explains, go before any others.
+//! collection or the file is too large. Surplus readings, which `contents::limits` explains, go before any others.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -21,8 +21,8 @@ const EXAMINED_MAX: usize = 4 * CHUNKS_MAX;
 /// The readings that may be removed to make room.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Victims {
-    Extra,
-    /// The others too, once no extra readings are left.
+    Surplus,
+    /// The others too, once no surplus readings are left.
     Any,
 }
 
@@ -65,7 +65,7 @@ impl<'s> Change<'s> {
             let bytes_max = self.limits.in_force(name).outer().bytes_max;
             // A collection that may take the whole file meets the shared limit, not one of its own.
             if bytes_max < self.usable_bytes && bytes > bytes_max {
-                let freed_bytes = self.remove_extra_time(rows, Some(name), bytes - bytes_max, &mut left)?;
+                let freed_bytes = self.remove_surplus_time(rows, Some(name), bytes - bytes_max, &mut left)?;
                 let bytes = bytes.saturating_sub(freed_bytes);
                 self.keep_bytes(rows, [(name, bytes)].into(), bytes_max, Cause::OwnSize, &mut left)?;
             }
@@ -75,7 +75,7 @@ impl<'s> Change<'s> {
         if let Some(hold) = self.hold {
             bytes_max = bytes_max.min(hold.chunk_limit_bytes(self.registry, self.staged_bytes_change));
         }
-        self.remove_extra(rows, bytes_max.min(self.extra_hold_bytes.unwrap_or(u64::MAX)), &mut left)?;
+        self.remove_surplus(rows, bytes_max.min(self.surplus_hold_bytes.unwrap_or(u64::MAX)), &mut left)?;
         self.keep_bytes(rows, self.collection_bytes(), bytes_max, Cause::Room, &mut left)
     }
 
@@ -88,16 +88,16 @@ impl<'s> Change<'s> {
         victims: Victims,
         mut removals_max: usize,
     ) -> Result<(), StoreError> {
-        self.remove_extra(rows, bytes_max, &mut removals_max)?;
-        if victims == Victims::Extra {
+        self.remove_surplus(rows, bytes_max, &mut removals_max)?;
+        if victims == Victims::Surplus {
             return Ok(());
         }
         self.keep_bytes(rows, self.collection_bytes(), bytes_max, Cause::Room, &mut removals_max)
     }
 
-    /// Removes extra readings while all chunks have more than `bytes_max`: first those beyond an assured age, then
+    /// Removes surplus readings while all chunks have more than `bytes_max`: first those beyond an assured age, then
     /// those beyond an assured size.
-    fn remove_extra(
+    fn remove_surplus(
         &mut self,
         rows: &mut Rows<'_>,
         bytes_max: u64,
@@ -107,27 +107,28 @@ impl<'s> Change<'s> {
         if excess_bytes == 0 {
             return Ok(());
         }
-        excess_bytes = excess_bytes.saturating_sub(self.remove_extra_time(rows, None, excess_bytes, left)?);
+        excess_bytes =
+            excess_bytes.saturating_sub(self.remove_surplus_time(rows, None, excess_bytes, left)?);
 
-        let mut extra_bytes = self.collection_bytes();
-        for (name, bytes) in &mut extra_bytes {
+        let mut surplus_bytes = self.collection_bytes();
+        for (name, bytes) in &mut surplus_bytes {
             let bounds = self.limits.in_force(name);
-            *bytes = if bounds.has_extra_bytes { bytes.saturating_sub(bounds.bytes_max) } else { 0 };
+            *bytes = if bounds.has_surplus_bytes { bytes.saturating_sub(bounds.bytes_max) } else { 0 };
         }
-        let kept_bytes = extra_bytes.values().sum::<u64>().saturating_sub(excess_bytes);
-        self.keep_bytes(rows, extra_bytes, kept_bytes, Cause::OwnSize, left)
+        let kept_bytes = surplus_bytes.values().sum::<u64>().saturating_sub(excess_bytes);
+        self.keep_bytes(rows, surplus_bytes, kept_bytes, Cause::OwnSize, left)
     }
 
     /// Frees `wanted_bytes` from the oldest chunks beyond an assured age, in one collection or in all. Returns the
     /// bytes that it has freed.
-    fn remove_extra_time(
+    fn remove_surplus_time(
         &mut self,
         rows: &mut Rows<'_>,
         collection: Option<&str>,
         wanted_bytes: u64,
         left: &mut usize,
     ) -> Result<u64, StoreError> {
-        let cutoffs = self.limits.extra_cutoffs(self.reached_ms);
+        let cutoffs = self.limits.surplus_cutoffs(self.reached_ms);
         let mut oldest: BinaryHeap<(Reverse<i64>, SeriesId, i64)> = cutoffs
             .series(self.registry)
             .filter(|(_, series)| collection.is_none_or(|name| *series.collection == *name))

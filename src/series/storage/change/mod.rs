@@ -72,8 +72,8 @@ pub(crate) struct Change<'s> {
     pub log_bytes_max: u64,
     /// A further limit while the disk is down to its reserve.
     pub hold: Option<Hold>,
-    /// A limit on the bytes of chunks that removes only extra readings.
-    pub extra_hold_bytes: Option<u64>,
+    /// A limit on the bytes of chunks that removes only surplus readings.
+    pub surplus_hold_bytes: Option<u64>,
     /// The moment that retention has reached, in this run or an earlier one.
     pub reached_ms: Option<i64>,
     /// The bytes of the records that were staged, less those that were packed.

@@ -48,15 +48,15 @@ struct Due<'s> {
     id: SeriesId,
     series: &'s Series,
     readings: Cow<'s, [Pending]>,
-    /// Some of them are extra already.
-    has_extra: bool,
+    /// Some of them are surplus already.
+    has_surplus: bool,
 }
 
 /// The readings that a flush counts as removed instead of storing them, because they do not fit.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct GivenUp {
-    /// Those that are extra already.
-    pub extra: bool,
+    /// Those that are surplus already.
+    pub surplus: bool,
     /// The readings of each collection are halved so many times, and only the newest are stored.
     pub halvings: u32,
 }
@@ -106,7 +106,7 @@ impl<'s> Change<'s> {
 
     /// The readings to store, in the order of their series. It counts them, and those that are given up.
     fn dues(&mut self, parts: &[FlushTo], given_up: GivenUp) -> Vec<Due<'s>> {
-        let extra_cutoffs = self.limits.extra_cutoffs(self.reached_ms);
+        let surplus_cutoffs = self.limits.surplus_cutoffs(self.reached_ms);
         let firsts: Vec<u64> = parts.iter().map(|part| self.first_kept(part, given_up.halvings)).collect();
         let mut ends = vec![0; parts.len()];
         let mut dues = Vec::new();
@@ -124,23 +124,23 @@ impl<'s> Change<'s> {
                 due.split_at(due.partition_point(|pending| pending.sequence < firsts[at]));
             self.give_up(*id, ended, Cause::Room);
 
-            let cutoff = extra_cutoffs.of(&tail.collection);
-            let is_extra = |pending: &Pending| pending.is_before(cutoff);
-            let has_extra = readings.iter().any(is_extra);
+            let cutoff = surplus_cutoffs.of(&tail.collection);
+            let is_surplus = |pending: &Pending| pending.is_before(cutoff);
+            let has_surplus = readings.iter().any(is_surplus);
             let mut readings = Cow::Borrowed(readings);
-            if has_extra && given_up.extra {
-                let (extra, assured): (Vec<Pending>, Vec<Pending>) =
-                    readings.iter().cloned().partition(is_extra);
-                self.give_up(*id, &extra, Cause::AgeOnArrival);
+            if has_surplus && given_up.surplus {
+                let (surplus, assured): (Vec<Pending>, Vec<Pending>) =
+                    readings.iter().cloned().partition(is_surplus);
+                self.give_up(*id, &surplus, Cause::AgeOnArrival);
                 if let Some((last_ms, cutoff)) =
-                    extra.iter().map(|pending| pending.row.time).max().zip(cutoff)
+                    surplus.iter().map(|pending| pending.row.time).max().zip(cutoff)
                 {
                     self.note_expiry(*id, last_ms, cutoff);
                 }
                 readings = Cow::Owned(assured);
             }
             self.outcome.counters.readings += readings.len() as u64;
-            dues.push(Due { id: *id, series, readings, has_extra });
+            dues.push(Due { id: *id, series, readings, has_surplus });
         }
         for (part, end) in parts.iter().zip(ends).filter(|(_, end)| *end > 0) {
             let marks = self.marks_mut(&part.collection);
@@ -397,13 +397,13 @@ impl<'s> Change<'s> {
 
 impl Due<'_> {
     /// False for the shared series, whose records would need identities, for a series that has enough for a
-    /// chunk, and for extra readings, which can make room for others only as chunks.
+    /// chunk, and for surplus readings, which can make room for others only as chunks.
     fn can_be_staged(&self) -> bool {
         let Series { origin, staged, extent, .. } = self.series;
         let bytes = payload_bytes(&self.readings);
         let follows = |first: &Pending| first.row.offset >= extent.offset_end.max(staged.offsets.1);
         origin.is_some()
-            && !self.has_extra
+            && !self.has_surplus
             && self.readings.first().is_some_and(follows)
             && staged.readings as usize + self.readings.len() < STAGED_READINGS_MAX
             && staged.bytes() + bytes < STAGED_BYTES_MAX

@@ -4,7 +4,7 @@
 //! *wanted*. If those would remove stored readings at once, the old ones stay in force for a day, also across
 //! starts. A limit that the configuration leaves to its default never becomes tighter.
 //!
-//! A default limit is only the *assured* part. The collection keeps *extra* readings beyond it while there is room.
+//! A default limit is only the *assured* part. The collection keeps *surplus* readings beyond it while there is room.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +21,8 @@ use crate::storage::records::retention::{DAY_MS, HOUR_MS};
 /// The name under which the usable bytes of the whole file are recorded. No collection has it.
 pub(crate) const FILE: &str = "";
 
-/// The age up to which a collection with the default retention keeps extra readings.
-pub const EXTRA_RETENTION_MS: i64 = 400 * DAY_MS;
+/// The age up to which a collection with the default retention keeps surplus readings.
+pub const SURPLUS_RETENTION_MS: i64 = 400 * DAY_MS;
 
 /// The collections whose limits are only defaults, because the configuration does not name them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -55,13 +55,13 @@ pub(crate) struct Record {
     pub waiting: Option<(Bounds, Option<i64>)>,
 }
 
-/// The part of [`Rules`] that removes readings, and whether extra readings may stay beyond each limit.
+/// The part of [`Rules`] that removes readings, and whether surplus readings may stay beyond each limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Bounds {
     pub retention_ms: Option<i64>,
     pub bytes_max: u64,
-    pub has_extra_time: bool,
-    pub has_extra_bytes: bool,
+    pub has_surplus_time: bool,
+    pub has_surplus_bytes: bool,
 }
 
 /// For each collection with a retention, the time before which its readings are too old.
@@ -69,7 +69,7 @@ pub(crate) struct Cutoffs<'l>(Vec<(&'l str, i64)>);
 
 impl Bounds {
     pub const NONE: Self =
-        Self { retention_ms: None, bytes_max: u64::MAX, has_extra_time: false, has_extra_bytes: false };
+        Self { retention_ms: None, bytes_max: u64::MAX, has_surplus_time: false, has_surplus_bytes: false };
 
     /// The more generous of each pair.
     pub fn or_wider(self, other: Self) -> Self {
@@ -78,22 +78,22 @@ impl Bounds {
         wider.with_flags(self.flags() | other.flags())
     }
 
-    /// The limits that not even extra readings pass.
+    /// The limits that not even surplus readings pass.
     pub fn outer(self) -> Self {
-        let extra_ms = if self.has_extra_time { EXTRA_RETENTION_MS } else { 0 };
+        let surplus_ms = if self.has_surplus_time { SURPLUS_RETENTION_MS } else { 0 };
         Self {
-            retention_ms: self.retention_ms.map(|kept_ms| kept_ms.max(extra_ms)),
-            bytes_max: if self.has_extra_bytes { u64::MAX } else { self.bytes_max },
+            retention_ms: self.retention_ms.map(|kept_ms| kept_ms.max(surplus_ms)),
+            bytes_max: if self.has_surplus_bytes { u64::MAX } else { self.bytes_max },
             ..Self::NONE
         }
     }
 
     fn flags(self) -> u8 {
-        u8::from(self.has_extra_time) | u8::from(self.has_extra_bytes) << 1
+        u8::from(self.has_surplus_time) | u8::from(self.has_surplus_bytes) << 1
     }
 
     const fn with_flags(self, flags: u8) -> Self {
-        Self { has_extra_time: flags & 1 != 0, has_extra_bytes: flags & 2 != 0, ..self }
+        Self { has_surplus_time: flags & 1 != 0, has_surplus_bytes: flags & 2 != 0, ..self }
     }
 
     fn put(self, out: &mut Vec<u8>) {
@@ -109,7 +109,7 @@ impl Bounds {
 
 impl Record {
     /// The stored form: retention (optional) and bytes in force; then those that wait, and until when
-    /// (optional). A last byte, unless it is 0, has two flags for the extra readings of each. Releases that do
+    /// (optional). A last byte, unless it is 0, has two flags for the surplus readings of each. Releases that do
     /// not know it pass over it, and so keep what is assured.
     fn stored(self) -> Vec<u8> {
         let mut out = Vec::new();
@@ -171,8 +171,8 @@ impl Limits {
         Bounds {
             retention_ms,
             bytes_max,
-            has_extra_time: self.defaults.retention.contains(name),
-            has_extra_bytes: self.defaults.bytes_max.contains(name),
+            has_surplus_time: self.defaults.retention.contains(name),
+            has_surplus_bytes: self.defaults.bytes_max.contains(name),
         }
     }
 
@@ -182,9 +182,9 @@ impl Limits {
         let Some(Record { in_force, .. }) = self.records.get(name) else { return bounds };
         let wider = in_force.or_wider(bounds);
         if self.defaults.retention.contains(name) {
-            (bounds.retention_ms, bounds.has_extra_time) = (wider.retention_ms, wider.has_extra_time);
+            (bounds.retention_ms, bounds.has_surplus_time) = (wider.retention_ms, wider.has_surplus_time);
         }
-        if bounds.has_extra_bytes {
+        if bounds.has_surplus_bytes {
             bounds.bytes_max = wider.bytes_max;
         }
         bounds
@@ -195,7 +195,7 @@ impl Limits {
         self.records.get(name).map_or(Bounds::NONE, |record| record.in_force)
     }
 
-    pub fn allow_extra_readings(&self) -> bool {
+    pub fn allow_surplus_readings(&self) -> bool {
         self.records.values().any(|record| record.in_force.flags() != 0)
     }
 
@@ -204,9 +204,9 @@ impl Limits {
         self.cutoffs_by(now_ms, |bounds| bounds.outer().retention_ms)
     }
 
-    /// The times before which readings are extra.
-    pub fn extra_cutoffs(&self, now_ms: Option<i64>) -> Cutoffs<'_> {
-        self.cutoffs_by(now_ms, |bounds| bounds.retention_ms.filter(|_| bounds.has_extra_time))
+    /// The times before which readings are surplus.
+    pub fn surplus_cutoffs(&self, now_ms: Option<i64>) -> Cutoffs<'_> {
+        self.cutoffs_by(now_ms, |bounds| bounds.retention_ms.filter(|_| bounds.has_surplus_time))
     }
 
     fn cutoffs_by(&self, now_ms: Option<i64>, age_ms: fn(Bounds) -> Option<i64>) -> Cutoffs<'_> {

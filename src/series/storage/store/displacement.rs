@@ -142,7 +142,7 @@ impl SeriesStore {
     }
 
     fn surplus_cutoff_ms(&self, collection: &str) -> Option<i64> {
-        self.limits.extra_cutoffs(self.retention.reached_ms).of(collection)
+        self.limits.surplus_cutoffs(self.retention.reached_ms).of(collection)
     }
 
     fn may_yield(&self, id: SeriesId) -> bool {

@@ -49,10 +49,10 @@ impl SeriesStore {
     }
 
     /// Says which limits of the next rules are only defaults. A collection that holds readings keeps a more
-    /// generous limit in place of those, and extra readings beyond them while there is room.
+    /// generous limit in place of those, and surplus readings beyond them while there is room.
     pub fn set_default_limits(&mut self, defaults: DefaultLimits) {
         self.limits.defaults = defaults;
-        self.review_room_for_extra();
+        self.review_room_for_surplus();
     }
 
     /// The warnings that [`SeriesStore::change_rules`] would give, without changing the rules.

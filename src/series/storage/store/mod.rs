@@ -91,8 +91,8 @@ pub struct SeriesStore {
     extend_to_cap: bool,
     /// The limit on the stored readings while the disk is down to its reserve.
     hold: Option<Hold>,
-    /// The bytes of chunks beyond which extra readings are removed, while the disk's room is needed for the backlog.
-    extra_hold_bytes: Option<u64>,
+    /// The bytes of chunks beyond which surplus readings are removed, while the disk's room is needed for the backlog.
+    surplus_hold_bytes: Option<u64>,
     /// The most bytes of chunks that a flush has found in the file since the start.
     chunk_bytes_peak: u64,
     file: Arc<SeriesFile>,
@@ -194,7 +194,7 @@ impl SeriesStore {
             options,
             extend_to_cap: false,
             hold: None,
-            extra_hold_bytes: None,
+            surplus_hold_bytes: None,
             chunk_bytes_peak: 0,
             file: Arc::default(),
             is_open: false,
@@ -274,7 +274,7 @@ impl SeriesStore {
         let repairs = self.integrity.repairs;
         let chunk_bytes_before = room::chunk_bytes(self);
         self.lift_hold_if_disk_has_room();
-        self.review_room_for_extra();
+        self.review_room_for_surplus();
 
         let due_bytes = room::due_bytes(self, flush.parts);
         self.disk_counters.is_bounded_by_hold.store(self.can_make_up_for(due_bytes.all), Ordering::Relaxed);
@@ -593,7 +593,7 @@ impl SeriesStore {
         (self.is_loaded && !self.integrity.has_stale_entries()).then(|| Arc::clone(&self.file))
     }
 
-    /// The wanted limits of a collection, with its extra readings.
+    /// The wanted limits of a collection, with its surplus readings.
     pub(crate) fn rules(&self, collection: &str) -> Rules {
         let Bounds { retention_ms, bytes_max, .. } = self.limits.wanted(collection).outer();
         Rules {

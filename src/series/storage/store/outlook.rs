@@ -24,7 +24,7 @@ pub enum Limit {
     File,
     /// The disk is down to its reserve.
     Reserve,
-    /// The disk's free space beyond the reserve is needed for the backlog, so extra readings do not grow.
+    /// The disk's free space beyond the reserve is needed for the backlog, so surplus readings do not grow.
     Backlog,
 }
 
@@ -57,15 +57,15 @@ impl SeriesStore {
         let room_bytes = self.within_hold(cap_bytes);
         let room_limit = if room_bytes < cap_bytes { Limit::Reserve } else { Limit::File };
 
-        // Extra readings share what the assured ones leave, each collection by its rate.
-        let wants_extra = |name: &str, growth: &Growth| {
+        // Surplus readings share what the assured ones leave, each collection by its rate.
+        let wants_surplus = |name: &str, growth: &Growth| {
             growth.demand_bytes(self.limits.wanted(name).outer()) > assured_bytes(name, growth)
         };
-        let with_extra = growths.iter().filter(|(name, growth)| wants_extra(name, growth));
-        let extra_bytes_per_day: u64 = with_extra.map(|(_, growth)| growth.bytes_per_day).sum();
-        let extra_room_bytes = room_bytes.min(self.extra_hold_bytes.unwrap_or(u64::MAX));
+        let with_surplus = growths.iter().filter(|(name, growth)| wants_surplus(name, growth));
+        let surplus_bytes_per_day: u64 = with_surplus.map(|(_, growth)| growth.bytes_per_day).sum();
+        let surplus_room_bytes = room_bytes.min(self.surplus_hold_bytes.unwrap_or(u64::MAX));
         let spare_bytes =
-            demands.iter().fold(extra_room_bytes, |spare, (_, bytes)| spare.saturating_sub(*bytes));
+            demands.iter().fold(surplus_room_bytes, |spare, (_, bytes)| spare.saturating_sub(*bytes));
 
         let growing =
             growths.iter().filter(|(_, growth)| growth.bytes_per_day > 0 && growth.age_ms >= HOUR_MS);
@@ -73,14 +73,16 @@ impl SeriesStore {
             let others = demands.iter().filter(|(other, _)| *other != name).map(|(_, bytes)| *bytes);
             let mut file_bytes = share_bytes(room_bytes, others.collect());
             let mut file_limit = room_limit;
-            if wants_extra(name, growth) {
-                let extra_bytes = scaled(spare_bytes, growth.bytes_per_day, extra_bytes_per_day);
-                let with_extra_bytes = assured_bytes(name, growth).saturating_add(extra_bytes);
-                if with_extra_bytes < file_bytes && extra_room_bytes < room_bytes && room_limit == Limit::File
+            if wants_surplus(name, growth) {
+                let surplus_bytes = scaled(spare_bytes, growth.bytes_per_day, surplus_bytes_per_day);
+                let with_surplus_bytes = assured_bytes(name, growth).saturating_add(surplus_bytes);
+                if with_surplus_bytes < file_bytes
+                    && surplus_room_bytes < room_bytes
+                    && room_limit == Limit::File
                 {
                     file_limit = Limit::Backlog;
                 }
-                file_bytes = file_bytes.min(with_extra_bytes);
+                file_bytes = file_bytes.min(with_surplus_bytes);
             }
             let rules = self.rules(name);
             let limit = if rules.bytes_max < file_bytes { Limit::Collection } else { file_limit };
@@ -106,8 +108,9 @@ impl SeriesStore {
         let (own_bytes, all_bytes) =
             (own.map_or(0, |(_, bytes)| bytes), room::chunk_bytes(self) + self.log.bytes());
         let (bounds, file_bytes) = (self.limits.in_force(collection), self.usable_bytes());
-        let is_held = self.extra_hold_bytes.is_some_and(|held_bytes| held_bytes < file_bytes / 8 * 7);
-        if !bounds.has_extra_bytes && bounds.bytes_max < file_bytes && is_near(own_bytes, bounds.bytes_max) {
+        let is_held = self.surplus_hold_bytes.is_some_and(|held_bytes| held_bytes < file_bytes / 8 * 7);
+        if !bounds.has_surplus_bytes && bounds.bytes_max < file_bytes && is_near(own_bytes, bounds.bytes_max)
+        {
             Some(Limit::Collection)
         } else if self.hold.is_some() {
             Some(Limit::Reserve)

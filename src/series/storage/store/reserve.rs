@@ -56,14 +56,14 @@ impl SeriesStore {
         Some(SeriesSpace { disk, file_bytes: self.file.pages()?.file().allocated_bytes().ok()? })
     }
 
-    /// Stops the growth of extra readings while the disk lacks their headroom, and lets it go on afterwards.
-    pub(super) fn review_room_for_extra(&mut self) {
+    /// Stops the growth of surplus readings while the disk lacks their headroom, and lets it go on afterwards.
+    pub(super) fn review_room_for_surplus(&mut self) {
         let floor_bytes = self.limits.defaults.room.surplus_floor_bytes(self.options.reserve_free);
         if self.disk.free_bytes().is_ok_and(|free_bytes| free_bytes <= floor_bytes) {
             let held_bytes = room::chunk_bytes(self).max(self.chunk_bytes_peak);
-            self.extra_hold_bytes.get_or_insert(held_bytes);
+            self.surplus_hold_bytes.get_or_insert(held_bytes);
         } else {
-            self.extra_hold_bytes = None;
+            self.surplus_hold_bytes = None;
         }
     }
 

@@ -23,12 +23,12 @@ const SPARE: u64 = 16;
 #[derive(Clone, Copy, Default)]
 pub(super) struct DueBytes {
     pub all: u64,
-    /// Without the readings that are extra already. Only these may displace readings that are not.
+    /// Without the readings that are surplus already. Only these may displace readings that are not.
     assured: u64,
 }
 
 pub(super) fn due_bytes(store: &SeriesStore, parts: &[FlushTo]) -> DueBytes {
-    let cutoffs = store.limits.extra_cutoffs(store.retention.reached_ms);
+    let cutoffs = store.limits.surplus_cutoffs(store.retention.reached_ms);
     let mut due = DueBytes::default();
     for tail in store.tails.values() {
         let Some(part) = parts.iter().find(|part| part.collection == tail.collection) else { continue };
@@ -46,15 +46,15 @@ pub(super) fn due_bytes(store: &SeriesStore, parts: &[FlushTo]) -> DueBytes {
 pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>, due: DueBytes) -> Result<(), StoreError> {
     let usable = store.usable_bytes().saturating_sub(store.log.bytes());
     let [all, assured] = [due.all, due.assured].map(|bytes| bytes.min(usable / 2));
-    let mut may_have_extra = store.limits.allow_extra_readings();
+    let mut may_have_surplus = store.limits.allow_surplus_readings();
     // Other readings are not removed just to make up the spare bytes.
-    if may_have_extra && chunk_bytes(store) + all > usable {
-        keep_newest(store, usable - all - usable / SPARE, Victims::Extra)?;
+    if may_have_surplus && chunk_bytes(store) + all > usable {
+        keep_newest(store, usable - all - usable / SPARE, Victims::Surplus)?;
     }
     if chunk_bytes(store) + assured > usable {
         keep_newest(store, usable - assured - usable / SPARE, Victims::Any)?;
     }
-    let [mut extra_room, mut room] = [all, assured].map(|bytes| bytes.max(ROOM_BYTES_MIN));
+    let [mut surplus_room, mut room] = [all, assured].map(|bytes| bytes.max(ROOM_BYTES_MIN));
     let mut given_up = GivenUp::default();
     let mut has_full_length = false;
     let mut has_packed = false;
@@ -69,12 +69,12 @@ pub(super) fn flush(store: &mut SeriesStore, flush: Flush<'_>, due: DueBytes) ->
             has_full_length = true;
             continue;
         }
-        if may_have_extra {
-            free_pages(store, stored.saturating_sub(extra_room), Victims::Extra)?;
-            extra_room = extra_room.saturating_mul(2);
-            may_have_extra = chunk_bytes(store) < stored;
-        } else if due.assured < due.all && !given_up.extra {
-            given_up.extra = true;
+        if may_have_surplus {
+            free_pages(store, stored.saturating_sub(surplus_room), Victims::Surplus)?;
+            surplus_room = surplus_room.saturating_mul(2);
+            may_have_surplus = chunk_bytes(store) < stored;
+        } else if due.assured < due.all && !given_up.surplus {
+            given_up.surplus = true;
         } else if stored > 0 {
             free_pages(store, stored.saturating_sub(room), Victims::Any)?;
             room = room.saturating_mul(2);

@@ -38,7 +38,7 @@ impl SeriesStore {
             usable_bytes: self.usable_bytes(),
             log_bytes_max: self.log_limit_bytes(),
             hold: self.hold,
-            extra_hold_bytes: self.extra_hold_bytes,
+            surplus_hold_bytes: self.surplus_hold_bytes,
             reached_ms: self.retention.reached_ms,
             staged_bytes_change: 0,
             offsets: &self.offsets,

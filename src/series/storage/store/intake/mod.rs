@@ -29,15 +29,15 @@ impl SeriesStore {
         self.intake_rules(collection).retention_ms
     }
 
-    /// The age up to which a collection's readings are not extra. The test for a wrong clock goes by it.
+    /// The age up to which a collection's readings are not surplus. The test for a wrong clock goes by it.
     pub fn assured_retention_ms(&self, collection: &str) -> Option<i64> {
         self.limits.wanted(collection).retention_ms
     }
 
-    /// While extra readings cannot grow, a collection takes none, so that an import is told at once.
+    /// While surplus readings cannot grow, a collection takes none, so that an import is told at once.
     fn intake_rules(&self, collection: &str) -> Rules {
         let mut rules = self.rules(collection);
-        if self.extra_hold_bytes.is_some() {
+        if self.surplus_hold_bytes.is_some() {
             rules.retention_ms = self.assured_retention_ms(collection);
         }
         rules

@@ -1,4 +1,4 @@
-//! Extra readings, which only a default limit keeps: they stay while there is room, and never cost another reading.
+//! Surplus readings, which only a default limit keeps: they stay while there is room, and never cost another reading.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
@@ -79,7 +79,7 @@ fn counts(store: &SeriesStore) -> BTreeMap<String, u64> {
 }
 
 #[test]
-fn extra_readings_fill_the_room_and_go_before_any_other() {
+fn surplus_readings_fill_the_room_and_go_before_any_other() {
     Seeds::new(0..4).run(|seed| {
         let shortage = SHORTAGES[usize::try_from(seed % 4).unwrap()];
         let (disk, random) = (SimDisk::new(seed), &mut Random::new(seed));
@@ -152,7 +152,7 @@ fn extra_readings_fill_the_room_and_go_before_any_other() {
 }
 
 #[test]
-fn an_upload_of_extra_readings_displaces_no_other_and_its_removals_are_counted() {
+fn an_upload_of_surplus_readings_displaces_no_other_and_its_removals_are_counted() {
     Seeds::new(0..4).run(|seed| {
         let (disk, random) = (SimDisk::new(seed), &mut Random::new(seed));
         let mut store = open_site(&disk, Shortage::File);
@@ -247,7 +247,7 @@ fn a_retention_that_was_once_written_stays_assured() {
 }
 
 #[test]
-fn a_disk_without_room_for_the_backlog_takes_no_extra_readings() {
+fn a_disk_without_room_for_the_backlog_takes_no_surplus_readings() {
     let disk = SimDisk::new(3);
     disk.set_capacity(90 * MIB);
     let mut store = open_with_default(&disk);
