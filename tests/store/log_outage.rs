@@ -104,10 +104,12 @@ fn a_small_volume_drops_the_oldest_and_keeps_room_for_the_window() {
 }
 
 #[test]
-fn a_large_volume_is_written_as_much_as_ext4_and_gets_its_blocks_back() {
+fn a_large_volume_is_written_about_as_much_as_ext4_and_gets_its_blocks_back() {
     let [ext4, mut ubifs] = [FileSystem::EXT4, FileSystem::UBIFS].map(|kind| Outage::run(1, kind, 1 << 30));
     println!("{} bytes written on ext4", ext4.disk.bytes_written());
-    assert_eq!(ubifs.disk.bytes_written(), ext4.disk.bytes_written());
+    // Each commit has a map of the file's pages, and on UBIFS the file has its full length from the start.
+    let ext4_bytes = ext4.disk.bytes_written();
+    assert!((ext4_bytes..ext4_bytes / 8 * 9).contains(&ubifs.disk.bytes_written()));
 
     // No single run frees enough for a compaction, so each must find the blocks that earlier ones have left.
     while !ubifs.chunks.is_empty() {

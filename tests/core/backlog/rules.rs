@@ -592,6 +592,12 @@ fn damaged_on_a_full_disk(file: &str, hidden_bytes: u64) -> World {
     // A reboot of the simulated disk would take the row log's reserved blocks.
     let (disk, now, bounds, options) = (world.disk.clone(), world.now, world.bounds, world.options.clone());
     drop(world);
+    // The backlog's spare blocks would be room for its salvage.
+    let backlog = disk.disk().open("backlog.redb", false).unwrap().unwrap();
+    let written = disk.written_pages("backlog.redb");
+    for page in (0..disk.len("backlog.redb") / 4096).filter(|page| !written.contains(page)) {
+        backlog.punch_hole(page * 4096..(page + 1) * 4096).unwrap();
+    }
     disk.flip(file, 0, 0x10);
     if file == "gateway.journal" {
         disk.flip(file, 4096, 0x10);
