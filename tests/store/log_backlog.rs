@@ -469,3 +469,119 @@ fn a_salvage_keeps_a_backlog_that_is_above_a_lowered_cap() {
     assert_eq!(store.take_chunks().len(), 80, "{found:?}");
     assert!(disk.exists("backlog.redb.damaged-1"), "the disk has room for both");
 }
+
+/// A store on this disk with a row of 60 kB, for [`change_of`].
+fn store_with_row(disk: &SimDisk) -> (Store, RowSpan) {
+    let (mut store, _) = Store::open(disk.disk(), large_options()).unwrap();
+    let mut builder = BatchBuilder::new(store.last_batch().next());
+    let row = builder.push(3, &gatewayd_test_support::model::body(1, 60_000)).unwrap();
+    store.append(builder.finish()).unwrap();
+    (store, row)
+}
+
+fn large_options() -> StoreOptions {
+    StoreOptions { backlog_bytes_max: 512 << 20, reserve_free: 0, ..options() }
+}
+
+/// Starts after a power cut. Returns the numbers of the chunks, which must all be whole.
+fn restart(disk: &mut SimDisk, store: &mut Store) -> Vec<u64> {
+    disk.cut_power();
+    *disk = disk.reboot();
+    let (opened, found) = Store::open(disk.disk(), large_options()).unwrap();
+    assert!(found.damage.is_empty() && found.backlog_damage.is_empty(), "{found:?}");
+    *store = opened;
+    let numbers: Vec<_> = store.take_chunks().iter().map(|chunk| chunk.number.0).collect();
+    assert!(numbers.iter().all(|number| read(store, ChunkNumber(*number), usize::MAX).len() == 1));
+    numbers
+}
+
+#[test]
+fn a_removal_needs_no_free_space_and_new_chunks_reuse_its_blocks() {
+    Seeds::new(0..effort(2, 20)).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut disk = SimDisk::sized(seed, FileSystem::EXT4, 100 << 20);
+        let (mut store, row) = store_with_row(&disk);
+        let (mut first, mut end) = (1, 1);
+        while end < 100 + seed * 10 {
+            let count = 1 + random.below(16);
+            store.change_backlog(&change_of(row, end..end + count, 0..0)).unwrap();
+            end += count;
+        }
+        disk.other_program_keeps_disk_full();
+
+        let held = end - first;
+        for _ in 0..40 {
+            let count = 1 + random.below(16);
+            while store.change_backlog(&change_of(row, end..end + count, 0..0)).unwrap().lacking_bytes > 0 {
+                let dropped = 1 + random.below(16);
+                store.change_backlog(&change_of(row, 0..0, first..first + dropped)).unwrap();
+                first += dropped;
+            }
+            end += count;
+            assert!(end - first + 50 > held, "{first}..{end} of {held}");
+            if random.one_in(10) {
+                assert!(restart(&mut disk, &mut store).into_iter().eq(first..end));
+            }
+        }
+    });
+}
+
+#[test]
+fn a_release_returns_the_blocks_between_live_chunks_and_survives_a_cut() {
+    Seeds::new(0..effort(4, 40)).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut disk = SimDisk::sized(seed, FileSystem::EXT4, 100 << 20);
+        let (mut store, row) = store_with_row(&disk);
+        store.change_backlog(&change_of(row, 1..201, 0..0)).unwrap();
+        disk.other_program_writes(u64::MAX);
+
+        let (removed, kept): (Vec<u64>, Vec<u64>) = (1..201).partition(|_| random.one_in(3));
+        let remove = removed.iter().copied().map(ChunkNumber).collect();
+        if seed % 2 == 1 {
+            disk.power_cut_at(disk.operations() + random.below(120));
+        }
+        let changed =
+            store.change_backlog(&BacklogChange { remove, releases: true, ..BacklogChange::default() });
+        if !disk.power_is_off() {
+            assert!(disk.used_bytes_of("backlog.redb") < (kept.len() as u64 + 14) << 16);
+            // The file has holes now, and goes on removing without free space.
+            disk.other_program_keeps_disk_full();
+            store.change_backlog(&change_of(row, 0..0, 201..202)).unwrap();
+        }
+        let found = restart(&mut disk, &mut store);
+        assert!(found == kept || changed.is_err() && found.len() == 200, "{found:?}");
+    });
+}
+
+#[test]
+fn an_emptied_backlog_returns_its_blocks_on_any_full_disk() {
+    Seeds::new(0..effort(8, 80)).run(|seed| {
+        let mut disk = SimDisk::sized(seed, FileSystem::ALL[seed as usize % 4], 100 << 20);
+        let (mut store, row) = store_with_row(&disk);
+        store.change_backlog(&change_of(row, 1..120, 0..0)).unwrap();
+        disk.other_program_writes(u64::MAX);
+        if seed >= 4 {
+            disk.power_cut_at(disk.operations() + Random::new(seed).below(60));
+        }
+        let changed = store.change_backlog(&change_of(row, 0..0, 1..120));
+        assert!(disk.power_is_off() || changed.is_ok() && disk.used_bytes_of("backlog.redb") < 1 << 20);
+
+        disk.other_program_deletes(u64::MAX);
+        let found = restart(&mut disk, &mut store);
+        assert!(found.is_empty() || changed.is_err() && found.len() == 119, "{found:?}");
+    });
+}
+
+#[test]
+fn a_small_file_with_holes_gets_all_its_blocks_with_the_next_change() {
+    let mut disk = SimDisk::sized(1, FileSystem::EXT4, 100 << 20);
+    let (mut store, row) = store_with_row(&disk);
+    store.change_backlog(&change_of(row, 1..10, 0..0)).unwrap();
+    disk.disk().open("backlog.redb", false).unwrap().unwrap().set_len(512 << 20).unwrap();
+    disk.disk().open("backlog.redb", false).unwrap().unwrap().sync_data().unwrap();
+    restart(&mut disk, &mut store);
+
+    store.change_backlog(&change_of(row, 10..20, 0..0)).unwrap();
+    assert_eq!(disk.used_bytes_of("backlog.redb"), disk.len("backlog.redb"));
+    assert!(restart(&mut disk, &mut store).into_iter().eq(1..20));
+}

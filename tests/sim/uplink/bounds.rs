@@ -1,5 +1,7 @@
 //! Queues and spools whose tables set no bound, and bounds that are lowered.
 
+mod full_disk;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -129,7 +131,8 @@ fn restart_on_a_full_disk(seed: u64, reserve_bytes: u64) -> bool {
 #[test]
 fn a_gateway_starts_on_a_disk_without_a_free_byte() {
     Seeds::new(0..effort(1, 10)).run(|seed| restart_on_a_full_disk(seed, RESERVE_BYTES));
-    assert!(restart_on_a_full_disk(0, 0), "in this story, backlog.redb needs a new block to open");
+    // Without a reserve, the backlog's removals and its opening have only the blocks of its own file.
+    Seeds::new(7..effort(9, 17)).run(|seed| assert!(!restart_on_a_full_disk(seed, 0)));
 }
 
 #[test]
