@@ -9,7 +9,6 @@ use gatewayd_store::room::{ReadingsRoom, SeriesSpace};
 use super::BacklogContext;
 use super::plan::rows_bytes;
 use super::pressure::RESERVE_SHARE;
-use super::surplus::Surplus;
 use crate::context::chunks::{Backlog, MovingChunk};
 use crate::ledger::Urgency;
 use crate::ledger::summary::{CHUNK_MEMORY_BYTES, Chunk, PART_MEMORY_BYTES};
@@ -52,24 +51,22 @@ impl BacklogContext<'_> {
     }
 
     /// Drops as much surplus as the disk lacks for chunks of `planned_bytes`. False if their rows are to stay in the window
-    /// instead, whose space is taken anyway.
+    /// instead: its space is taken anyway, while readings can use only the disk's.
     fn keep_headroom(&mut self, planned_bytes: u64) -> bool {
-        let excess = self.excess_surplus(planned_bytes);
-        self.context.backlog.lacks_headroom = excess.is_some();
-        let Some((mut surplus, bytes_max)) = excess else { return true };
-        let must_move = !self.gauges().has_spare_window();
-        if must_move {
-            self.drop_surplus_chunks(&mut surplus, bytes_max);
+        let Backlog { disk, bytes, lacks_headroom, .. } = &mut *self.context.backlog;
+        let bytes_max = disk.surplus_limit_bytes(*bytes, planned_bytes).saturating_sub(planned_bytes);
+        *lacks_headroom = *bytes > bytes_max;
+        if *lacks_headroom && self.gauges().has_spare_window() {
+            return false;
         }
-        must_move
+        self.drop_surplus_beyond(bytes_max);
+        true
     }
 
-    /// The surplus, if some of it has to go for chunks of `planned_bytes`, and the bytes of chunks that may stay.
-    fn excess_surplus(&mut self, planned_bytes: u64) -> Option<(Surplus, u64)> {
-        let Backlog { disk, bytes, .. } = &mut *self.context.backlog;
-        let bytes_max = disk.surplus_limit_bytes(*bytes, planned_bytes).saturating_sub(planned_bytes);
-        let surplus = (*bytes > bytes_max).then(|| self.survey_surplus())?;
-        (surplus.bytes() > 0).then_some((surplus, bytes_max))
+    fn drop_surplus_beyond(&mut self, bytes_max: u64) {
+        if self.context.backlog.bytes > bytes_max {
+            self.drop_surplus_chunks(&mut self.survey_surplus(), bytes_max);
+        }
     }
 
     /// Takes the series store's report, and gives back the space that readings have taken of the headroom.
@@ -78,9 +75,8 @@ impl BacklogContext<'_> {
         if !self.context.backlog.disk.note_series(space, chunk_bytes) {
             return;
         }
-        if let Some((mut surplus, bytes_max)) = self.excess_surplus(0) {
-            self.drop_surplus_chunks(&mut surplus, bytes_max);
-        }
+        let bytes_max = self.context.backlog.disk.surplus_limit_bytes(chunk_bytes, 0);
+        self.drop_surplus_beyond(bytes_max);
         self.context.backlog.request_release();
         if self.context.backlog.release_after > Some(self.context.ledger.persisted()) {
             self.context.ledger.request_commit(self.context.now.mono, Urgency::Now);

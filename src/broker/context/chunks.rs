@@ -98,7 +98,7 @@ pub(crate) struct Backlog {
     pub quota: u64,
     /// How much of the disk the chunks and the readings may take.
     pub disk: DiskRoom,
-    /// Rows could move only in place of stored surplus, so they stay in the window while that has room.
+    /// New chunks would take of the disk's headroom, so rows stay in the window while that has room.
     pub lacks_headroom: bool,
     /// The file is to release its unused blocks, once this batch is on flash and the dropped chunks can be removed.
     pub release_after: Option<BatchNumber>,
