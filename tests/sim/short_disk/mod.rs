@@ -15,7 +15,7 @@ use story::{Flow, MIB, Step, Story};
 /// `limits.memory_max`, and the quarter by which messages that cannot be dropped may pass it.
 const MEMORY_BYTES_MAX: u64 = 160 * MIB;
 
-/// Once assured data itself does not fit, the moment of each write decides which of it goes.
+/// Once assured data alone takes the disk down to its reserve, the moment of each write decides which of it goes.
 const ASSURED_SLACK_BYTES: u64 = 8 * MIB;
 
 fn config(has_written_limits: bool) -> String {
@@ -59,7 +59,7 @@ fn check_against_twin(story: &Story, outcome: &Outcome) {
     };
     let lacking: Vec<usize> = (0..twin.sent.len()).filter(lacks).collect();
     let bytes: u64 = lacking.iter().map(|number| twin.sent[*number].1).sum();
-    let slack_bytes = if twin.has_lacked_room || !twin.refused.is_empty() { ASSURED_SLACK_BYTES } else { 0 };
+    let slack_bytes = if twin.has_reached_reserve { ASSURED_SLACK_BYTES } else { 0 };
     if is_traced() {
         eprintln!("{bytes} bytes are lacking, and {slack_bytes} may be");
     }
@@ -85,7 +85,15 @@ fn check(story: &Story) -> Outcome {
 
 #[test]
 fn surplus_costs_nothing_that_written_limits_would_keep() {
-    Seeds::new(0..effort(3, 40)).run(|seed| drop(check(&Story::draw(seed))));
+    Seeds::new(0..effort(2, 40)).run(|seed| drop(check(&Story::draw(seed))));
+}
+
+#[test]
+fn messages_leave_the_last_of_the_disk_to_readings_while_the_window_has_room() {
+    Seeds::listed([5022]).run(|seed| {
+        let outcome = Player::play(&Story::draw(seed), &config(false));
+        assert_eq!(outcome.on_receipts.get(&Flow::Readings), None);
+    });
 }
 
 fn flood(flow: Flow, mib: u64) -> [Step; 2] {

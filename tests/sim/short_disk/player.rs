@@ -17,6 +17,8 @@ use super::story::{Flow, MIB, Step, Story};
 use crate::uplink::site::Site;
 
 const NOISE_BYTES: u64 = MIB;
+/// The backlog takes no further rows unless the disk has about this much beyond its reserve.
+const CHANGE_BYTES: u64 = 2 * MIB;
 
 /// What has become of a story's messages, by their numbers.
 #[derive(Default, Debug)]
@@ -29,11 +31,9 @@ pub struct Outcome {
     pub at_risk: BTreeSet<usize>,
     /// Those that a worker, the cloud or a query has got.
     pub kept: BTreeSet<usize>,
-    /// Those that the gateway has refused at once.
-    pub refused: BTreeSet<usize>,
     pub on_receipts: BTreeMap<Flow, u64>,
-    /// A receipt says that flash was lacking.
-    pub has_lacked_room: bool,
+    /// The disk has been down to its reserve.
+    pub has_reached_reserve: bool,
     /// For each time that the freezer got warm, whether the phone heard of it.
     pub alarms: Vec<bool>,
     pub memory_bytes_max: u64,
@@ -146,7 +146,7 @@ impl<'a> Player<'a> {
                 self.outcome.taken_with_qos_0.insert(number);
             }
             Ok(accepted) => _ = self.tickets.insert(accepted.ticket, number),
-            Err(_) => _ = self.outcome.refused.insert(number),
+            Err(_) => {}
         }
         if number % 8 == 0 {
             self.site.world.pass(Duration::from_millis(200));
@@ -157,6 +157,8 @@ impl<'a> Player<'a> {
 
     fn note_answers(&mut self) {
         let (world, outcome) = (&mut self.site.world, &mut self.outcome);
+        let free_bytes = self.capacity_bytes.saturating_sub(world.disk.used_bytes());
+        outcome.has_reached_reserve |= free_bytes <= self.story.reserve_bytes + CHANGE_BYTES;
         let kept = std::mem::take(&mut world.kept);
         outcome.acknowledged.extend(kept.iter().filter_map(|ticket| self.tickets.remove(ticket)));
         outcome
@@ -232,7 +234,6 @@ impl<'a> Player<'a> {
                 _ => continue,
             };
             *outcome.on_receipts.entry(flow).or_default() += receipt.messages;
-            outcome.has_lacked_room |= flow != Flow::Forgotten || receipt.reason.name() != "queue_bound";
         }
         outcome
     }
