@@ -53,7 +53,7 @@ part_seeds() {
         modbus::seeds:: the_registers_of_one_value commands_among_mishaps each_fault_is_named pumps_stop_or_are_named \
         acknowledged_readings_are_stored_or seeds_hold_and_repeat_themselves the_centre_pages under_seeded_ \
         after_seeded_outages on_seeded_lines the_problems_of_any_outage only_a_late_renewal whatever_the_server_would \
-        restarts_its_numbers || status=$?
+        restarts_its_numbers short_disk::surplus_costs || status=$?
     SITE_EFFORT_MAX=3000 fresh 5 simulate site fresh_stories_hold || status=$?
     SITE_EFFORT_MIN=3001 SITE_EFFORT_MAX=100000 fresh 5 simulate site fresh_stories_hold || status=$?
     fresh 1 simulate site paging::disturbances paging::limits_page failing_card::alarms a_new_pager_hears \
