@@ -180,7 +180,7 @@ documents! {
         /// The start of the windows that a replay has left out, because they have not ended. Left out if unset.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub unfinished_since_ms: Option<i64>,
-        /// What the replay of a summary rule has done. Left out for a test, and for other rules.
+        /// What the replay of a summary rule has done. Left out if it is a test, or another kind of rule.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub summaries: Option<super::SummaryChanges>,
     }

@@ -53,8 +53,9 @@ impl Overlapped {
 
 impl Summarised {
     pub fn new(coverage: &Coverage) -> Self {
+        let unrevised: u64 = coverage.series.values().map(|covered| covered.orphans.unrevised).sum();
         Self {
-            changes: SummaryChanges { kept: coverage.kept, ..SummaryChanges::default() },
+            changes: SummaryChanges { kept: coverage.kept + unrevised, ..SummaryChanges::default() },
             ..Self::default()
         }
     }

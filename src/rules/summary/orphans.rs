@@ -75,6 +75,8 @@ pub(crate) struct Orphans {
     /// The windows whose summaries must stay as they are: those of the orphans that stay, and those that would
     /// count a step or a held value of such an orphan a second time.
     pub protected: Vec<Range<i64>>,
+    /// How many protected windows lose some of their readings, and thus keep a summary that still has them.
+    pub unrevised: u64,
     /// The windows of all summaries without readings, for a rule with `where`.
     pub without_readings: Vec<Range<i64>>,
 }
@@ -140,9 +142,13 @@ impl OrphanSearch<'_> {
         searched.start = searched.start.max(self.whole_from_ms);
 
         let mut orphans = Orphans::default();
+        // Only the windows at the two ends of a deletion can lose a part of their readings.
+        let mut thinned: Vec<Range<i64>> = Vec::new();
         let mut charge = scan.charge();
         while !searched.is_empty() {
             let page = self.compare_page(scan, summaries, &searched)?;
+            let partly_deleted = page.iter().filter(|one| one.has_reading && one.loses_reading);
+            thinned.extend(partly_deleted.map(|one| one.window.clone()));
             for compared in page.iter().filter(|compared| !compared.has_reading) {
                 let window = &compared.window;
                 if self.plan.settings.condition.is_some() {
@@ -175,6 +181,8 @@ impl OrphanSearch<'_> {
             });
             orphans.protected = parts.filter(|part| !part.is_empty()).collect();
         }
+        let unrevised = thinned.iter().filter(|window| overlap(&orphans.protected, window)).count();
+        orphans.unrevised = unrevised as u64;
         Ok(orphans)
     }
 
@@ -204,7 +212,13 @@ impl OrphanSearch<'_> {
         let previous_ms = self.previous_ms(scan, window.start)?;
         let first_ms = previous_ms.unwrap_or_else(|| window.start.saturating_sub(self.windows.lead_ms()));
         let next_ms = self.next_ms(scan, window.end)?;
-        let end_ms = next_ms.map_or(i64::MAX, |next_ms| self.windows.containing(next_ms).end);
+        // Without an earlier reading nothing can count twice, so a later deletion revises the next reading's window.
+        let may_revise_next = previous_ms.is_none() && window.end <= self.deleted.start;
+        let end_ms = match next_ms.map(|next_ms| self.windows.containing(next_ms)) {
+            Some(next) if may_revise_next && next.start < self.deleted.end => next.start,
+            Some(next) => next.end,
+            None => i64::MAX,
+        };
         Ok(self.windows.containing(first_ms).start..end_ms)
     }
 

@@ -19,7 +19,11 @@ const REPLAY: &str = "rule replay kept --since 29d";
 
 /// A gateway with 20 archived days of two readings each, and the start of the first day.
 fn twenty_days(name: &str) -> (Daemon, i64) {
-    let daemon = Daemon::started(name, &format!("{ROUTE}{DAILY}"));
+    twenty_days_with(name, "")
+}
+
+fn twenty_days_with(name: &str, keys: &str) -> (Daemon, i64) {
+    let daemon = Daemon::started(name, &format!("{ROUTE}{DAILY}{keys}"));
     let first_ms = (real_now_ms() / DAY_MS - 22) * DAY_MS;
     let reading =
         |at: i64| ("sensors/a".to_owned(), json!({"ts": first_ms + at * 12 * HOUR_MS, "value": at}));
@@ -113,6 +117,26 @@ fn the_words_also_decide_for_the_oldest_readings_and_for_all() {
     assert!(!verb(&daemon, "delete readings --topic sensors/a --yes").contains("summaries"));
     assert!(verb(&daemon, "delete readings --all --yes --summaries empty").contains(" 17 emptied"));
     expect_archived(&daemon, 0);
+}
+
+#[test]
+fn a_wrong_reading_beside_kept_summaries_of_a_counter_is_revised_or_counted_as_kept() {
+    let fields = "fields = { used = 'increase(value)', count = 'count' }";
+    let (daemon, first_ms) = twenty_days_with("orphans-beside", fields);
+    let day_ms = |day: i64| first_ms + day * DAY_MS;
+    let delete_noon = |day: i64| {
+        let noon_ms = day_ms(day) + 12 * HOUR_MS;
+        verb(&daemon, &format!("delete readings --since {noon_ms} --until {} --yes", noon_ms + 1))
+    };
+    verb(&daemon, &format!("delete readings --until {} --yes", day_ms(10)));
+    delete_noon(10);
+    expect_archived(&daemon, 39);
+
+    // After a hole, a revision would count the rise across it a second time.
+    let (since_ms, until_ms) = (day_ms(13), day_ms(15));
+    verb(&daemon, &format!("delete readings --since {since_ms} --until {until_ms} --yes --summaries keep"));
+    let said = delete_noon(15);
+    assert!(said.contains(" 1 kept"), "{said}");
 }
 
 #[test]
