@@ -420,3 +420,18 @@ fn a_tag_or_a_guarded_field_is_no_wrong_type_of_a_device() {
     }
     assert_eq!(naming(&site, "timed/"), NOTHING);
 }
+
+#[test]
+fn a_door_among_thermometers_is_no_problem_for_a_threshold() {
+    for raise in ["v > 30", "v < 3", "v < 2 or v > 8"] {
+        let mut site = Site::new(&format!(
+            "[rule.hot]\ntopics = ['sensors/+']\npublish = 'alarms/{{topic}}'\nraise = '{raise}'"
+        ));
+        for _ in 0..25 {
+            site.world.pass(MINUTE);
+            site.publish("sensors/room", r#"{"v":5}"#);
+            site.publish("sensors/door", r#"{"v":false}"#);
+        }
+        assert_eq!(naming(&site, "sensors/door"), NOTHING, "{raise}");
+    }
+}

@@ -1,7 +1,7 @@
 //! Conditions and value expressions applied to one reading, for those who must tell "false" from "the reading
 //! does not say".
 
-use super::{Condition, Field, FieldRef, Mode, Node, Operand, Operator, Unknown};
+use super::{Condition, Field, FieldRef, Mode, Node, Operand, Operator, Unknown, ValueType};
 use crate::terms::reading::Item;
 use crate::terms::value::Value;
 
@@ -114,10 +114,42 @@ impl Condition {
         value: &dyn Fn(usize) -> Option<Field<'f>>,
         exists: &dyn Fn(usize) -> bool,
     ) -> Option<bool> {
-        self.root.three_valued(&|leaf| match leaf {
-            Node::Exists(at) => Some(exists(*at)),
-            _ => leaf.judge(self.mode, &|at| self.localised(at, value(at))).ok(),
+        let judge = |leaf: &'f Node| match leaf {
+            Node::Exists(at) => Ok(exists(*at)),
+            _ => leaf.judge(self.mode, &|at| self.localised(at, value(at))),
+        };
+        self.root.three_valued(&|leaf| judge(leaf).ok()).or_else(|| {
+            // The boolean that has raised `x > 30 or x = true` must be able to end that alarm. It raises none this way.
+            let holds = self.root.three_valued(&|leaf| match judge(leaf) {
+                Err(Unknown::Type { place, found: ValueType::Boolean, wanted: ValueType::Number })
+                    if self.has_part_for(&self.field_refs[place], &|other| judge(other).is_ok()) =>
+                {
+                    Some(false)
+                }
+                result => result.ok(),
+            });
+            holds.filter(|holds| !holds)
         })
+    }
+
+    /// Whether a part that tests `field` itself is decided.
+    fn has_part_for<'f>(&'f self, field: &FieldRef, is_decided: &dyn Fn(&'f Node) -> bool) -> bool {
+        let is_field = |side: &Operand| match side {
+            Operand::Place(at) | Operand::Word(at, _) => self.field_refs[*at] == *field,
+            _ => false,
+        };
+        let has_part = std::cell::Cell::new(false);
+        // No part decides anything here, so all are visited.
+        self.root.three_valued(&|leaf| {
+            let tests_field = match leaf {
+                Node::True(operand) => is_field(operand),
+                Node::Compare(left, _, right) => is_field(left) || is_field(right),
+                _ => false,
+            };
+            has_part.set(has_part.get() || tests_field && is_decided(leaf));
+            None
+        });
+        has_part.get()
     }
 }
 
@@ -191,6 +223,11 @@ mod tests {
             ("on < 1 and on <= 0 and 0.5 > on and on != 3 and on <= true and raw > false", Some(true)),
             ("on > 0 or on >= 1 or on = 3 or on < raw - 650", Some(false)),
             ("on < 3", None),
+            ("on > 30 or on = true", Some(false)),
+            ("on > 30 or on", Some(false)),
+            ("on > 0 or on < -5", Some(false)),
+            ("on > 30 or raw < 0", None),
+            ("not (on < 1 and on < 100)", None),
             ("not on >= 3", None),
             ("-15 < on", None),
             ("on >= 0", None),

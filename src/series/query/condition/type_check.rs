@@ -201,7 +201,8 @@ impl TypeCheck {
     /// mismatch for every field that all parts reject.
     ///
     /// Null, a word such as `"unavailable"`, a tag, and a value that guards exclude are neither accepted nor
-    /// rejected.
+    /// rejected. A threshold never rejects a boolean here, since `value > 30` is not meant for the door among the
+    /// thermometers. [`Self::mismatch`] reports a threshold that meets only booleans.
     pub fn inspect(
         &mut self,
         item: &Item<'_>,
@@ -219,7 +220,9 @@ impl TypeCheck {
             let (part, value) = (&*part, |at: usize| values[positions[at]].clone());
 
             let mut rejected = None;
-            if let Some(Unknown::Type { place, found, wanted }) = part.test.unknown(&value) {
+            if let Some(Unknown::Type { place, found, wanted }) = part.test.unknown(&value)
+                && !(found == ValueType::Boolean && wanted == ValueType::Number && part.test.orders(place))
+            {
                 rejected = Some(positions[place]);
                 if !self.roots[part.source].as_ref().is_some_and(|root| part.is_guarded(root, &value)) {
                     let wrong = WrongValue { key: &part.key, found: found.name(), wanted: wanted.name() };
@@ -364,6 +367,15 @@ impl Test {
             Self::Selection(leaf, mode) | Self::Judgement(leaf, mode) => leaf.judge(*mode, value).err(),
             Self::Formula(operand) => operand.value(Mode::AsWritten, value).err(),
         }
+    }
+
+    /// Whether it is a threshold that has the field at `place` alone on one side.
+    fn orders(&self, place: usize) -> bool {
+        let (Self::Selection(leaf, _) | Self::Judgement(leaf, _)) = self else { return false };
+        let Node::Compare(left, operator, right) = leaf else { return false };
+        let is_field =
+            |side: &Operand| matches!(side, Operand::Place(at) | Operand::Word(at, _) if *at == place);
+        operator.orders() && (is_field(left) || is_field(right))
     }
 
     /// Whether it has an answer in spite of a `null`. That says nothing about the field's other values.
