@@ -111,3 +111,28 @@ def test_the_advice_names_a_deny_that_further_lines_would_not_overcome(gateway):
         gateway.file("auth", "acl_file", "user bridge.hub\ntopic #\ntopic deny sensors/#\n"), gateway.sibling("far")
     )
     assert "remove the `topic deny`" in gateway.verb("check-config", status=BAD_CONFIGURATION)
+
+
+def test_a_filter_below_sys_is_refused_since_no_line_can_allow_it(gateway):
+    url = f"mqtt://{gateway.sibling('far').address('mqtt')}"
+    gateway.set("bridge.hub", url=url, topics=["broker/# in 0 $SYS/ $SYS/"]).write()
+    assert "another local prefix" in gateway.verb("check-config", status=BAD_CONFIGURATION)
+    gateway.set("bridge.hub", topics=["broker/# in 0 far/ $SYS/"]).write()
+    gateway.verb("check-config")
+
+
+def test_a_deny_line_keeps_a_bridge_out_with_a_receipt_and_without_a_page(gateway):
+    far = gateway.sibling("far").start()
+    add_bridge(gateway.file("auth", "acl_file", "user bridge.hub\ntopic deny sensors/#\n"), far)
+    gateway.start()
+    await_subscription(far)
+    far.verb("publish sensors/a 1")
+    until(lambda: receipts(gateway) == [("bridge.hub", 1, "asked_for")], "the receipt")
+    gateway.verb("status --check")
+
+
+def test_the_statistics_of_a_remote_broker_page_nobody(gateway):
+    far = gateway.sibling("far").start()
+    gateway.set("bridge.hub", url=f"mqtt://{far.address('mqtt')}", topics=["$SYS/# in 0"]).start()
+    until(lambda: [grade for _, _, grade in receipts(gateway)] == ["asked_for"], "the receipt")
+    gateway.verb("status --check")

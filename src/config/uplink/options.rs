@@ -64,10 +64,16 @@ impl Uplink {
     /// broker.
     #[must_use]
     pub fn filters_without_backfill(&self) -> Vec<String> {
-        let mut filters = self.connected_only.clone();
+        [self.connected_only.clone(), self.inbound_filters()].concat()
+    }
+
+    /// The local filters on which it publishes what it receives.
+    #[must_use]
+    pub fn inbound_filters(&self) -> Vec<String> {
         let inbound = self.topics.iter().filter(|topic| topic.inbound);
-        filters.extend(inbound.map(|topic| topic.local.filter.clone()));
+        let mut filters: Vec<String> = inbound.map(|topic| topic.local.filter.clone()).collect();
         if let Some(downlink) = &self.downlink {
+            // A prefix may end within a level.
             let whole_levels = downlink.topic_prefix.trim_end_matches(|c| c != '/');
             filters.push(format!("{whole_levels}#"));
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use gatewayd_auth::{Identity, Rights};
 use gatewayd_base::interface::Interface;
 use gatewayd_base::limits::STEP_WORK;
-use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::message::{Assurance, Message, is_reserved};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::{
@@ -307,6 +307,7 @@ impl Receiver {
         let found = entries.find_map(|entry| Some((entry, entry.to_local(&command.message.address)?)));
         let (entry, local) = found.ok_or(Rejection::Unwanted)?;
         command.message.address = local.into();
+        let topic = command.message.address.clone();
         // An MQTT broker drops a message whatever its PUBACK says, so a refusal here is a loss.
         let is_refusal_a_loss = true;
         let sent = match (command.waited, command.message.retain) {
@@ -316,7 +317,9 @@ impl Receiver {
         };
         let Routed { gate, refused, .. } = match publish(context, command.message, sent, is_refusal_a_loss) {
             Ok(routed) => routed,
-            Err(Rejection::Denied) if is_confined(context, &entry.local.filter) => {
+            Err(Rejection::Denied)
+                if is_kept_out(context, &topic) || is_confined(context, &entry.local.filter) =>
+            {
                 context.broker.report_filtered_message(context.now, &context.config.path(), bytes as u64);
                 return Err(Rejection::Denied);
             }
@@ -454,6 +457,15 @@ fn is_confined(context: &UplinkContext<'_>, filter: &str) -> bool {
     let user = context.config.path();
     let client = Identity { username: Some(&user), client_identifier: &user };
     context.acl.is_some_and(|acl| acl.may_publish_within(client, filter))
+}
+
+/// Whether a topic is one of the gateway's own, or a `deny` line names it. No right is missing then.
+fn is_kept_out(context: &UplinkContext<'_>, topic: &str) -> bool {
+    is_reserved(topic)
+        || context.acl.is_some_and(|acl| {
+            let user = context.config.path();
+            acl.has_deny_for(Identity { username: Some(&user), client_identifier: &user }, topic)
+        })
 }
 
 /// Fails if a queue would refuse the message. One that can never fit must not hold up those behind it.
