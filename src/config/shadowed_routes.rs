@@ -34,7 +34,8 @@ impl Config {
 }
 
 pub(super) fn warnings(config: &Config, warn: &mut dyn FnMut(&str, String)) {
-    for (at, route) in config.routes.iter().enumerate() {
+    // `roaming` takes effect whichever route decodes the message.
+    for (at, route) in config.routes.iter().enumerate().filter(|(_, route)| !route.roaming) {
         let layout = &route.binary;
         for filter in &route.filters {
             let shadows = |earlier: &&Route| {

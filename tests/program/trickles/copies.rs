@@ -95,6 +95,8 @@ fn an_odometer_that_two_sites_forward_is_one_series_once_its_route_says_so() {
     verb(&centre, "delete readings --all --yes");
     let vehicles = "[ingest.vehicles]\ntopics = 'sensors/truck'\ncollection = 'readings'\nroaming = true\n";
     centre.configure(&format!("[ingest.readings]\ntopics = 'sensors/#'\n{vehicles}"));
+    let (_, _, warnings) = run(&centre, &["check-config"]);
+    assert!(!warnings.contains("never reaches"), "{warnings}");
     verb(&centre, "reload");
     drive(&centre);
     assert_eq!(ask(&centre, &[]), ("{\"increase(value)\": 100}\n".to_owned(), String::new()));
