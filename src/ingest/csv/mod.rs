@@ -116,6 +116,17 @@ impl Signs {
         }
     }
 
+    /// Notes only the decimal signs of a row of totals, which the same program has written as the rows above it.
+    fn add_total(&mut self, record: &Record<'_>) {
+        let mut total = Self::new(self.by_column.len());
+        total.add_cells(record, Source::File);
+        let all = self.by_column.iter_mut().chain([&mut self.of_table]);
+        for (shown, of_total) in all.zip(total.by_column.iter().chain([&total.of_table])) {
+            shown.point |= of_total.point;
+            shown.comma |= of_total.comma;
+        }
+    }
+
     /// Whether a table is read alike under both.
     pub fn agree(&self, other: &Self) -> bool {
         let signs = |shown: &Shown| {
@@ -298,7 +309,11 @@ impl<'t> Table<'t> {
                 && record
                     .filled()
                     .all(|cell| !cell.starts_with(|first: char| first.is_ascii_digit()) && !is_value(cell));
-            if is_note || self.is_total(&record) {
+            let is_total = self.is_total(&record);
+            if is_total {
+                self.evidence.add_total(&record);
+            }
+            if is_note || is_total {
                 remarks.note(SKIPPED_LINE, record.text, || {
                     format!("line {line} is no row of the table, and is not stored")
                 });

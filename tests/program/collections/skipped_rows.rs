@@ -53,7 +53,7 @@ fn a_file_gives_the_same_readings_with_and_without_rows_that_are_skipped() {
         &["998", "1.012"],
         &["on", "off"],
     ];
-    const LABELS: [&str; 5] = ["Serial", "Channel 1", "Limit", "0000-00-00 00:00", "Total"];
+    const LABELS: [&str; 5] = ["Serial", "Channel 1", "Limit", "0000-00-00 00:00", "Offset"];
     const CELLS: [&str; 9] = ["20417", "2.5", "2,5", "1,000", "1.000", "10 min", "5 K", "Cellar", "3 MW"];
     fn pick<T: Copy>(random: &mut Random, all: &[T]) -> T {
         all[usize::try_from(random.below(all.len() as u64)).unwrap()]
@@ -80,4 +80,10 @@ fn a_file_gives_the_same_readings_with_and_without_rows_that_are_skipped() {
         }
         assert!(payloads(&littered) == payloads(&clean), "{littered:.900}");
     });
+}
+
+#[test]
+fn a_row_of_totals_shows_the_decimal_sign_of_its_columns() {
+    let stored = payloads("time;v\n1752660000;1.234\n1752660060;2.345\nSumme;3.579,0\n");
+    assert!(stored[0].contains("1234") && stored[1].contains("2345"), "{stored:?}");
 }
