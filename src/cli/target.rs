@@ -126,9 +126,14 @@ impl Target {
         is_about_readings: bool,
         status: impl FnOnce() -> Option<String>,
     ) -> TimeZone {
+        // A script asks for UTC with `TZ=UTC`, unless the configuration names a zone.
+        let is_shell_in_utc = self.config.as_ref().is_some_and(|config| {
+            let zone = config.zone();
+            zone.is_local() && matches!(zone.actual_name.as_str(), "UTC" | "Etc/UTC")
+        });
         match asked {
             Some(zone) if !zone.is_unknown() => zone,
-            None if !is_about_readings && !io::stdout().is_terminal() => TimeZone::UTC,
+            None if (!is_about_readings || is_shell_in_utc) && !io::stdout().is_terminal() => TimeZone::UTC,
             _ => status()
                 .and_then(|body| local_time::zone_in_status(&body))
                 .or_else(|| Some(self.config.as_ref()?.zone().rules.clone()))

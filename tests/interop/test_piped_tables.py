@@ -45,3 +45,12 @@ def test_readings_are_shown_in_the_zone_of_the_gateway_whatever_tz_says(gateway)
         for zone in ["Europe/Berlin", "UTC"]:
             printed = gateway.verb(line, env=os.environ | {"TZ": zone}, input="")
             assert set(re.findall(r"T[\d:]{8}\.\d{3}(Z|\+[\d:]{5})", printed)) == {"+09:00"}, printed
+
+
+def test_a_script_in_utc_gets_utc_from_a_gateway_whose_system_has_another_zone(gateway):
+    gateway.start(env=os.environ | {"TZ": "Asia/Tokyo"})
+    gateway.verb("publish sensors/a 1")
+    until(lambda: "sensors/a" in gateway.verb("query readings"), "the reading")
+    for line in ["query readings --format table", "storage usage"]:
+        printed = gateway.verb(line, env=os.environ | {"TZ": "UTC"})
+        assert set(re.findall(r"T[\d:]{8}\.\d{3}(Z|\+[\d:]{5})", printed)) == {"Z"}, printed
