@@ -19,6 +19,7 @@ use gatewayd_base::message::Message;
 use gatewayd_base::time::{Mono, Stamp};
 use gatewayd_broker::{Broker, SpoolLane};
 use gatewayd_documents::{AlarmEvent, AlarmMessage};
+use serde_json::Value;
 
 use super::audience::is_critical;
 use super::table::memo::{ROW, free_number, of_uplink};
@@ -67,6 +68,13 @@ impl TableContext<'_> {
     }
 }
 
+/// Whether a message says that a problem is open. For an alarm that is followed that is no news, and the retained
+/// message may have lost its details since, because a restricted user may read it.
+fn is_open_problem(message: &Message) -> bool {
+    AlarmMessage::event_of(&message.body) == Some(AlarmEvent::Opened)
+        && serde_json::from_slice::<Value>(&message.body).is_ok_and(|body| body["problem"].is_string())
+}
+
 impl Escalation {
     pub fn load(broker: &Broker, uplink: &str) -> Self {
         let mut escalation = Self::default();
@@ -106,7 +114,9 @@ impl Escalation {
                 // The uplink now sends every alarm, so also those that it has held.
                 self.escalate(context, &key);
                 self.forget(context, &key);
-            } else if let Some(message) = context.missed_change(&key, alarm.last) {
+            } else if let Some(message) = context.missed_change(&key, alarm.last)
+                && !is_open_problem(&message)
+            {
                 self.take(context, message);
             }
         }
