@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{fmt, process};
 
 use gatewayd_base::text::shell_word;
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fstatvfs, statvfs};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fstatfs, fstatvfs, statvfs};
 use rustix::io::Errno;
 
 use super::disk::{Disk, File, PAGE};
@@ -283,6 +283,13 @@ const fn is_call_unavailable(error: Errno) -> bool {
     matches!(error, Errno::PERM | Errno::NOSYS)
 }
 
+/// On btrfs, a reserved block serves only one write, and a reserved range keeps its room until all of it is rewritten.
+fn is_on_btrfs(file: &StdFile) -> bool {
+    const MAGIC: i128 = 0x9123_683E;
+    // On some machines the type is a signed number of 32 bits.
+    fstatfs(file).is_ok_and(|found| i128::from(found.f_type) & 0xFFFF_FFFF == MAGIC)
+}
+
 /// Whether the file system reports blocks for a hole that takes no room. The file loses its content.
 fn counts_holes(file: &StdFile) -> bool {
     let free_bytes = || fstatvfs(file).map(|stat| stat.f_bfree.saturating_mul(stat.f_frsize));
@@ -443,6 +450,9 @@ impl File for FolderFile {
     }
 
     fn allocate_range(&self, range: Range<u64>) -> io::Result<()> {
+        if is_on_btrfs(&self.file) {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
         self.change_blocks(FallocateFlags::KEEP_SIZE, range)
     }
 

@@ -535,7 +535,7 @@ fn a_release_returns_the_blocks_between_live_chunks_and_survives_a_cut() {
         store.change_backlog(&change_of(row, 1..201, 0..0)).unwrap();
         disk.other_program_writes(u64::MAX);
 
-        let (removed, kept): (Vec<u64>, Vec<u64>) = (1..201).partition(|_| random.one_in(3));
+        let (removed, mut kept): (Vec<u64>, Vec<u64>) = (1..201).partition(|_| random.one_in(3));
         let remove = removed.iter().copied().map(ChunkNumber).collect();
         if seed % 2 == 1 {
             disk.power_cut_at(disk.operations() + random.below(120));
@@ -546,11 +546,37 @@ fn a_release_returns_the_blocks_between_live_chunks_and_survives_a_cut() {
             assert!(disk.used_bytes_of("backlog.redb") < (kept.len() as u64 + 14) << 16);
             // The file has holes now, and goes on removing without free space.
             disk.other_program_keeps_disk_full();
-            store.change_backlog(&change_of(row, 0..0, 201..202)).unwrap();
+            let oldest = kept.remove(0);
+            store.change_backlog(&change_of(row, 0..0, oldest..oldest + 1)).unwrap();
         }
         let found = restart(&mut disk, &mut store);
         assert!(found == kept || changed.is_err() && found.len() == 200, "{found:?}");
     });
+}
+
+#[test]
+fn a_file_with_holes_loses_no_blocks_to_a_program_that_writes_between_its_changes() {
+    let mut disk = SimDisk::sized(1, FileSystem::EXT4, 100 << 20);
+    let (mut store, row) = store_with_row(&disk);
+    for first in (1..401).step_by(16) {
+        store.change_backlog(&change_of(row, first..first + 16, 0..0)).unwrap();
+    }
+    store.change_backlog(&BacklogChange { releases: true, ..change_of(row, 0..0, 1..201) }).unwrap();
+    let held_bytes = disk.used_bytes_of("backlog.redb");
+
+    let (mut first, mut end) = (201, 401);
+    for _ in 0..20 {
+        disk.other_program_writes(u64::MAX);
+        while store.change_backlog(&change_of(row, end..end + 16, 0..0)).unwrap().lacking_bytes > 0 {
+            disk.other_program_writes(u64::MAX);
+            store.change_backlog(&change_of(row, 0..0, first..first + 16)).unwrap();
+            first += 16;
+            assert!(end - first > 100, "{first}..{end}");
+        }
+        end += 16;
+        assert!(disk.used_bytes_of("backlog.redb") + (1 << 20) > held_bytes);
+    }
+    assert!(restart(&mut disk, &mut store).into_iter().eq(first..end));
 }
 
 #[test]

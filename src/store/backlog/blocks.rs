@@ -5,6 +5,7 @@
 //! cannot reserve blocks, the file gets its full length at once, and only what is written takes room.
 
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 
 use super::change::MARGIN_BYTES;
 use super::{BACKLOG, Backlog, Marker};
@@ -97,23 +98,44 @@ impl Backlog {
         Ok(true)
     }
 
-    /// Returns unused blocks to the file system until they make `wanted_bytes`. False if it has returned none.
-    pub(super) fn release(&mut self, wanted_bytes: u64) -> Result<bool, StoreError> {
+    /// Returns the unused blocks to the file system.
+    pub(super) fn release(&mut self) -> Result<(), StoreError> {
+        self.punch_and_reserve(u64::MAX, KEPT_BYTES).map(drop)
+    }
+
+    /// Moves so many bytes of unused blocks to the pages that redb uses next. The file takes them all back at once,
+    /// because another program would keep whatever the next commit leaves. False if there were none.
+    pub(super) fn move_blocks(&mut self, wanted_bytes: u64) -> Result<bool, StoreError> {
+        self.punch_and_reserve(wanted_bytes, u64::MAX)
+    }
+
+    /// Returns unused blocks until they make `wanted_bytes`, and reserves them for the first `next_bytes` of the free
+    /// pages. False if it has returned none.
+    fn punch_and_reserve(&mut self, wanted_bytes: u64, next_bytes: u64) -> Result<bool, StoreError> {
         // A repair reads parts from pages that the damaged trees may call free.
         let may_release = self.can_release && self.repair.is_none() && self.suspect.is_none();
         let Some(file) = self.disk.open(BACKLOG, false)?.filter(|_| may_release) else { return Ok(false) };
 
+        // redb cannot use the pages that its last commit has freed until it commits again, so it would choose other
+        // pages than `free_ranges` tells. A clean close is such a commit, and a failed change leaves none.
+        self.make_open()?;
         // An open database uses pages that its last commit calls free. That commit must be on the medium too.
         self.abandon();
         file.drop_cache()?;
         file.sync_data()?;
         let before = file.allocated_bytes()?;
-        match punch_free_pages(&*file, before.saturating_sub(wanted_bytes)) {
+        let ranges = free_ranges(&*file).unwrap_or_default();
+        match punch_free_pages(&*file, ranges.clone(), before.saturating_sub(wanted_bytes)) {
             Err(error) if error.kind() == ErrorKind::Unsupported => self.can_release = false,
             result => result?,
         }
         file.sync_data()?;
-        Ok(file.allocated_bytes()? < before)
+        let has_returned = file.allocated_bytes()? < before;
+        match reserve_next_pages(&*file, &ranges, next_bytes, before) {
+            Err(error) if error.kind() == ErrorKind::Unsupported || is_full(&error) => {}
+            result => result?,
+        }
+        Ok(has_returned)
     }
 
     /// Replaces a file whose chunks nobody needs, which takes no free space on any file system.
@@ -131,8 +153,7 @@ impl Backlog {
 }
 
 /// Makes holes of the pages that redb would use last, until the file holds `bytes_max` at most.
-fn punch_free_pages(file: &dyn File, bytes_max: u64) -> io::Result<()> {
-    let mut ranges = free_ranges(file).unwrap_or_default();
+fn punch_free_pages(file: &dyn File, mut ranges: Vec<Range<u64>>, bytes_max: u64) -> io::Result<()> {
     let mut kept_bytes = 0;
     for range in &mut ranges {
         let bytes = (range.end - range.start).min(KEPT_BYTES - kept_bytes);
@@ -148,6 +169,29 @@ fn punch_free_pages(file: &dyn File, bytes_max: u64) -> io::Result<()> {
             range.start = range.end - HOLE_BYTES_MAX;
         }
         file.punch_hole(range)?;
+    }
+    Ok(())
+}
+
+/// Gives blocks to the first `next_bytes` of the free pages, as long as the file holds less than `bytes_max`.
+fn reserve_next_pages(
+    file: &dyn File,
+    ranges: &[Range<u64>],
+    mut next_bytes: u64,
+    bytes_max: u64,
+) -> io::Result<()> {
+    for range in ranges {
+        let mut start = range.start;
+        while start < range.end {
+            let lacking_bytes = bytes_max.saturating_sub(file.allocated_bytes()?) / PAGE * PAGE;
+            let bytes = (range.end - start).min(lacking_bytes).min(next_bytes);
+            if bytes == 0 {
+                return Ok(());
+            }
+            file.allocate_range(start..start + bytes)?;
+            start += bytes;
+            next_bytes -= bytes;
+        }
     }
     Ok(())
 }

@@ -55,7 +55,7 @@ impl Backlog {
         let compacting = if lacking_bytes == 0 { self.compact_further(&added) } else { false };
         if change.releases && !compacting {
             // The change is made in any case, and the report tells what is left.
-            drop(self.release(u64::MAX));
+            drop(self.release());
         }
         let bytes_written = self.counters.bytes() - written;
         Ok(BacklogChanged { added, bytes_written, lacking_bytes, compacting, space: self.space() })
@@ -156,7 +156,7 @@ impl Backlog {
         if is_full(&result)
             && self.has_holes()
             && !self.has_lost_released_blocks
-            && self.release(needed_bytes.max(MARGIN_BYTES))?
+            && self.move_blocks(needed_bytes.max(MARGIN_BYTES))?
         {
             result = self.commit(add, change);
             self.has_lost_released_blocks = is_full(&result);

@@ -44,7 +44,7 @@ impl Backlog {
         if self.compaction.is_none() {
             let is_well = self.database.is_some() && !self.is_read_only && self.repair.is_none();
             let is_mostly_unused = is_well && self.unused_bytes() >= self.unused_bytes_min();
-            if !(is_mostly_unused || is_well && self.is_small_with_holes()) {
+            if !(is_mostly_unused || is_well && self.is_mostly_holes()) {
                 return false;
             }
             if !self.has_room_for_copy(footprint_bytes(self.charged_bytes) + 2 * MARGIN_BYTES) {
@@ -61,6 +61,10 @@ impl Backlog {
             self.cancel_compaction();
             drop(self.disk.remove(&replacement_of(BACKLOG)));
             self.repair_after(&error);
+            // A quota, or the lack of an inode, refuses a copy although the disk has free blocks.
+            if matches!(error, StoreError::Full(_)) && self.repair.is_none() {
+                drop(self.return_blocks_in_place());
+            }
         }
         self.compaction.is_some()
     }
@@ -77,12 +81,15 @@ impl Backlog {
         (self.cap / 4).min(UNUSED_BYTES_MIN).max(after_growth).max(3 * self.charged_bytes)
     }
 
-    /// Whether a cheap copy would give blocks to all pages of the file.
-    fn is_small_with_holes(&self) -> bool {
+    /// Whether a copy of at most a quarter of its length would give blocks to all pages of the file.
+    fn is_mostly_holes(&self) -> bool {
         let has_holes = |file: &dyn File| {
             file.len().is_ok_and(|len| len >= footprint_bytes(self.charged_bytes) + self.unused_bytes_min())
         };
-        self.charged_bytes <= UNUSED_BYTES_MIN
+        // This copy returns no space, so a larger one must leave as much as it takes.
+        let has_room =
+            || self.usable_bytes().is_ok_and(|bytes| bytes >= 2 * footprint_bytes(self.charged_bytes));
+        (self.charged_bytes <= UNUSED_BYTES_MIN || has_room())
             && self
                 .disk
                 .open(BACKLOG, false)
@@ -92,7 +99,7 @@ impl Backlog {
     }
 
     fn return_blocks_in_place(&mut self) -> Result<(), StoreError> {
-        if self.charges.is_empty() { self.replace_with_empty() } else { self.release(u64::MAX).map(drop) }
+        if self.charges.is_empty() { self.replace_with_empty() } else { self.release() }
     }
 
     /// A copy may borrow half of the reserve, since it returns at least as much.
