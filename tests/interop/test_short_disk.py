@@ -107,18 +107,21 @@ def test_a_forgotten_queue_costs_no_reading(gateway, ext4):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("mib", [176, 130], ids=["small_backlog", "no_backlog"])
-def test_messages_with_qos_0_are_written_or_have_a_receipt(gateway, ext4, mib):
+@pytest.mark.parametrize(
+    ("mib", "has_budget"), [(176, True), (176, False), (130, False)], ids=["defaults", "small_backlog", "no_backlog"]
+)
+def test_messages_with_qos_0_are_written_or_have_a_receipt(gateway, ext4, mib, has_budget):
     ext4(mib)
-    # These are the messages of five hours. Sent at once, they would wait for the flash budget on any disk.
-    declare_worker(gateway.set("storage", bytes_per_day_budget=""))
+    # These are the messages of five hours. Sent at once, half of them wait for the default flash budget on any disk.
+    declare_worker(gateway if has_budget else gateway.set("storage", bytes_per_day_budget=""))
     sensor = Mqtt()
     for _ in range(8000):
         sensor.send(0x30, string("jobs/a") + b"\0" + BODY)
         time.sleep(0.002)
     assert sensor.lives()
-    until(lambda: not any(queue.get("memory_only_bytes") for queue in get("queues")), "all is written", 2 * PATIENCE)
-    time.sleep(3)
+    if not has_budget:
+        until(lambda: not any(one.get("memory_only_bytes") for one in get("queues")), "all is written", 2 * PATIENCE)
+    time.sleep(125 if has_budget else 3)
     gateway.kill().start()
     assert lost("worker") > 0
     same(waiting() + lost("worker"), 8000)

@@ -142,8 +142,10 @@ impl Broker {
     }
 }
 
-/// The number and the bytes of a queue's passed entries. The end of a queue accounts for its messages itself.
+/// The number and the bytes of a queue's passed and overdue entries. The end of a queue accounts for its messages itself.
 fn passed_of(queues: &Queues, id: QueueId) -> (u64, u64) {
     let queue = queues.by_id(id).filter(|queue| !queue.has_ended());
-    queue.and_then(Queue::named).map_or((0, 0), |named| named.passed)
+    queue
+        .and_then(Queue::named)
+        .map_or((0, 0), |named| (named.passed.0 + named.overdue.0, named.passed.1 + named.overdue.1))
 }

@@ -1,5 +1,5 @@
 //! The stored counts of *passed* entries: transient messages that a named queue was to keep, but holds only in memory
-//! because later ones got their rows first. A start turns these counts into serious losses.
+//! because later ones got their rows first. Entries that have long waited for the flash budget count too. A start turns these counts into serious losses.
 
 use std::collections::BTreeMap;
 
@@ -55,6 +55,13 @@ pub(crate) struct PassedCounts {
 }
 
 impl PassedCounts {
+    /// Lets a queue's count cover the messages that have arrived by `last`.
+    pub fn extend_to(&mut self, id: QueueId, last: Wall) {
+        if let Some(count) = self.by_queue.get_mut(&id) {
+            count.run.last = count.run.last.max((RowKey(0), last));
+        }
+    }
+
     /// Counts a message, and returns the number of the record. A new record takes its number from `next`.
     pub(super) fn add(&mut self, id: QueueId, queue: &str, message: &Message, next: &mut u32) -> u32 {
         let one = LostRun::of(message, RowKey(0));

@@ -2,10 +2,12 @@
 //! route, for room, or for the flash budget.
 //!
 //! The rows of a queue must have the order of its entries, because settlements and the start rely on that. So entries are
-//! written oldest first, and one that a later row has *passed* stays in memory until a stop. The store has a count of those.
+//! written oldest first, and one that a later row has *passed* stays in memory until a stop. The store has a count of those,
+//! and of the entries that have long waited for the flash budget, so that a power cut leaves a receipt.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::message::Assurance;
@@ -24,6 +26,8 @@ use crate::terms::queue::NEVER;
 /// The pause after an attempt that has left entries. It doubles while none can be written.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Entries that wait for the flash budget are counted on flash at this interval, which costs a write.
+const COUNT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Why entries are written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,6 +60,7 @@ impl Queue {
             due_at,
             pause: Duration::ZERO,
             behind: context.ledger.end_of_pending(),
+            count_at: context.now.mono + COUNT_INTERVAL,
         });
         if wait == RowWait::Room {
             state.urgent_below = order + 1;
@@ -157,6 +162,11 @@ impl Queue {
                     }
                     context.hasten_room();
                 }
+                if lacks_budget && state.count_at <= context.now.mono {
+                    state.count_at = context.now.mono + COUNT_INTERVAL;
+                    let oldest = Rc::clone(&entry.held);
+                    self.count_overdue(context, &oldest);
+                }
                 state.from = order;
                 state.pause =
                     if has_written { PAUSE_MIN } else { (state.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX) };
@@ -200,15 +210,29 @@ impl Queue {
             Place::InFlight(at) => &mut self.in_flight[at].entry,
             Place::Waiting(level, at) => &mut self.waiting.newest_mut(level)[at],
         };
+        let waiting = entry.clone();
         entry.set_row_wait(Some(RowWait::Passed));
         let entry = entry.clone();
-        self.count_if_passed(&entry, u64::saturating_add);
+        self.count_row_wait(&waiting, u64::saturating_sub);
+        self.count_row_wait(&entry, u64::saturating_add);
         let record = context.losses.add_passed(self.id, &self.name, &entry.held.message);
         context.ledger.touch_soon(context.now.mono, record);
     }
 
+    /// Has the stored count cover all entries that wait for the flash budget, from `oldest` on.
+    fn count_overdue(&mut self, context: &mut QueueContext<'_>, oldest: &Held) {
+        let Some(named) = self.role.sure_named() else { return };
+        if std::mem::replace(&mut named.overdue, named.awaiting_budget) != named.awaiting_budget {
+            // The amounts are set before the batch closes.
+            let record = context.losses.add_passed(self.id, &self.name, &oldest.message);
+            context.losses.passed.extend_to(self.id, context.now.wall);
+            context.ledger.touch_soon(context.now.mono, record);
+        }
+    }
+
     /// Makes `entry` durable, and puts it in the place of its unwritten self.
     fn give_row(&mut self, context: &mut QueueContext<'_>, place: Place, mut entry: Entry) {
+        self.count_row_wait(&entry, u64::saturating_sub);
         entry.assurance = Assurance::AtLeastOnce;
         entry.set_row_wait(None);
         self.transient_bytes -= entry.charge();

@@ -233,7 +233,7 @@ impl Queue {
         self.bytes += entry.charge();
         if !entry.is_durable(self.durable) {
             self.transient_bytes += entry.charge();
-            self.count_if_passed(entry, u64::saturating_add);
+            self.count_row_wait(entry, u64::saturating_add);
         }
     }
 
@@ -245,17 +245,20 @@ impl Queue {
         self.bytes -= entry.charge();
         if !entry.is_durable(self.durable) {
             self.transient_bytes -= entry.charge();
-            self.count_if_passed(entry, u64::saturating_sub);
+            self.count_row_wait(entry, u64::saturating_sub);
         }
     }
 
     #[inline]
-    pub fn count_if_passed(&mut self, entry: &Entry, change: fn(u64, u64) -> u64) {
-        if entry.row_wait() == Some(entry::RowWait::Passed)
-            && let Some(named) = self.role.named_mut()
-        {
-            named.passed = (change(named.passed.0, 1), change(named.passed.1, entry.charge()));
-        }
+    pub fn count_row_wait(&mut self, entry: &Entry, change: fn(u64, u64) -> u64) {
+        let (Some(wait), Some(named)) = (entry.row_wait(), self.role.named_mut()) else { return };
+        let count = match wait {
+            entry::RowWait::Passed => &mut named.passed,
+            entry::RowWait::Budget => &mut named.awaiting_budget,
+            entry::RowWait::Room => return,
+        };
+        *count = (change(count.0, 1), change(count.1, entry.charge()));
+        named.overdue = named.overdue.min(named.awaiting_budget);
     }
 
     /// For a queue that counts returns: the keys of requeued messages that have a row, each with its count

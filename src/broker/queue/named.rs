@@ -223,6 +223,8 @@ pub(crate) struct Unwritten {
     pub pause: Duration,
     /// The queue's rows in the open batch stand before this.
     pub behind: PendingPlace,
+    /// When those that wait for the flash budget are next counted on flash.
+    pub count_at: Mono,
 }
 
 /// The state that only a named queue has.
@@ -238,6 +240,10 @@ pub(crate) struct Named {
     pub unwritten: Option<Unwritten>,
     /// The number and the bytes of its entries with [`RowWait::Passed`](super::entry::RowWait::Passed).
     pub passed: (u64, u64),
+    /// The same for [`RowWait::Budget`](super::entry::RowWait::Budget).
+    pub awaiting_budget: (u64, u64),
+    /// What `awaiting_budget` was when it was last counted on flash, or its least since then.
+    pub overdue: (u64, u64),
     /// When it last refused a message whose loss nobody waits to see on flash.
     pub refused_at: Option<Mono>,
     /// The times to live that reloads have replaced, oldest first. Each still holds for the rows of the batches below
@@ -279,6 +285,8 @@ impl Named {
             is_declared_here: false,
             unwritten: None,
             passed: (0, 0),
+            awaiting_budget: (0, 0),
+            overdue: (0, 0),
             refused_at: None,
             former_times_to_live_ms: Vec::new(),
             owner: None,

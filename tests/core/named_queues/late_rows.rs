@@ -272,6 +272,22 @@ fn serious_losses(world: &World, queue: &str) -> u64 {
     losses.filter(|loss| *loss.receipt.queue == *queue).map(|loss| loss.serious).sum()
 }
 
+#[test]
+fn a_power_cut_gives_a_receipt_to_those_that_have_long_waited_for_the_budget() {
+    for (minutes, taken) in [(3, 0), (20, 0), (90, 0), (3, 50), (3, 60)] {
+        let mut world = spend_the_budget();
+        world.pass(minutes * 60 * SECOND);
+        for _ in 0..taken {
+            let (_, tag) = take(&mut world, "all").unwrap();
+            settle(&mut world, "all", tag, Settlement::Accept);
+        }
+        world.pass(10 * SECOND);
+        world.cut_power();
+        let (lost, kept) = (serious_losses(&world, "all"), drain(&mut world, "all").len() as u64);
+        assert_eq!(taken + kept + lost, 60, "{kept} kept and {lost} lost after {minutes} minutes");
+    }
+}
+
 /// A message with QoS 1 passes some of those that wait for the budget.
 fn pass_the_unwritten() -> World {
     let mut world = spend_the_budget();
