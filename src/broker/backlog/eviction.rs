@@ -55,6 +55,9 @@ impl BacklogContext<'_> {
         if self.context.backlog.changing.is_some() {
             return;
         }
+        if self.context.backlog.tick_at == Mono::ZERO {
+            self.context.backlog.found_window_bytes = self.context.ledger.live_bytes();
+        }
         let aged = self.context.backlog.tick_at <= now.mono;
         let old = if aged { self.old_batch() } else { None };
         let pressed = self.gauges().is_pressed();
@@ -231,6 +234,7 @@ impl BacklogContext<'_> {
             return;
         }
         let charges: BTreeMap<ChunkNumber, u64> = changed.added.into_iter().collect_tree();
+        self.context.backlog.found_window_bytes = 0;
         self.adopt(moving, &charges);
     }
 

@@ -140,7 +140,10 @@ impl Gauges<'_> {
 
     /// True while the window and memory can keep rows for a long time, and still have room for all that is assured.
     pub fn has_spare_window(&self) -> bool {
-        self.usage.ledger.live_bytes() <= self.usage.policy.flash_quota_bytes / 4 * 3
+        let quota = self.usage.policy.flash_quota_bytes;
+        // A start deletes nothing, so the rows that it has found stay until a worthwhile amount has joined them.
+        let found_bytes = self.usage.backlog.found_window_bytes + quota / WORTHWHILE_SHARE;
+        self.usage.ledger.live_bytes() <= found_bytes.max(quota / 4 * 3)
             && !self.usage.is_memory_short()
             && !self.is_nearly_full()
             && self.waiting_row_bytes().is_none()
@@ -158,10 +161,15 @@ impl Gauges<'_> {
         let (used, bound) = self.level(Bound::Memory);
         let memory = (used > bound)
             .then_some("messages take more than memory_max: the fullest queues lose their oldest");
-        let backlog = (self.usage.backlog.refused && self.is_pressed()).then_some(
-            "backlog.redb takes no more messages: it is at backlog_bytes_max, or the disk is full or fails",
-        );
-        memory.into_iter().chain(backlog)
+        let backlog = self.usage.backlog;
+        let refusal = if backlog.failures > 0 {
+            "backlog.redb takes no more messages: the disk is full or fails"
+        } else if backlog.disk.fitting_assured_bytes(backlog.bytes) < backlog.quota {
+            "backlog.redb takes no more messages: the disk has no room for them"
+        } else {
+            "backlog.redb takes no more messages: it is at backlog_bytes_max, or the disk is full"
+        };
+        memory.into_iter().chain((backlog.refused && self.is_pressed()).then_some(refusal))
     }
 
     /// The bytes that live messages use of a bound, and the bound's size.

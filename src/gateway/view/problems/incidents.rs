@@ -26,13 +26,12 @@ impl View<'_> {
         let status = &uplink.status;
         // The log and the alarm keep their first text, and a command in it would miss what is dropped later.
         let may_drop_more = status.fill >= FILL_WARNING || status.troubled && status.waiting_messages > 0;
+        let later =
+            "when the spool drains, `gatewayd uplink ls` shows the replay that sends dropped readings again";
         let replay = match &uplink.replay_advice {
-        Some(_) if may_drop_more && status.backfill.is_none() => Some(
-            "when the spool drains, `gatewayd uplink ls` shows the replay that sends dropped readings again"
-                .to_owned(),
-        ),
-        advice => advice.clone(),
-    };
+            Some(_) if may_drop_more && status.backfill.is_none() => Some(later.to_owned()),
+            advice => advice.clone(),
+        };
         let prevention = match reason {
             LossReason::QueueBound => uplink.capacity_advice.clone(),
             LossReason::Expired => format!("to keep messages longer, raise {}.age_max", uplink.table),

@@ -279,7 +279,9 @@ fn advice(open: &OpenLoss<'_>, mut steps: Vec<String>) -> String {
 const fn remedy(reason: LossReason) -> &'static str {
     match reason {
         LossReason::QueueBound => "bring its consumer back, or raise its limit",
-        LossReason::FlashQuota => "raise storage.gateway_bytes_max or storage.backlog_bytes_max",
+        LossReason::FlashQuota => {
+            "raise storage.gateway_bytes_max or storage.backlog_bytes_max, unless the disk was full"
+        }
         LossReason::MemoryBound => "raise limits.memory_max",
         LossReason::SessionExpired => "raise limits.session_expiry_max if the client stays away that long",
         LossReason::Damage => {
