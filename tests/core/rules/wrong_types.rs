@@ -290,6 +290,8 @@ fn each_device_of_the_wrong_type_is_named_and_no_other() {
         let random = &mut Random::new(seed);
         let mut pick = |count: usize| usize::try_from(random.below(count as u64)).unwrap();
         let (leaf, evaluates, _) = LEAVES[pick(LEAVES.len() - 2)];
+        // A door among thermometers is no fault of that device.
+        let evaluates = if ["0 <= x", "x < kw"].contains(&leaf) { "ndb" } else { evaluates };
         let condition = &settings_of(leaf)[pick(3)];
         let keys = [format!("raise = {condition:?}"), format!("where = {condition:?}")];
         let mut site = Site::new(&format!(
