@@ -157,7 +157,7 @@ impl DiskRoom {
     /// The backlog's blocks and the free space beyond the reserve. A disk that nobody has measured is endless.
     fn backlog_room_bytes(&self, chunk_bytes: u64) -> i128 {
         let own_bytes = self.backlog.map_or(chunk_bytes, |space| space.charged_bytes + space.unused_bytes);
-        self.disk.map_or(i128::from(u64::MAX), beyond_reserve) + i128::from(own_bytes)
+        self.disk.map_or_else(|| u64::MAX.into(), beyond_reserve) + i128::from(own_bytes)
     }
 
     /// The usable disk is what both files have or could take, so their growth does not change the headroom.

@@ -211,7 +211,7 @@ impl Insight {
                 self.list_write(now, Interface::Setpoint, client, write, user.map(|_| &*origin.setpoint));
                 continue;
             }
-            let (interface, client) = source.unwrap_or((Interface::Http, RefusedClient::default()));
+            let (interface, client) = source.unwrap_or_else(|| (Interface::Http, RefusedClient::default()));
             self.list_write(now, interface, client, write, source.map(|_| ""));
         }
         if let Some(limit) = limit {

@@ -240,7 +240,8 @@ impl View<'_> {
     fn remedy_for_readings(&self, collection: &str) -> String {
         let is_disk_low =
             self.insight.host_problems.iter().any(|one| one.name == ProblemKind::DiskLow.name());
-        match self.insight.collections.size_limits.get(collection).or(is_disk_low.then_some(&Limit::Reserve)) {
+        let of_disk = is_disk_low.then_some(&Limit::Reserve);
+        match self.insight.collections.size_limits.get(collection).or(of_disk) {
             Some(Limit::Collection | Limit::Retention) => format!("raise collection.{collection}.bytes_max"),
             Some(Limit::File) => "raise storage.series_bytes_max".to_owned(),
             Some(Limit::Reserve) => {
