@@ -4,7 +4,7 @@
 
 # The release workflow refuses a tag unless each of these parts has passed on its version.
 # A board's update runs first, since a failed one needs a visit, and then the longest parts.
-deciding_parts=(advisories board-update-virt programs previous package site sim core amqp-suites mqtt-suites kills)
+deciding_parts=(board-update-virt advisories programs previous package site sim core amqp-suites mqtt-suites kills)
 occasional_parts=(
     board-pc board-images board-virt seeds fuzz reproduce opcua opcua-arm daemon-seeds from-clone long-stories mistakes
     fleet interop daemon full-size ubifs rabbitmq wear activemq crates year-2038 go container manual workflow

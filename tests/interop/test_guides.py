@@ -310,6 +310,7 @@ def many_gateways():
     """test_fleet.py types it on several machines. Here a site's settings are checked beside all the others."""
     return """
         cp "$0/examples/fleet/site.toml" /etc/gateway.d/50-fleet.toml
+        printf 'user uplink.central\\ntopic write cmd/#\\n' >>/etc/gateway/acl
         cp -p /etc/gateway/uplink-cloud.password /etc/gateway/central.password
         cp -p /etc/gateway/uplink-cloud.pem /etc/gateway/rabbit.pem
         gatewayd check-config

@@ -10,7 +10,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 X86 = "x86_64-unknown-linux-musl"
 ARM = "aarch64-unknown-linux-musl"
-DECIDING = "advisories board-update-virt programs previous package site sim core amqp-suites mqtt-suites kills".split()
+DECIDING = "board-update-virt advisories programs previous package site sim core amqp-suites mqtt-suites kills".split()
 COPIED = """scripts/test scripts/release-tier.sh scripts/passes.sh scripts/steps.sh packaging/release cross/targets.sh
     scripts/release-parts.sh .gitignore""".split()
 EMPTY = """scripts/setup cross/setup cross/check .venv/bin/python bin/lintian bin/c++ src/lib.rs

@@ -325,6 +325,9 @@ def test_what_people_type_first(gateway):
     assert "queue ls" in piped("queue show job", status=1)
 
     gateway.stop().set("ingest.meters", topics=["meters/#"]).start()
+    assert "sensors/cellar" in piped("query")
+    piped("publish meters/main 1")
+    until(lambda: "meters/main" in piped("query meters"), "the reading")
     assert "meters, readings" in piped("query", status=2)
 
 

@@ -3,6 +3,9 @@
 //! The oracle knows no headroom. It is a second gateway, in whose file the assured figures are written as limits, so
 //! that it has no surplus. Whatever that twin keeps, acknowledges and alarms, the gateway with defaults has too.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+#![expect(clippy::print_stderr, reason = "TRACE=1 prints each step")]
+
 mod player;
 mod story;
 

@@ -148,7 +148,7 @@ impl<'a> Player<'a> {
             Ok(accepted) => _ = self.tickets.insert(accepted.ticket, number),
             Err(_) => {}
         }
-        if number % 8 == 0 {
+        if number.is_multiple_of(8) {
             self.site.world.pass(Duration::from_millis(200));
             self.site.settle();
             self.note_answers();
