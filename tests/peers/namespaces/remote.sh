@@ -95,7 +95,7 @@ expect 2 'its own configuration' "${admin[@]}" user rm new --password-file passw
 expect 2 'stopped gateway' "${admin[@]}" restore one.backup
 expect 2 'name one gateway' "${both[@]}" --user ada backup two.backup
 echo 'typo = 1' >>gw1.toml
-expect 78 'gw1.toml:7' "${admin[@]}" check-config
+expect 78 'gw1.toml:8' "${admin[@]}" check-config
 expect 78 'nothing has changed' "${admin[@]}" reload
 
 # Wrong users.
