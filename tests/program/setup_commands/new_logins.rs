@@ -73,7 +73,8 @@ fn play(seed: u64) {
             );
         }
     }
-    done(&daemon, &["check-config"]);
+    // Some sites have a bridge to which their own ACL gives no right, which only a start accepts.
+    done(&daemon, &["check-config", "--for-start"]);
 }
 
 #[test]
