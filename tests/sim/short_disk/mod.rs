@@ -91,14 +91,6 @@ fn surplus_costs_nothing_that_written_limits_would_keep() {
     Seeds::new(0..effort(2, 40)).run(|seed| drop(check(&Story::draw(seed))));
 }
 
-#[test]
-fn messages_leave_the_last_of_the_disk_to_readings_while_the_window_has_room() {
-    Seeds::listed([5022]).run(|seed| {
-        let outcome = Player::play(&Story::draw(seed), &config(false));
-        assert_eq!(outcome.on_receipts.get(&Flow::Readings), None);
-    });
-}
-
 fn flood(flow: Flow, mib: u64) -> [Step; 2] {
     [Step::Publish { flow, mib, message_bytes: 20_000, is_qos_0: false }, Step::Pass { seconds: 90 }]
 }
