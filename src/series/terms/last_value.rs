@@ -18,8 +18,10 @@ pub(crate) const SWITCH_OFF_FIELDS_MAX: usize = 64;
 /// A polled state does not change so often with at most one repeat between, which may be a resend.
 const CHANGES_MIN: usize = 8;
 /// A polled number would repeat within so many readings if a quarter as many different values make them up,
-/// unless it cycles as a freezer does. So each change must also have the same size, which is the sender's resolution.
-const NUMBER_CHANGES: std::ops::RangeInclusive<usize> = 48..=256;
+/// unless it cycles as a freezer does. A dying probe's last value does harm if it leaps, so the last change must be usual.
+pub(crate) const NUMBER_CHANGES: std::ops::RangeInclusive<usize> = 48..=256;
+/// A change is usual if it is at most so many times as large as an earlier change.
+const LEAP_RATIO: f64 = 2.0;
 /// The declared words of a state in which a machine rests.
 const REST_WORDS: [&str; 4] = ["off", "stopped", "idle", "standby"];
 
@@ -46,9 +48,11 @@ pub(crate) struct LastValue {
     /// The readings at the end that brought another value, and those among them that did not.
     changes: usize,
     repeats: usize,
-    /// The different numbers of the `changes`, as bits; `None` after a repeat or a change of another size than `step`.
+    /// The different numbers of the `changes`, as bits; `None` after a repeat.
     numbers: Option<Vec<u64>>,
-    step: Option<f64>,
+    /// The size of the last change, and the largest size of an earlier change.
+    last_step: Option<f64>,
+    earlier_step: f64,
     /// See [`NUMBER_CHANGES`].
     sends_changed_numbers: bool,
     /// The largest distance from zero.
@@ -73,7 +77,8 @@ impl LastValue {
             changes: 0,
             repeats: 0,
             numbers: Some(Vec::new()),
-            step: None,
+            last_step: None,
+            earlier_step: 0.0,
             sends_changed_numbers: false,
             largest: 0.0,
             working_ms: 0,
@@ -99,10 +104,9 @@ impl LastValue {
         let length_ms = self.until_ms.saturating_sub(time_ms).max(0);
         self.until_ms = self.until_ms.min(time_ms);
 
-        self.has_other_state |= *value != self.last && is_active_state(value);
+        self.add_peak(value);
         let mut is_working = is_off(&self.last) && is_active_state(value);
         if let Some((number, last)) = value.number().zip(self.last.number()) {
-            self.largest = self.largest.max(number.abs());
             is_working |= number / last >= STANDBY_RATIO;
         }
         self.working_ms += if is_working { length_ms } else { 0 };
@@ -117,6 +121,14 @@ impl LastValue {
         }
     }
 
+    /// Takes a value that a sample may have left out, since a single one can show that the device has run.
+    pub fn add_peak(&mut self, value: &Value) {
+        self.has_other_state = self.has_other_state || *value != self.last && is_active_state(value);
+        if let Some(number) = value.number() {
+            self.largest = self.largest.max(number.abs());
+        }
+    }
+
     fn count_change(&mut self, value: &Value) {
         if *value == self.later {
             self.repeats += 1;
@@ -126,9 +138,9 @@ impl LastValue {
         self.changes += 1;
         if let Some((number, later)) = value.number().zip(self.later.number()) {
             let step = (later - number).abs();
-            // Steps of 0.1 differ by rounding errors.
-            if (step - *self.step.get_or_insert(step)).abs() > step / 1000.0 {
-                self.numbers = None;
+            match self.last_step {
+                None => self.last_step = Some(step),
+                Some(_) => self.earlier_step = self.earlier_step.max(step),
             }
         }
         self.later = value.clone();
@@ -136,8 +148,9 @@ impl LastValue {
             if !numbers.contains(&bits) {
                 numbers.push(bits);
             }
-            self.sends_changed_numbers |=
-                NUMBER_CHANGES.contains(&self.changes) && 4 * numbers.len() <= self.changes;
+            self.sends_changed_numbers |= NUMBER_CHANGES.contains(&self.changes)
+                && 4 * numbers.len() <= self.changes
+                && self.last_step.is_some_and(|step| step <= LEAP_RATIO * self.earlier_step);
         }
     }
 
@@ -150,7 +163,7 @@ impl LastValue {
         self.has_just_switched_off
     }
 
-    /// Says that part of the day has expired unjudged. It may have shown a stop, unless the last value is on.
+    /// Says that part of the day was not judged. It may have shown a stop, unless the last value is on.
     pub const fn cut_short(&mut self) {
         self.is_cut = true;
     }

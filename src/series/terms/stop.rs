@@ -4,19 +4,24 @@ use std::collections::BTreeMap;
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
-use crate::terms::captions::{PointKind, SeriesCaption, field_key, is_same_field};
+use crate::terms::captions::{DEFAULT_FIELD, PointKind, SeriesCaption, field_key, is_same_field};
 use crate::terms::fields::{FieldKey, each_value, parse_value};
-use crate::terms::last_value::{LastValue, SWITCH_OFF_FIELDS_MAX, is_off, may_show_switch_off};
+use crate::terms::last_value::{
+    LastValue, NUMBER_CHANGES, SWITCH_OFF_FIELDS_MAX, is_off, may_show_switch_off,
+};
+use crate::terms::path::{Kind, Path};
 use crate::terms::rhythm::Rhythm;
-use crate::terms::value::Value;
+use crate::terms::value::{Field, Value};
 
 /// If the fields that hold have more bytes of names, those that end are named instead, as far as they fit.
 const NAMES_BYTES_MAX: usize = 1 << 10;
 /// Before the last so many readings, a fast sensor is sampled, since a flush waits for the verdict.
-const UNSAMPLED_READINGS: usize = 64;
+const UNSAMPLED_READINGS: usize = *NUMBER_CHANGES.end();
 /// The cost of a sample grows with its length, so short readings are sampled more often.
 const SAMPLE_PAUSE_MS_PER_BYTE: i64 = 100;
 const SAMPLE_PAUSE_MAX_MS: i64 = 20_000;
+/// The peaks of so many fields are sought between the samples, the declared ones first. Each costs a search in every chunk.
+const PEAK_FIELDS_MAX: usize = 64;
 
 /// The values that hold through the silence after a reading.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,6 +77,8 @@ pub(crate) struct LastDay<'c> {
     /// The fields of the last reading in its order, and their positions by name.
     fields: Vec<(String, LastValue)>,
     positions: BTreeMap<String, usize>,
+    /// See [`PEAK_FIELDS_MAX`]. Empty until the sample has left out a reading.
+    peak_fields: Vec<(Path, usize)>,
 }
 
 impl<'c> LastDay<'c> {
@@ -85,6 +92,7 @@ impl<'c> LastDay<'c> {
             sample_pause_ms: 0,
             fields: Vec::new(),
             positions: BTreeMap::new(),
+            peak_fields: Vec::new(),
         }
     }
 
@@ -114,6 +122,38 @@ impl<'c> LastDay<'c> {
             }
         });
         self.fields.iter_mut().zip(&values).for_each(|((_, last), value)| last.add_earlier(time_ms, value));
+    }
+
+    /// Takes readings of which the sample has left some out. `values_at` passes on their values at a path.
+    pub fn add_peaks(&mut self, mut values_at: impl FnMut(&Path, &mut dyn FnMut(Field<'_>))) {
+        if self.peak_fields.is_empty() {
+            self.choose_peak_fields();
+        }
+        for (path, at) in &self.peak_fields {
+            values_at(path, &mut |field| {
+                self.fields[*at].1.add_peak(&match field {
+                    Field::Text(text) => parse_value(Kind::String, &text),
+                    other => Value::of_field(other, || None),
+                });
+            });
+        }
+    }
+
+    fn choose_peak_fields(&mut self) {
+        let fields = self.fields.iter_mut().enumerate().filter(|(_, (_, last))| !is_off(last.value()));
+        let (declared, others): (Vec<_>, Vec<_>) = fields
+            .partition(|(_, (name, _))| self.declared.iter().any(|key| is_same_field(key.written, name)));
+        for (rank, (at, (name, last))) in declared.into_iter().chain(others).enumerate() {
+            if rank >= PEAK_FIELDS_MAX {
+                last.cut_short();
+                continue;
+            }
+            self.peak_fields.push((Path::of_key(name), at));
+            // That is also the name of a payload that is only a value.
+            if name == DEFAULT_FIELD {
+                self.peak_fields.push((Path::name("payload"), at));
+            }
+        }
     }
 
     /// See [`LastValue::cut_short`].

@@ -29,17 +29,17 @@ struct Remains<'r, 't> {
 }
 
 impl Remains<'_, '_> {
-    /// Calls `each` with the readings in `span` until it returns false. Unless chunks overlap, the newest comes first.
+    /// Calls `each` with each chunk's rows in `span` until it returns false. Unless chunks overlap, the newest comes first.
     fn read_back(
         &self,
         span: Range<i64>,
         needed: Needed<'_>,
-        each: &mut dyn FnMut(&Chunk, usize) -> bool,
+        each: &mut dyn FnMut(&Chunk, Range<usize>) -> bool,
     ) -> Result<(), StoreError> {
         let mut goes_on_after = |chunk: &Chunk| {
             let [first, end] =
                 [span.start, span.end].map(|ms| chunk.times.partition_point(|time_ms| *time_ms < ms));
-            (first..end).rev().all(|at| each(chunk, at))
+            first == end || each(chunk, first..end)
         };
         if !self.staged.as_ref().is_none_or(&mut goes_on_after) {
             return Ok(());
@@ -62,8 +62,8 @@ impl Remains<'_, '_> {
         let mut time_ms = from_ms;
         while time_ms.saturating_sub(from_ms) <= JUDGED_MS {
             let mut later_ms = None;
-            self.read_back(soon_after(time_ms), Needed::NONE, &mut |chunk, at| {
-                later_ms = Some(chunk.times[at]);
+            self.read_back(soon_after(time_ms), Needed::NONE, &mut |chunk, rows| {
+                later_ms = Some(chunk.times[rows.end - 1]);
                 false
             })?;
             let Some(later_ms) = later_ms else { return Ok(Some(time_ms)) };
@@ -75,6 +75,25 @@ impl Remains<'_, '_> {
 
 const fn soon_after(time_ms: i64) -> Range<i64> {
     time_ms.saturating_add(1)..time_ms.saturating_add(LONG_SILENCE_MS + 1)
+}
+
+fn add_rows(day: &mut LastDay<'_>, chunk: &Chunk, rows: Range<usize>) {
+    let (mut payload, mut is_sampled) = (Vec::new(), false);
+    for at in rows.clone().rev() {
+        if day.wants(chunk.times[at]) {
+            payload.clear();
+            chunk.payload(at, &mut payload);
+            day.add_earlier(chunk.times[at], &payload);
+        } else {
+            is_sampled = true;
+        }
+    }
+    if is_sampled {
+        day.add_peaks(|path, each| {
+            let located = chunk.payloads.locate(path);
+            rows.clone().filter_map(|at| chunk.payloads.field(at, &located, path)).for_each(each);
+        });
+    }
 }
 
 impl Change<'_> {
@@ -111,20 +130,23 @@ impl Change<'_> {
             return Ok(None);
         }
 
-        let (mut day, mut payload) = (LastDay::before(time_ms, caption), Vec::new());
+        let mut day = LastDay::before(time_ms, caption);
         let (mut pauses, mut later_ms, mut is_in_order) = (Pauses::up_to(time_ms), time_ms, true);
         let start_ms = time_ms.saturating_sub(STEADY_MS);
-        remains.read_back(time_ms.saturating_sub(JUDGED_MS)..soon.start, Needed::All, &mut |chunk, at| {
-            is_in_order &= chunk.times[at] <= later_ms;
-            later_ms = chunk.times[at];
-            pauses.add_earlier(chunk.times[at]);
-            if chunk.times[at] >= start_ms && day.wants(chunk.times[at]) {
-                payload.clear();
-                chunk.payload(at, &mut payload);
-                day.add_earlier(chunk.times[at], &payload);
-            }
-            true
-        })?;
+        remains.read_back(
+            time_ms.saturating_sub(JUDGED_MS)..soon.start,
+            Needed::All,
+            &mut |chunk, rows| {
+                for earlier_ms in chunk.times[rows.clone()].iter().rev() {
+                    is_in_order &= *earlier_ms <= later_ms;
+                    later_ms = *earlier_ms;
+                    pauses.add_earlier(later_ms);
+                }
+                let first = chunk.times.partition_point(|other_ms| *other_ms < start_ms);
+                add_rows(&mut day, chunk, first..rows.end);
+                true
+            },
+        )?;
         if later_ms > start_ms {
             day.cut_short();
         }

@@ -231,20 +231,37 @@ fn held_s(fields: impl Fn(i64) -> Value) -> f64 {
     totals[0]
 }
 
-#[test]
-fn a_short_run_of_a_fast_sensor_still_shows_the_stop_when_it_has_expired() {
+/// The seconds of an hour of a silence in which `v` was `idle`, before and after the readings have expired. Each reading has
+/// `idle` after `others` further fields, except one with `working`, which the sample of the kept verdict leaves out.
+fn after_short_run(states: &str, (idle, working): (Value, Value), others: usize) -> [f64; 2] {
     let mut site = Site::with_rules("", START_MS, 0);
-    site.caption("topic=timed/0&name=P&field=v&states=ready=ready");
-    // Samples that are 20 seconds apart would miss the only reading of the run.
-    let run_ms = DEATH_MS - 20 * HOUR_MS;
-    site.report_every(10_000, DEATH_MS - 25 * HOUR_MS..run_ms, &json!("ready"));
-    site.report(run_ms..run_ms + 1, &json!("milling"));
-    site.report_every(10_000, run_ms + 10_000..DEATH_MS + 1, &json!("ready"));
-    for hours in [5, 90] {
-        site.pass_until(DEATH_MS + hours * HOUR_MS);
-        let (total, _) = site.total("tile=P", "time_in(v,\"ready\")", site.now_ms() - HOUR_MS, site.now_ms());
-        assert!((total - 3600.0).abs() < 0.01, "after {hours} h: {total}");
+    site.caption(&format!("topic=timed/0&name=P&field=v&states={states}"));
+    let run_ms = DEATH_MS - 20 * HOUR_MS - 1000;
+    let mut times_ms: Vec<i64> = (DEATH_MS - 25 * HOUR_MS..=DEATH_MS).step_by(240_000).collect();
+    times_ms.insert(times_ms.partition_point(|time_ms| *time_ms < run_ms), run_ms);
+    for time_ms in times_ms {
+        let value = if time_ms == run_ms { &working } else { &idle };
+        let mut reading = json!({"ts": time_ms, "v": value});
+        (0..others).for_each(|number| reading[format!("a{number}")] = 7.into());
+        site.pass_until(time_ms);
+        site.publish("timed/0", &reading.to_string());
     }
+    [5, 90].map(|hours| {
+        site.pass_until(DEATH_MS + hours * HOUR_MS);
+        site.total("tile=P", &format!("time_in(v,{idle})"), site.now_ms() - HOUR_MS, site.now_ms()).0
+    })
+}
+
+#[test]
+fn a_single_reading_of_a_run_still_shows_the_stop_when_it_has_expired() {
+    let held = [
+        after_short_run("ready=ready", (json!("ready"), json!("milling")), 0),
+        after_short_run("1=waiting", (json!(1), json!(2)), 0),
+        after_short_run("1=waiting", (json!(1), json!(2)), 70),
+        after_short_run("1=waiting", (json!(1), json!(0)), 0),
+        after_short_run("3=heating", (json!(3), json!(3)), 70),
+    ];
+    assert_eq!(json!(held), json!([3600.0, 3600.0, 3600.0, 0.0, 0.0].map(|held_s| [held_s; 2])));
 }
 
 #[test]
@@ -308,15 +325,18 @@ fn a_level_that_is_sent_on_change_holds_and_a_noisy_probe_does_not() {
 }
 
 #[test]
-fn a_polled_freezer_that_cycles_among_a_few_values_is_dead() {
-    let mut site = Site::with_rules("", START_MS, 0);
-    let cycle = [-21.0, -20.3, -19.6, -19.1, -20.2].into_iter().cycle();
-    for (value, time_ms) in cycle.zip((START_MS..=DEATH_MS).step_by(1_200_000)) {
-        site.report(time_ms..time_ms + 1, &json!(value));
-    }
-    site.pass_until(DEATH_MS + 5 * HOUR_MS);
-    let (total, _) = site.total("topic=timed/0", "integral(v)", DEATH_MS + HOUR_MS, site.now_ms());
-    assert!(total == 0.0, "{total}");
+fn a_number_that_changes_at_each_reading_among_a_few_values_holds_unless_its_last_value_leaps() {
+    let held = [-20.3, -19.1, 18.0, -127.0].map(|last| {
+        let mut site = Site::with_rules("", START_MS, 0);
+        let cycle = [-21.0, -20.3, -19.6, -19.1, -20.2].into_iter().cycle();
+        for (value, time_ms) in cycle.zip((START_MS..DEATH_MS).step_by(1_200_000)) {
+            site.report(time_ms..time_ms + 1, &json!(value));
+        }
+        site.report(DEATH_MS..DEATH_MS + 1, &json!(last));
+        site.pass_until(DEATH_MS + 5 * HOUR_MS);
+        site.total("topic=timed/0", "integral(v)", DEATH_MS + HOUR_MS, site.now_ms()).0 != 0.0
+    });
+    assert_eq!(held, [true, true, false, false]);
 }
 
 #[test]
