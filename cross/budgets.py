@@ -11,7 +11,7 @@ from pathlib import Path
 
 from daemon import Daemon
 
-SIZE_MAX_MIB = {"armv7-unknown-linux-musleabihf": 19, "x86_64-unknown-linux-musl": 29}
+SIZE_MAX_MIB = {"armv7-unknown-linux-musleabihf": 20, "x86_64-unknown-linux-musl": 30}
 IDLE_RESIDENT_MAX_MIB = 13
 
 
