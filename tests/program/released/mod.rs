@@ -24,7 +24,7 @@ use gateway_bench::ledger::Broker as _;
 
 use crate::daemon::{Daemon, free_address};
 
-const NEWEST: &str = "tests/program/released/0.13.0";
+const NEWEST: &str = "tests/program/released/0.14.0";
 
 /// Continues `[storage]`. The row log is so small that most messages wait in `backlog.redb`.
 const CONFIG: &str = r#"gateway_bytes_max = "17MiB"

@@ -5,7 +5,7 @@ SECTION = "net"
 LICENSE = "Apache-2.0 & BSD-3-Clause & ISC & MIT & Zlib"
 LIC_FILES_CHKSUM = "file://LICENSE;md5=3b83ef96387f14655fc854ddc3c6bd57"
 
-PV = "0.13.0+git"
+PV = "0.14.0+git"
 SRC_URI = "git://${GATEWAYD_CHECKOUT};protocol=file;nobranch=1;usehead=1"
 SRCREV = "${AUTOREV}"
 
