@@ -29,6 +29,12 @@ def missing_lines(written: dict[Key, Any]) -> dict[Key, Any]:
             lines |= {(kind, name, *rest[1:]): value for name in names(kind)}
         else:
             lines[kind, *rest] = value
+    for key in [key for key in lines if key[-1] == "in_flight"]:
+        # The changelog's line is for an uplink to a broker, and names another number for batches.
+        if not str(written.get((*key[:2], "url"))).startswith(("amqp", "mqtt", "ws")):
+            del lines[key]
+        else:
+            lines[key] = max(lines[key], min(16 * written.get((*key[:2], "batch", "messages"), 1), 10_000))
     return {key: value for key, value in lines.items() if key not in written}
 
 

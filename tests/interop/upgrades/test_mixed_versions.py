@@ -7,7 +7,6 @@ import gzip
 import json
 import os
 import random
-import re
 import socket
 import time
 import urllib.error
@@ -75,6 +74,9 @@ def start(gateway, program):
     gateway.command = lambda line: [program, *line.split(), "--config", "gateway.toml"]
     gateway.set("ingest.shapes", topics=["shapes/+device"], time="ts").set("collection.shapes", retention="3650d")
     gateway.set("storage", path="state").set("gateway", id="site")
+    if program == PROGRAM:
+        # This is the changelog's step for values that are to hold through any silence, as in the previous release.
+        gateway.set("caption.all", topic="#").set("caption.all.no_data", **{f'"{field}"': "none" for field in FIELDS + shapes.FIELDS})
     return gateway.set("collection.readings", retention="3650d").set("auth", loopback_admin="allow").start()
 
 
@@ -167,7 +169,7 @@ class Site:
 
 
 def cells(answer):
-    """The values in an answer of InfluxQL. The previous release knows fewer fields, so it has fewer empty columns."""
+    """The values in an answer of InfluxQL. A field that occurs only outside of the time range may have an empty column."""
     return [
         (series.get("tags"), {name: value for name, value in zip(series["columns"], row, strict=True) if value is not None})
         for series in json.loads(answer)["results"][0].get("series", [])
@@ -208,8 +210,6 @@ def test_an_upgraded_store_answers_like_one_that_stayed(gateway, previous_progra
         assert sorted((row["_measured_at"], row["_tags"]["device"]) for row in rows) == sorted(site.times)
         for path, parameters in site.questions():
             status, answer = ask(upgraded, path, **parameters)
-            # The previous release has its notices only in a header.
-            answer = re.sub(rb',"messages":\[.*?\}\]', b"", answer)
             expected_status, expected = ask(oracle, path, **parameters)
             if "*" in parameters.get("q", ""):
                 answer, expected = cells(answer), cells(expected)

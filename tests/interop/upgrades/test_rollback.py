@@ -334,5 +334,5 @@ def test_the_files_of_the_previous_release_load_and_the_lines_restore_every_sett
     assert warnings() - old_warnings == set()
     new_settings = settings()
     changes = {(key[-1], value, new_settings.get(key)) for key, value in old_settings.items() if new_settings.get(key) != value}
-    # These are other words for the same behaviour, except in a quorum queue, which the changelog mentions.
-    assert changes <= {("keep_transient", "", False), ("loopback_admin", "warn", "allow")}
+    # The previous release has the same behaviour under its default.
+    assert changes == {("minor_losses", "", "critical")}
