@@ -6,6 +6,7 @@ The program runs under user-mode qemu, whose log names each function that it tra
 run for each single reading, which come first.
 """
 
+import os
 import platform
 import re
 import subprocess
@@ -35,6 +36,8 @@ SENSORS = 50
 HOT_SHARE_MIN = 0.25
 # A pattern that matches more unused code than this is replaced by patterns with type arguments.
 UNUSED_BYTES_MAX = 8 * 1024
+# About what Linux maps for a function that lies among the rest. A pattern that brings more for each function is left out.
+STRAY_BYTES = 48 * 1024
 
 # Rust has two ways to mangle a name.
 SYMBOL = r"(?:_R|_ZN)[\w$.]+"
@@ -126,9 +129,9 @@ def path_of(name: str) -> list[str]:
     return re.findall(r"\w+", name.partition("{")[0])
 
 
-def pattern_of(symbol: str, name: str) -> str:
+def pattern_of(symbol: str, name: str, words_max: int = 2) -> str:
     """Matches a function and its type or module, whatever the target, the hashes and the type arguments are."""
-    words = path_of(name)[-2:]
+    words = path_of(name)[-words_max:]
     # The older mangling puts no length before the type of a trait's method, or before a name with type arguments.
     if words and (counted := f"{len(words[-1])}{words[-1]}") in symbol:
         words[-1] = counted
@@ -137,11 +140,11 @@ def pattern_of(symbol: str, name: str) -> str:
 
 
 def pattern_of_instance(symbol: str, name: str) -> str:
-    """Adds the last two words of the type arguments, so that few other instances of a generic function match."""
+    """Adds the last two words of the type arguments, or else the modules, so that few other functions match."""
     words = pattern_of(symbol, name).split("*")
     counted = dict.fromkeys(f"{len(word)}{word}" for word in re.findall(r"\w+", name))
     arguments = [word for word in counted if word in symbol and word.lstrip("0123456789") not in path_of(name)]
-    return "*".join(sorted(words + arguments[-2:], key=symbol.find)) if arguments else ""
+    return "*".join(sorted(words + arguments[-2:], key=symbol.find)) if arguments else pattern_of(symbol, name, 4)
 
 
 def patterns_of(symbols: Iterable[str], make: Callable[[str, str], str] = pattern_of) -> dict[str, str]:
@@ -151,8 +154,8 @@ def patterns_of(symbols: Iterable[str], make: Callable[[str, str], str] = patter
     return {symbol: pattern for symbol, name in zip(symbols, names, strict=True) if (pattern := make(symbol, name))}
 
 
-def matched_bytes(program: str, used: set[str]) -> dict[str, tuple[int, int]]:
-    """For the pattern of each used symbol, the bytes of the used and of the unused functions that it matches."""
+def matched_bytes(program: str, used: set[str], patterns: Iterable[str]) -> dict[str, tuple[int, int]]:
+    """For each pattern, the bytes of the used and of the unused functions that it matches."""
     listing = subprocess.check_output(["nm", "--print-size", program], text=True)
     sizes = {symbol: int(size, 16) for size, symbol in re.findall(rf"\w+ (\w+) [tT] ({SYMBOL})", listing)}
 
@@ -160,28 +163,34 @@ def matched_bytes(program: str, used: set[str]) -> dict[str, tuple[int, int]]:
         matched = set(filter(re.compile(pattern.replace("*", ".*")).search, sizes))
         return sum(sizes[symbol] for symbol in matched & used), sum(sizes[symbol] for symbol in matched - used)
 
-    return {pattern: measure(pattern) for pattern in set(patterns_of(used).values())}
+    return {pattern: measure(pattern) for pattern in set(patterns)}
 
 
 def narrow_patterns(program: str, hot: set[str]) -> set[str]:
     """The patterns of the symbols, except those that would bring many other instances of a generic function along."""
-    matched = matched_bytes(program, hot)
+    matched = matched_bytes(program, hot, patterns_of(hot).values())
     return {pattern for pattern, (used, unused) in matched.items() if used >= HOT_SHARE_MIN * (used + unused)}
 
 
 def patterns_of_job(program: str, job: Callable[[str, str], None]) -> set[str]:
     """A gateway with this job has all of its section in memory, so that gets only the used instances of generic functions."""
     used = set(functions_run(program, job))
-    wide = {pattern for pattern, (_, unused) in matched_bytes(program, used).items() if unused > UNUSED_BYTES_MAX}
     patterns = patterns_of(used)
-    instances = patterns_of((symbol for symbol, pattern in patterns.items() if pattern in wide), pattern_of_instance)
-    return set(patterns.values()) - wide | set(instances.values())
+    matched = matched_bytes(program, used, patterns.values())
+    wide = {pattern for pattern, (_, unused) in matched.items() if unused > UNUSED_BYTES_MAX}
+    of_wide = (symbol for symbol, pattern in patterns.items() if pattern in wide)
+    instances = Counter(patterns_of(of_wide, pattern_of_instance).values())
+    matched = matched_bytes(program, used, instances)
+    worthwhile = {pattern for pattern, count in instances.items() if matched[pattern][1] <= count * STRAY_BYTES}
+    return set(patterns.values()) - wide | worthwhile
 
 
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     program = sys.argv[1]
+    # The tests set this, but an ordinary start asks the system about its clock.
+    os.environ.pop("GATEWAYD_CLOCK", None)
     sections = {"single_readings": narrow_patterns(program, functions_of_single_readings(program))}
     for job in start_and_idle, pass_on, broker_store_and_forward:
         sections[job.__name__] = patterns_of_job(program, job).difference(*sections.values())
