@@ -199,6 +199,23 @@ def test_a_store_of_recent_messages_that_has_shrunk_keeps_its_blocks(gateway, ex
     assert 30 * MIB < stat.st_size <= stat.st_blocks * 512
 
 
+def test_a_cap_that_is_raised_on_a_full_disk_keeps_the_room_that_the_store_has(gateway, ext4):
+    volume = ext4(256)
+    # A file in more than four pieces gets a block for its index, which counts among its blocks but holds no data.
+    volume.fill()
+    for offset in range(0, 250 * MIB, 5 * MIB):
+        run("fallocate", "--punch-hole", f"--offset={offset}", f"--length={4 * MIB}", str(volume.path / "log"))
+    declare_worker(gateway.set("storage", gateway_bytes_max="40MiB"))
+    publish("jobs/1", 300)
+    gateway.stop()
+    stat = (volume.path / "state/gateway.redb").stat()
+    assert stat.st_blocks * 512 > stat.st_size
+    volume.fill()
+    gateway.set("storage", gateway_bytes_max="80MiB").start()
+    publish("jobs/2", 100)
+    same((waiting(), lost()), (400, 0))
+
+
 def expect_alarm():
     freezer = Mqtt()
     assert freezer.subscribe("alarms/warm/#")
