@@ -218,6 +218,56 @@ fn the_fields_of_payloads_that_are_stored_whole_are_listed() {
 }
 
 #[test]
+fn late_readings_between_the_stored_ones_hide_no_field() {
+    for is_flushed in [false, true] {
+        let mut store = open(&SimDisk::new(1), None);
+        store.add(measured("meter", END - 2 * DAY, r#"{"kwh":42}"#));
+        flush(&mut store, None);
+        for offset_ms in [0, 1000] {
+            for minute in 0..100 {
+                store.add(measured("meter", END - 2 * HOUR + minute * 60_000 + offset_ms, r#"{"kw":1}"#));
+            }
+            if offset_ms == 0 || is_flushed {
+                flush(&mut store, None);
+            }
+        }
+        assert!(influx(&store, "SHOW FIELD KEYS").contains(r#"["kwh","float"]"#), "{is_flushed}");
+        assert!(influx(&store, "SELECT last(*) FROM readings").contains(",42"), "{is_flushed}");
+    }
+}
+
+#[test]
+fn late_readings_do_not_hide_that_a_device_reports_changes() {
+    let mut store = open(&SimDisk::new(1), None);
+    let change = |minute: i64, offset_ms| {
+        measured("plc", END - DAY + minute * 60_000 + offset_ms, &format!(r#"{{"tag{}":1}}"#, minute % 3))
+    };
+    store.add(measured("plc", END - 2 * DAY, r#"{"recipe":"rye"}"#));
+    for minute in 0..1200 {
+        store.add(change(minute, 0));
+    }
+    flush(&mut store, None);
+    for minute in 600..1200 {
+        store.add(change(minute, 1000));
+    }
+    assert!(influx(&store, "SHOW FIELD KEYS").contains(r#"["recipe","string"]"#));
+}
+
+#[test]
+fn an_old_reading_that_arrives_among_new_ones_changes_no_type() {
+    let mut store = open(&SimDisk::new(1), None);
+    for at in 0..1500 {
+        store.add(measured("pump", END - 6 * HOUR + at * 10_000, r#"{"state":"on"}"#));
+    }
+    flush(&mut store, None);
+    store.add(measured("pump", END - 5 * DAY, r#"{"state":1}"#));
+    for at in 0..3 {
+        store.add(measured("pump", END - HOUR + at, r#"{"state":"off"}"#));
+    }
+    assert!(influx(&store, "SELECT last(state) FROM readings").contains(r#""off""#));
+}
+
+#[test]
 fn tags_from_long_ago_leave_room_for_the_fields_that_devices_send_now() {
     let mut store = open(&SimDisk::new(1), None);
     let tags = (0..1200).map(|tag| (format!("tag{tag:04}"), tag));

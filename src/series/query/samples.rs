@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_documents::json::quoted;
 
-use crate::encoding::chunk::Chunk;
 use crate::encoding::needed::Needed;
-use crate::query::order::Order;
+use crate::query::order::{Key, Order};
 use crate::query::relevance::SeriesFields;
 use crate::query::snapshot::Member;
 use crate::query::walk::Walk;
@@ -19,12 +18,12 @@ use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 use crate::terms::value::number_in;
 
-/// Runs and readings of a series that its fields are learnt from.
-const SAMPLED_RUNS_MAX: usize = 16;
+/// Pieces and readings of a series that its fields are learnt from. A piece is a chunk, or some readings in memory.
+const SAMPLED_PIECES_MAX: usize = 16;
 const SAMPLED_READINGS: usize = 1024;
 /// Skeletons that are remembered, so that their payloads are shown once.
 const SKELETONS_MAX: usize = 16;
-/// A device with so many skeletons in one run sends only some of its fields at a time.
+/// A device with so many skeletons in one piece sends only some of its fields at a time.
 const VARIED_SKELETONS_MIN: usize = 3;
 
 /// Calls `each` with a payload that has only this field, and a value of its kind.
@@ -87,9 +86,9 @@ pub(super) fn is_only_sample(member: &Member, query: &Query, payload: &[u8]) -> 
         && SeriesFields::proving(member, query, ExactTime::MIN..query.span().end, &has_no_other).is_some()
 }
 
-fn is_varied(chunk: &Chunk, rows: &[usize]) -> bool {
-    let mut shapes = BTreeSet::new();
-    rows.iter().any(|row| shapes.insert(chunk.payloads.shape(*row)) && shapes.len() >= VARIED_SKELETONS_MIN)
+fn is_varied(mut shapes: impl Iterator<Item = impl Ord>) -> bool {
+    let mut distinct = BTreeSet::new();
+    shapes.any(|shape| distinct.insert(shape) && distinct.len() >= VARIED_SKELETONS_MIN)
 }
 
 impl Scan<'_> {
@@ -129,11 +128,12 @@ impl Scan<'_> {
     ) -> Result<(), QueryError> {
         let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(ExactTime::MIN..query.span().end));
         let mut payload = Vec::new();
-        let mut runs = 0;
+        // The shapes that each piece has shown. Late readings cut a piece into any number of runs.
+        let mut pieces = BTreeMap::<Key, BTreeSet<_>>::new();
         let mut readings = 0;
         let mut varied: Option<VariedFields> = None;
-        while runs < SAMPLED_RUNS_MAX && readings < SAMPLED_READINGS {
-            let Some((chunk, rows)) = walk.peek(&mut self.0, Needed::All)? else {
+        while pieces.len() < SAMPLED_PIECES_MAX && readings < SAMPLED_READINGS {
+            let Some((piece, chunk, rows)) = walk.peek_with_piece(&mut self.0, Needed::All)? else {
                 // A sample is no part of the answer.
                 if self.0.ignoring_gaps(|context| walk.pass_gap(context)) {
                     continue;
@@ -143,13 +143,14 @@ impl Scan<'_> {
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
             };
-            if takes_older && varied.is_none() && is_varied(chunk, rows) {
+            let mut shapes = pieces.remove(&piece).unwrap_or_default();
+            let next_shapes = rows.iter().map(|row| chunk.payloads.shape(*row));
+            if takes_older && varied.is_none() && is_varied(shapes.iter().copied().chain(next_shapes)) {
                 varied = VariedFields::of(member, query);
             }
             if varied.as_ref().is_some_and(|varied| varied.are_numbers) {
                 break;
             }
-            let mut shapes = BTreeSet::new();
             let rows_max = if takes_older { rows.len() } else { SAMPLED_READINGS - readings };
             for row in rows.iter().copied().filter(is_asked).take(rows_max) {
                 readings += 1;
@@ -166,7 +167,7 @@ impl Scan<'_> {
                     }
                 }
             }
-            runs += usize::from(!shapes.is_empty());
+            pieces.extend((!shapes.is_empty()).then_some((piece, shapes)));
             let count = rows.len();
             walk.advance(count);
         }
