@@ -205,6 +205,8 @@ def test_an_upgraded_store_answers_like_one_that_stayed(gateway, previous_progra
         site.work()
         end(upgraded)
         start(upgraded, PROGRAM)
+        # Until late readings are flushed, the previous release may leave a field out of `*`.
+        start(oracle.stop(), previous_program)
         _, scan = ask(upgraded, "/api/v1/collections/readings/query", limit=1_000_000)
         rows = map(json.loads, scan.splitlines())
         assert sorted((row["_measured_at"], row["_tags"]["device"]) for row in rows) == sorted(site.times)
