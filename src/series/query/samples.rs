@@ -9,6 +9,7 @@ use crate::query::order::{Key, Order};
 use crate::query::relevance::SeriesFields;
 use crate::query::snapshot::Member;
 use crate::query::walk::Walk;
+use crate::query::walk::pieces::Run;
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::records::outline::Content;
 use crate::terms::digests;
@@ -133,7 +134,7 @@ impl Scan<'_> {
         let mut readings = 0;
         let mut varied: Option<VariedFields> = None;
         while pieces.len() < SAMPLED_PIECES_MAX && readings < SAMPLED_READINGS {
-            let Some((piece, chunk, rows)) = walk.peek_with_piece(&mut self.0, Needed::All)? else {
+            let Some(Run { piece, chunk, rows }) = walk.peek_with_piece(&mut self.0, Needed::All)? else {
                 // A sample is no part of the answer.
                 if self.0.ignoring_gaps(|context| walk.pass_gap(context)) {
                     continue;

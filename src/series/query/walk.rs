@@ -10,6 +10,7 @@
 
 mod neighbours;
 mod passing;
+pub(super) mod pieces;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -285,17 +286,6 @@ impl<'m> Walk<'m> {
         needed: Needed<'_>,
     ) -> Result<Option<(&Chunk, &[usize])>, QueryError> {
         self.peek_or_pass(context, needed, None)
-    }
-
-    /// As [`Walk::peek`], and first the key of the last reading of the run's piece, which all runs of that piece share.
-    pub(super) fn peek_with_piece(
-        &mut self,
-        context: &mut Context<'_>,
-        needed: Needed<'_>,
-    ) -> Result<Option<(Key, &Chunk, &[usize])>, QueryError> {
-        let Some(count) = self.peek(context, needed)?.map(|(_, rows)| rows.len()) else { return Ok(None) };
-        let Open { chunk, rows, done } = &self.open[0];
-        Ok(Some((self.order.in_chunk(chunk, rows[rows.len() - 1]), chunk, &rows[*done..][..count])))
     }
 
     /// As [`Walk::peek`], but first offers a [plain](super::plain) chunk to `shortcut`. If that takes the chunk, the
