@@ -73,7 +73,8 @@ fn the_books_balance_with_a_full_backlog_or_a_small_disk_and_two_abandoned_queue
         let capacity =
             if has_small_disk { site.world.disk.used_bytes() + RESERVE_BYTES + (8 << 20) } else { u64::MAX };
         let mut sent = [0, 0];
-        while sent[0] < 900 {
+        // With some seeds the spool still holds the first 900.
+        while sent[0] < if site.on_receipts(SPOOL) == 0 { 1500 } else { 900 } {
             site.world.disk.set_capacity(capacity);
             let (at, count) = (usize::from(random.below(3) == 0), 1 + random.below(60));
             site.publish_sized(["sensors/a", "jobs/a"][at], sent[at]..sent[at] + count, 8000);
