@@ -55,8 +55,10 @@ def broken_site(gateway):
     # Nobody listens there, so the uplink is down.
     gateway.set("uplink.cloud", url=f"amqp://{gateway.address('amqps')}").start()
 
-    # The worker takes two messages and never acknowledges them.
-    worker = channel(credentials=pika.PlainCredentials("packer", "packer"), client_properties={"connection_name": f"line-3 {MARKUP}"})
+    # The worker takes two messages and never acknowledges them. It cannot send heartbeats while it hangs, so with
+    # them the gateway would end its connection after two minutes, which a slow browser may need.
+    login = pika.PlainCredentials("packer", "packer")
+    worker = channel(credentials=login, heartbeat=0, client_properties={"connection_name": f"line-3 {MARKUP}"})
     worker.queue_declare(MARKUP, durable=True)
     worker.queue_declare("jobs", durable=True)
     worker.queue_bind("jobs", "amq.topic", "sensors.kraken.dev-200")
