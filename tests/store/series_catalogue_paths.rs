@@ -237,6 +237,47 @@ fn late_readings_between_the_stored_ones_hide_no_field() {
 }
 
 #[test]
+fn a_boolean_is_listed_however_seldom_it_is_not_null() {
+    Seeds::new(0..effort(12, 100)).run(|seed| {
+        let mut random = Random::new(seed);
+        let mut store = open(&SimDisk::new(seed), None);
+        // The other members decide how the payloads are stored: with one skeleton, as fragments, or as tracks.
+        let others = |random: &mut Random| -> Vec<u64> {
+            match seed % 6 {
+                0 => vec![0],
+                1 => vec![random.below(2)],
+                2 => vec![random.below(3), 3 + random.below(3)],
+                3 => (0..8).map(|at| 1000 * at + random.below(1000)).collect(),
+                4 => (0..300).collect(),
+                _ => (random.below(2)..300).collect(),
+            }
+        };
+        let mut has_boolean = [false; 5];
+        for offset_ms in [0, 1000, 2000] {
+            for minute in 0..random.below(60).cast_signed() + 1 {
+                let mut members: Vec<String> =
+                    others(&mut random).iter().map(|tag| format!(r#""number{tag}":1"#)).collect();
+                for (flag, has_boolean) in has_boolean.iter_mut().enumerate() {
+                    let is_set = flag > 0 && random.one_in(60);
+                    *has_boolean |= is_set;
+                    let word = if is_set { pick(&mut random, &["true", "false"]) } else { "null" };
+                    members.push(format!(r#""flag{flag}":{word}"#));
+                }
+                let payload = format!("{{{}}}", members.join(","));
+                store.add(measured("pump", END - 2 * HOUR + minute * 60_000 + offset_ms, &payload));
+            }
+            if random.one_in(2) {
+                flush(&mut store, None);
+            }
+
+            let keys = influx(&store, "SHOW FIELD KEYS");
+            let listed = [0, 1, 2, 3, 4].map(|flag| keys.contains(&format!(r#"["flag{flag}","boolean"]"#)));
+            assert_eq!(listed, has_boolean, "at {offset_ms}");
+        }
+    });
+}
+
+#[test]
 fn late_readings_do_not_hide_that_a_device_reports_changes() {
     let mut store = open(&SimDisk::new(1), None);
     let change = |minute: i64, offset_ms| {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_documents::json::quoted;
 
+use crate::encoding::chunk::Chunk;
 use crate::encoding::needed::Needed;
 use crate::query::order::{Key, Order};
 use crate::query::relevance::SeriesFields;
@@ -87,14 +88,35 @@ pub(super) fn is_only_sample(member: &Member, query: &Query, payload: &[u8]) -> 
         && SeriesFields::proving(member, query, ExactTime::MIN..query.span().end, &has_no_other).is_some()
 }
 
+/// What the samples of one piece have shown.
+struct Shown {
+    shapes: BTreeSet<u16>,
+    /// For each field that has `null` and booleans, and has shown no boolean yet, the readings that have one.
+    hidden_booleans: Vec<Vec<usize>>,
+}
+
+impl Shown {
+    fn nothing_of(chunk: &Chunk) -> Self {
+        Self { shapes: BTreeSet::new(), hidden_booleans: chunk.payloads.booleans_among_nulls() }
+    }
+
+    /// Counts a reading as shown. Returns whether it shows more than the earlier ones.
+    fn insert(&mut self, chunk: &Chunk, row: usize) -> bool {
+        let hidden_before = self.hidden_booleans.len();
+        self.hidden_booleans.retain(|rows| rows.binary_search(&row).is_err());
+        self.shapes.insert(chunk.payloads.shape(row)) || self.hidden_booleans.len() < hidden_before
+    }
+}
+
 fn is_varied(mut shapes: impl Iterator<Item = impl Ord>) -> bool {
     let mut distinct = BTreeSet::new();
     shapes.any(|shape| distinct.insert(shape) && distinct.len() >= VARIED_SKELETONS_MIN)
 }
 
 impl Scan<'_> {
-    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end. If
-    /// their fields vary, stand-ins follow for the other fields that the series has had.
+    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end, and
+    /// one for each boolean that those show only as `null`. If their fields vary, stand-ins follow for the other
+    /// fields that the series has had.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -129,8 +151,8 @@ impl Scan<'_> {
     ) -> Result<(), QueryError> {
         let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(ExactTime::MIN..query.span().end));
         let mut payload = Vec::new();
-        // The shapes that each piece has shown. Late readings cut a piece into any number of runs.
-        let mut pieces = BTreeMap::<Key, BTreeSet<_>>::new();
+        // Late readings cut a piece into any number of runs.
+        let mut pieces = BTreeMap::<Key, Shown>::new();
         let mut readings = 0;
         let mut varied: Option<VariedFields> = None;
         while pieces.len() < SAMPLED_PIECES_MAX && readings < SAMPLED_READINGS {
@@ -144,9 +166,9 @@ impl Scan<'_> {
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
             };
-            let mut shapes = pieces.remove(&piece).unwrap_or_default();
+            let mut shown = pieces.remove(&piece).unwrap_or_else(|| Shown::nothing_of(chunk));
             let next_shapes = rows.iter().map(|row| chunk.payloads.shape(*row));
-            if takes_older && varied.is_none() && is_varied(shapes.iter().copied().chain(next_shapes)) {
+            if takes_older && varied.is_none() && is_varied(shown.shapes.iter().copied().chain(next_shapes)) {
                 varied = VariedFields::of(member, query);
             }
             if varied.as_ref().is_some_and(|varied| varied.are_numbers) {
@@ -155,7 +177,7 @@ impl Scan<'_> {
             let rows_max = if takes_older { rows.len() } else { SAMPLED_READINGS - readings };
             for row in rows.iter().copied().filter(is_asked).take(rows_max) {
                 readings += 1;
-                if shapes.insert(chunk.payloads.shape(row)) {
+                if shown.insert(chunk, row) {
                     payload.clear();
                     chunk.payload(row, &mut payload);
                     digests::remove(&mut payload, 0);
@@ -168,7 +190,7 @@ impl Scan<'_> {
                     }
                 }
             }
-            pieces.extend((!shapes.is_empty()).then_some((piece, shapes)));
+            pieces.extend((!shown.shapes.is_empty()).then_some((piece, shown)));
             let count = rows.len();
             walk.advance(count);
         }

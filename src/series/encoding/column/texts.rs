@@ -79,6 +79,11 @@ impl Texts {
             .map_or(&[], |at| self.entry(at))
     }
 
+    /// Each text at least once: the entries of a dictionary, or else all texts.
+    pub fn entries(&self) -> impl Iterator<Item = &[u8]> {
+        (0..self.ends.len()).map(|at| self.entry(at))
+    }
+
     fn entry(&self, at: usize) -> &[u8] {
         let start = at.checked_sub(1).and_then(|before| self.ends.get(before)).copied().unwrap_or(0);
         self.ends.get(at).and_then(|end| self.bytes.get(start..*end)).unwrap_or_default()

@@ -7,6 +7,7 @@
 //!
 //! Payloads for which that takes too many columns are [`Tracks`] instead. `split` has the rule.
 
+mod booleans;
 mod draft;
 mod locate;
 mod payloads;

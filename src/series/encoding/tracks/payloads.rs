@@ -6,8 +6,9 @@ use std::sync::OnceLock;
 use gatewayd_base::hash_map;
 
 use super::{Decoded, Tracks, narrow};
+use crate::encoding::column::Texts;
 use crate::encoding::fragments::read_sizes;
-use crate::terms::document::{WHOLE, join, split_for_chunk};
+use crate::terms::document::{WHOLE, WORD, join, split_for_chunk};
 use crate::terms::fields::ELEMENTS_MAX;
 
 /// The items of each reading, in the order of its payload.
@@ -154,6 +155,21 @@ impl Tracks {
             self.rows.iter().map(number).collect()
         };
         self.parts.get_or_init(|| Parts::of(self)).shapes.get_or_init(number_all)[row]
+    }
+
+    /// Calls `each` for every slot of a track that holds `true`, `false` or `null`. It is given the values of the
+    /// track's block, the position of the track's first value, and the track's readings.
+    pub fn each_word_column(&self, each: &mut dyn FnMut(&Texts, usize, &[u16])) {
+        let directory = &self.directory;
+        for block in &directory.blocks {
+            let kinds = directory.groups[block.group].kinds.iter().enumerate();
+            for (slot, _) in kinds.filter(|(_, kind)| **kind == WORD) {
+                let Some(Decoded::Texts(words)) = self.values(block, slot) else { continue };
+                for id in &block.tracks {
+                    each(words, directory.tracks[*id].first_value, self.rows(*id));
+                }
+            }
+        }
     }
 
     /// See [`Fragments::each_outline`](crate::encoding::fragments::Fragments::each_outline).
