@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_ingest::DATABASE_TOPICS;
 use gatewayd_series::{
-    Aggregate, FieldRef, FieldType, Function, MEASUREMENT_TAG, Member, Origin, Query, Scan, Snapshot,
-    each_number_field, field_types, relevant_members, samples_lack,
+    Aggregate, FieldRef, FieldType, Function, MEASUREMENT_TAG, Member, Origin, Query, Sampling, Scan,
+    Snapshot, each_number_field, field_types, relevant_members, samples_lack,
 };
 
 use super::syntax::Names;
@@ -180,11 +180,12 @@ pub(super) fn fields(
         Some(open.map(|name| FieldRef::of_listed(name)).collect::<Vec<_>>())
     };
     let mut wanted = unsettled(&fields);
+    let sampling = if names.is_some() { Sampling::Named } else { Sampling::All };
     for member in &members {
         match &wanted {
             Some(wanted) if wanted.is_empty() => break,
             Some(wanted) if samples_lack(member, &query, wanted) => continue,
-            _ => scan.samples(member, &query, &mut |payload| {
+            _ => scan.samples(member, &query, sampling, &mut |payload| {
                 field_types(payload, &mut |name, found| {
                     let is_named = names.is_some_and(|names| names.contains(&name));
                     add_field(&mut fields, name, found, if is_named { usize::MAX } else { FIELDS_MAX });
@@ -200,7 +201,7 @@ pub(super) fn fields(
     // The fields that one device has had long ago must not take the places of those that devices send now.
     let mut newest = BTreeMap::new();
     for member in members {
-        scan.newest_samples(member, &query, &mut |payload| add_fields(&mut newest, payload))?;
+        scan.samples(member, &query, Sampling::Newest, &mut |payload| add_fields(&mut newest, payload))?;
     }
     for (name, found) in fields {
         add_field(&mut newest, &name, found, FIELDS_MAX);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use gatewayd_series::{FieldRef, Item, Query, Scan, Value, samples_lack};
+use gatewayd_series::{FieldRef, Item, Query, Sampling, Scan, Value, samples_lack};
 
 use super::Error;
 use super::catalogue::{self, Series};
@@ -36,7 +36,7 @@ impl Keys {
                 continue;
             }
             let origin = &*series[0].origin;
-            scan.samples(member, &query, &mut |payload| {
+            scan.samples(member, &query, Sampling::Named, &mut |payload| {
                 let item = Item { time: 0, estimated: false, measured: false, origin, payload };
                 keys.unknown.retain(|name| FieldRef::of_listed(name).value(&item) == Value::Missing);
             })?;

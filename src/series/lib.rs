@@ -45,6 +45,7 @@ pub use query::plain::{Shortcuts, shortcuts};
 pub use query::point::PointReader;
 pub use query::ranking::Ranking;
 pub use query::relevance::{each_number_field, relevant_members, samples_lack};
+pub use query::samples::Sampling;
 pub use query::silences::{UnknownTime, patience_ms, unknown_silences};
 pub use query::snapshot::{Member, Snapshot, SnapshotSource, newest_payload};
 pub use query::stand_in::{READINGS_AFTER_STAND_IN, ValueSource};

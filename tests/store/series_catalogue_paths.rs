@@ -278,6 +278,22 @@ fn a_boolean_is_listed_however_seldom_it_is_not_null() {
 }
 
 #[test]
+fn a_rare_boolean_hides_no_older_number_of_its_field() {
+    for names in [&["t"][..], &["a", "b", "c"]] {
+        let mut store = open(&SimDisk::new(1), None);
+        store.add(measured("pump", END - 2 * DAY, r#"{"v":21.5}"#));
+        for (at, name) in (0..1100).zip(names.iter().cycle()) {
+            let word = if at == 1090 { "false" } else { "null" };
+            store.add(measured("pump", END - HOUR + at * 1000, &format!(r#"{{"{name}":1,"v":{word}}}"#)));
+        }
+        flush(&mut store, None);
+        assert!(influx(&store, "SELECT v FROM readings").contains(",21.5]"), "{names:?}");
+        let listed = if names.len() > 1 { r#"["v","float"]"# } else { r#"["v","boolean"]"# };
+        assert!(influx(&store, "SHOW FIELD KEYS").contains(listed), "{names:?}");
+    }
+}
+
+#[test]
 fn late_readings_do_not_hide_that_a_device_reports_changes() {
     let mut store = open(&SimDisk::new(1), None);
     let change = |minute: i64, offset_ms| {

@@ -39,7 +39,7 @@ pub(crate) mod plain;
 pub(crate) mod point;
 pub(crate) mod ranking;
 pub(crate) mod relevance;
-mod samples;
+pub(crate) mod samples;
 pub(crate) mod silences;
 pub(crate) mod snapshot;
 pub(crate) mod split;

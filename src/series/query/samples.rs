@@ -88,7 +88,20 @@ pub(super) fn is_only_sample(member: &Member, query: &Query, payload: &[u8]) -> 
         && SeriesFields::proving(member, query, ExactTime::MIN..query.span().end, &has_no_other).is_some()
 }
 
+/// What the samples of a series are for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Sampling {
+    /// The types of fields that the caller knows by name. A field that the samples show only as `null` has no type,
+    /// so it can be read whatever its values are.
+    Named,
+    /// A list of the fields. A further sample shows each boolean that the others have only as `null`.
+    All,
+    /// As `All`, without the stand-ins, and without the older readings of the last chunk that is read.
+    Newest,
+}
+
 /// What the samples of one piece have shown.
+#[derive(Default)]
 struct Shown {
     shapes: BTreeSet<u16>,
     /// For each field that has `null` and booleans, and has shown no boolean yet, the readings that have one.
@@ -96,15 +109,18 @@ struct Shown {
 }
 
 impl Shown {
-    fn nothing_of(chunk: &Chunk) -> Self {
+    fn nothing_of(chunk: &Chunk, sampling: Sampling) -> Self {
+        if sampling == Sampling::Named {
+            return Self::default();
+        }
         Self { shapes: BTreeSet::new(), hidden_booleans: chunk.payloads.booleans_among_nulls() }
     }
 
-    /// Counts a reading as shown. Returns whether it shows more than the earlier ones.
-    fn insert(&mut self, chunk: &Chunk, row: usize) -> bool {
+    /// Whether a reading has a boolean that was hidden until now.
+    fn reveals_boolean(&mut self, row: usize) -> bool {
         let hidden_before = self.hidden_booleans.len();
         self.hidden_booleans.retain(|rows| rows.binary_search(&row).is_err());
-        self.shapes.insert(chunk.payloads.shape(row)) || self.hidden_booleans.len() < hidden_before
+        self.hidden_booleans.len() < hidden_before
     }
 }
 
@@ -114,9 +130,8 @@ fn is_varied(mut shapes: impl Iterator<Item = impl Ord>) -> bool {
 }
 
 impl Scan<'_> {
-    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end, and
-    /// one for each boolean that those show only as `null`. If their fields vary, stand-ins follow for the other
-    /// fields that the series has had.
+    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end. If
+    /// their fields vary, stand-ins follow for the other fields that the series has had.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -124,31 +139,10 @@ impl Scan<'_> {
         &mut self,
         member: &Member,
         query: &Query,
+        sampling: Sampling,
         each: &mut dyn FnMut(&[u8]),
     ) -> Result<(), QueryError> {
-        self.sample(member, query, true, each)
-    }
-
-    /// As [`Scan::samples`], without the stand-ins, and without the older readings of the last chunk that it reads.
-    ///
-    /// # Errors
-    /// See [`QueryError`].
-    pub fn newest_samples(
-        &mut self,
-        member: &Member,
-        query: &Query,
-        each: &mut dyn FnMut(&[u8]),
-    ) -> Result<(), QueryError> {
-        self.sample(member, query, false, each)
-    }
-
-    fn sample(
-        &mut self,
-        member: &Member,
-        query: &Query,
-        takes_older: bool,
-        each: &mut dyn FnMut(&[u8]),
-    ) -> Result<(), QueryError> {
+        let takes_older = sampling != Sampling::Newest;
         let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(ExactTime::MIN..query.span().end));
         let mut payload = Vec::new();
         // Late readings cut a piece into any number of runs.
@@ -166,7 +160,7 @@ impl Scan<'_> {
             let is_asked = |row: &usize| {
                 chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
             };
-            let mut shown = pieces.remove(&piece).unwrap_or_else(|| Shown::nothing_of(chunk));
+            let mut shown = pieces.remove(&piece).unwrap_or_else(|| Shown::nothing_of(chunk, sampling));
             let next_shapes = rows.iter().map(|row| chunk.payloads.shape(*row));
             if takes_older && varied.is_none() && is_varied(shown.shapes.iter().copied().chain(next_shapes)) {
                 varied = VariedFields::of(member, query);
@@ -177,12 +171,14 @@ impl Scan<'_> {
             let rows_max = if takes_older { rows.len() } else { SAMPLED_READINGS - readings };
             for row in rows.iter().copied().filter(is_asked).take(rows_max) {
                 readings += 1;
-                if shown.insert(chunk, row) {
+                let is_new_shape = shown.shapes.insert(chunk.payloads.shape(row));
+                if shown.reveals_boolean(row) || is_new_shape {
                     payload.clear();
                     chunk.payload(row, &mut payload);
                     digests::remove(&mut payload, 0);
                     each(&payload);
-                    if let Some(varied) = &mut varied {
+                    // A rare boolean must not keep back the stand-in for the field's older numbers or texts.
+                    if let Some(varied) = varied.as_mut().filter(|_| is_new_shape) {
                         varied.note(&payload);
                     }
                     if readings == 1 && is_only_sample(member, query, &payload) {
@@ -221,7 +217,7 @@ impl Scan<'_> {
             let recent = if is_small { None } else { member.recent_payload() };
             let Some(payload) = recent else {
                 readings_left -= if is_small { member.readings() } else { 0 };
-                self.samples(member, query, each)?;
+                self.samples(member, query, Sampling::Named, each)?;
                 continue;
             };
             split(payload, &mut skeleton, &mut slots);
