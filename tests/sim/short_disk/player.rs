@@ -247,7 +247,10 @@ impl<'a> Player<'a> {
             let receipts = world.gateway.broker().loss_receipts();
             let lost: Vec<_> = receipts.map(|one| (&*one.queue, one.reason.name(), one.messages)).collect();
             let free_mib = self.capacity_bytes.saturating_sub(world.disk.used_bytes()) / MIB;
-            eprintln!("{step:?}: {} sent, {free_mib} MiB free, lost {lost:?}", self.outcome.sent.len());
+            let written = world.disk.bytes_written_by_file().into_iter();
+            let written_mib: Vec<_> = written.map(|(file, bytes)| (file, bytes / MIB)).collect();
+            let sent = self.outcome.sent.len();
+            eprintln!("{step:?}: {sent} sent, {free_mib} MiB free, written {written_mib:?}, lost {lost:?}");
         }
     }
 }
